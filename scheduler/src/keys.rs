@@ -1,9 +1,11 @@
 //! The key layout of a partition's store. A key is one tag byte followed by big-endian fields, so that byte order
 //! equals logical order. A released tag keeps its meaning forever.
+//!
+//! The rows with one tag are a **table**. The comment on each tag reads "key fields → value".
 
 use sha2::{Digest, Sha256};
 
-use crate::lane::{Generation, LaneId, Position, TopicId};
+use crate::lane::{LaneId, Position, TopicId};
 use crate::time::Timestamp;
 
 /// The partition's metadata, in a single row.
@@ -23,17 +25,17 @@ pub const RUN: u8 = 0x12;
 /// Time → index of the entry that advanced the watermark to that time (a fire record).
 pub const FIRED: u8 = 0x13;
 /// (lane, upper position) → the range that one entry released in a paused or rate-limited lane.
-pub const REL: u8 = 0x14;
+pub const RELEASE: u8 = 0x14;
 /// (minute, lane) → counter of the rows due in that minute.
-pub const COUNT: u8 = 0x15;
+pub const MINUTE_COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
-pub const LIVE: u8 = 0x16;
+pub const UNFINISHED: u8 = 0x16;
 /// (visible until, hash) → history key of a trigger that ended individually, for the sweep.
 pub const ENDED: u8 = 0x17;
 /// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
 pub const HISTORY: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
-pub const DONE: u8 = 0x19;
+pub const COMPLETIONS: u8 = 0x19;
 /// Name of a namespace, or `*` → its settings.
 pub const NAMESPACE: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
@@ -54,7 +56,7 @@ pub const FOLLOW_UP: u8 = 0x21;
 /// (namespace, topic name, campaign) → the campaign's counts. Since feature level 4, as are the next two tables.
 pub const CAMPAIGN: u8 = 0x22;
 /// (visible until, key of a campaign whose triggers have all ended) → nothing, for the sweep.
-pub const CAMPAIGN_ENDED: u8 = 0x23;
+pub const CAMPAIGN_EXPIRY: u8 = 0x23;
 /// Topic number → counter of its triggers that a campaign counts and that have not ended.
 pub const IN_CAMPAIGNS: u8 = 0x24;
 /// Tags from here on belong to the business domains.
@@ -75,37 +77,43 @@ impl IdHash {
     }
 }
 
-fn put<const N: usize>(key: &mut [u8; N], at: usize, field: &[u8]) {
-    key[at..at + field.len()].copy_from_slice(field);
+fn write_field<const N: usize>(key: &mut [u8; N], offset: usize, field: &[u8]) {
+    key[offset..offset + field.len()].copy_from_slice(field);
 }
 
-fn positioned<const N: usize>(tag: u8, lane: LaneId, position: Position) -> [u8; N] {
+fn position_key<const N: usize>(tag: u8, lane: LaneId, position: Position) -> [u8; N] {
     let mut key = [0; N];
     key[0] = tag;
-    put(&mut key, 1, &lane.number().to_be_bytes());
-    put(&mut key, 5, &position.due.as_millis().to_be_bytes());
-    put(&mut key, 13, &position.generation.number().to_be_bytes());
+    write_field(&mut key, 1, &lane.number().to_be_bytes());
+    write_field(&mut key, 5, &position.due.as_millis().to_be_bytes());
+    write_field(&mut key, 13, &position.generation.number().to_be_bytes());
     key
 }
 
-fn numbered(tag: u8, number: u32) -> [u8; 5] {
+fn u32_key(tag: u8, number: u32) -> [u8; 5] {
     let mut key = [tag; 5];
-    put(&mut key, 1, &number.to_be_bytes());
+    write_field(&mut key, 1, &number.to_be_bytes());
     key
 }
 
-fn hashed<const N: usize>(tag: u8, hash: IdHash) -> [u8; N] {
+fn u64_key(tag: u8, number: u64) -> [u8; 9] {
+    let mut key = [tag; 9];
+    write_field(&mut key, 1, &number.to_be_bytes());
+    key
+}
+
+fn hash_key<const N: usize>(tag: u8, hash: IdHash) -> [u8; N] {
     let mut key = [tag; N];
-    put(&mut key, 1, &hash.0);
+    write_field(&mut key, 1, &hash.0);
     key
 }
 
-fn u64_at(key: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_be_bytes(key.get(at..at + 8)?.try_into().ok()?))
+fn u64_at(key: &[u8], offset: usize) -> Option<u64> {
+    Some(u64::from_be_bytes(key.get(offset..offset + 8)?.try_into().ok()?))
 }
 
-fn u32_at(key: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_be_bytes(key.get(at..at + 4)?.try_into().ok()?))
+fn u32_at(key: &[u8], offset: usize) -> Option<u32> {
+    Some(u32::from_be_bytes(key.get(offset..offset + 4)?.try_into().ok()?))
 }
 
 pub fn meta() -> [u8; 1] {
@@ -118,9 +126,7 @@ pub fn deleted_version() -> [u8; 1] {
 
 /// Returns the key that records an erasure by the entry `index`.
 pub fn erased(index: u64) -> [u8; 9] {
-    let mut key = [ERASED; 9];
-    put(&mut key, 1, &index.to_be_bytes());
-    key
+    u64_key(ERASED, index)
 }
 
 /// Returns the key of a topic's number. Names contain no zero byte.
@@ -140,52 +146,49 @@ pub fn namespace(name: &str) -> Vec<u8> {
 
 /// Returns the key of a topic's settings.
 pub fn topic(topic: TopicId) -> [u8; 5] {
-    numbered(TOPIC, topic.0)
+    u32_key(TOPIC, topic.0)
 }
 
 /// Returns the key of a lane's marks.
 pub fn lane(lane: LaneId) -> [u8; 5] {
-    numbered(LANE, lane.number())
+    u32_key(LANE, lane.number())
 }
 
 /// Returns the key of a lane's counter of rows that have not ended.
-pub fn live(lane: LaneId) -> [u8; 5] {
-    numbered(LIVE, lane.number())
+pub fn unfinished_counter(lane: LaneId) -> [u8; 5] {
+    u32_key(UNFINISHED, lane.number())
 }
 
 /// Returns the key of a lane's counter of completions.
-pub fn done(lane: LaneId) -> [u8; 5] {
-    numbered(DONE, lane.number())
+pub fn completions_counter(lane: LaneId) -> [u8; 5] {
+    u32_key(COMPLETIONS, lane.number())
 }
 
 /// Returns the key of a trigger's row.
-pub fn due(lane: LaneId, position: Position) -> [u8; 21] {
-    positioned(DUE, lane, position)
+pub fn trigger(lane: LaneId, position: Position) -> [u8; 21] {
+    position_key(DUE, lane, position)
 }
 
 /// Returns the key of the history row of a trigger that ended individually.
 pub fn history(lane: LaneId, position: Position) -> [u8; 21] {
-    positioned(HISTORY, lane, position)
+    position_key(HISTORY, lane, position)
 }
 
 /// Returns the key of a release that ends at `upper`.
-pub fn released(lane: LaneId, upper: Position) -> [u8; 21] {
-    positioned(REL, lane, upper)
+pub fn release(lane: LaneId, upper: Position) -> [u8; 21] {
+    position_key(RELEASE, lane, upper)
 }
 
-/// Returns the position in a [`due`], [`history`] or [`released`] key, or `None` if the key has the wrong length.
+/// Returns the position in a [`trigger`], [`history`] or [`release`] key, or `None` if the key has the wrong length.
 pub fn position_of(key: &[u8]) -> Option<Position> {
-    let position = Position {
-        due: Timestamp::from_millis(u64_at(key, 5)?),
-        generation: Generation::from_number(u64_at(key, 13)?),
-    };
+    let position = Position::from_numbers(u64_at(key, 5)?, u64_at(key, 13)?);
     (key.len() == 21).then_some(position)
 }
 
 /// Returns the first key after all keys of this tag and lane.
 pub fn lane_end(tag: u8, lane: LaneId) -> Vec<u8> {
     match lane.number().checked_add(1) {
-        Some(next) => numbered(tag, next).to_vec(),
+        Some(next) => u32_key(tag, next).to_vec(),
         None => vec![tag + 1],
     }
 }
@@ -197,47 +200,45 @@ pub fn lane_of(key: &[u8]) -> Option<LaneId> {
 
 /// Returns the key of an id's row.
 pub fn id(hash: IdHash) -> [u8; 17] {
-    hashed(ID, hash)
+    hash_key(ID, hash)
 }
 
 /// Returns the key of a topic's counter of triggers with links.
-pub fn linked(topic: TopicId) -> [u8; 5] {
-    numbered(LINKED, topic.0)
+pub fn linked_counter(topic: TopicId) -> [u8; 5] {
+    u32_key(LINKED, topic.0)
 }
 
 /// Returns the key of a topic's counter of triggers in campaigns.
-pub fn in_campaigns(topic: TopicId) -> [u8; 5] {
-    numbered(IN_CAMPAIGNS, topic.0)
+pub fn in_campaigns_counter(topic: TopicId) -> [u8; 5] {
+    u32_key(IN_CAMPAIGNS, topic.0)
 }
 
-/// Returns the topic in a [`linked`] or [`in_campaigns`] key.
+/// Returns the topic in a [`linked_counter`] or [`in_campaigns_counter`] key.
 pub fn counted_topic(key: &[u8]) -> Option<TopicId> {
     u32_at(key, 1).filter(|_| key.len() == 5).map(TopicId)
 }
 
 /// Returns the key of the counts of a parent's children.
 pub fn children(parent: IdHash) -> [u8; 17] {
-    hashed(CHILDREN, parent)
+    hash_key(CHILDREN, parent)
 }
 
 /// Returns the key of a concurrency key's row.
 pub fn concurrency_key(hash: IdHash) -> [u8; 17] {
-    hashed(KEY, hash)
+    hash_key(KEY, hash)
 }
 
 /// Returns the key of a place in the queue of a concurrency key.
 pub fn key_queue(hash: IdHash, place: Position) -> [u8; 33] {
-    let mut key = hashed(KEY_QUEUE, hash);
-    put(&mut key, 17, &place.due.as_millis().to_be_bytes());
-    put(&mut key, 25, &place.generation.number().to_be_bytes());
+    let mut key = hash_key(KEY_QUEUE, hash);
+    write_field(&mut key, 17, &place.due.as_millis().to_be_bytes());
+    write_field(&mut key, 25, &place.generation.number().to_be_bytes());
     key
 }
 
 /// Returns the key of a stored follow-up.
 pub fn follow_up(sequence: u64) -> [u8; 9] {
-    let mut key = [FOLLOW_UP; 9];
-    put(&mut key, 1, &sequence.to_be_bytes());
-    key
+    u64_key(FOLLOW_UP, sequence)
 }
 
 /// Returns the key of a campaign's counts. Only `name` may contain a zero byte.
@@ -257,12 +258,12 @@ pub fn campaign_names(key: &[u8]) -> Option<[&str; 3]> {
 }
 
 /// Returns the key by which the sweep finds the row with the key `campaign` at `visible_until`.
-pub fn campaign_ended(visible_until: Timestamp, campaign: &[u8]) -> Vec<u8> {
-    [&[CAMPAIGN_ENDED], &visible_until.as_millis().to_be_bytes()[..], campaign].concat()
+pub fn campaign_expiry(visible_until: Timestamp, campaign: &[u8]) -> Vec<u8> {
+    [&[CAMPAIGN_EXPIRY], &visible_until.as_millis().to_be_bytes()[..], campaign].concat()
 }
 
-/// Returns the time and the campaign's key in a [`campaign_ended`] key.
-pub fn campaign_ended_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
+/// Returns the time and the campaign's key in a [`campaign_expiry`] key.
+pub fn campaign_expiry_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
     let campaign = key.get(9..).filter(|campaign| campaign.first() == Some(&CAMPAIGN))?;
     Some((Timestamp::from_millis(u64_at(key, 1)?), campaign))
 }
@@ -272,20 +273,25 @@ pub fn id_hash(key: &[u8]) -> Option<IdHash> {
     Some(IdHash(key.strip_prefix(&[ID])?.try_into().ok()?))
 }
 
-/// Returns the key of the run of triggers that entry `scheduling` created and entry `completing` completed.
-pub fn run(lane: LaneId, due: Timestamp, scheduling: u64, completing: u64) -> [u8; 29] {
+/// Returns the key of the run of triggers that entry `scheduling_index` created and entry `completing_index` completed.
+pub fn run(lane: LaneId, due: Timestamp, scheduling_index: u64, completing_index: u64) -> [u8; 29] {
     let mut key = [0; 29];
     key[0] = RUN;
-    put(&mut key, 1, &lane.number().to_be_bytes());
-    put(&mut key, 5, &due.as_millis().to_be_bytes());
-    put(&mut key, 13, &scheduling.to_be_bytes());
-    put(&mut key, 21, &completing.to_be_bytes());
+    write_field(&mut key, 1, &lane.number().to_be_bytes());
+    write_field(&mut key, 5, &due.as_millis().to_be_bytes());
+    write_field(&mut key, 13, &scheduling_index.to_be_bytes());
+    write_field(&mut key, 21, &completing_index.to_be_bytes());
     key
 }
 
 /// Returns the first [`run`] key that can contain this position or a later one.
 pub fn run_from(lane: LaneId, position: Position) -> [u8; 29] {
     run(lane, position.due, position.generation.index(), 0)
+}
+
+/// Returns the start and the end of the [`run`] keys that can contain this position.
+pub(crate) fn run_range(lane: LaneId, position: Position) -> ([u8; 29], [u8; 29]) {
+    (run_from(lane, position), run(lane, position.due, position.generation.index(), u64::MAX))
 }
 
 /// Returns the due time, scheduling index and completing index in a [`run`] key.
@@ -295,14 +301,12 @@ pub fn run_fields(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
 }
 
 /// Returns the key of the fire record for this time.
-pub fn fired(time: Timestamp) -> [u8; 9] {
-    let mut key = [FIRED; 9];
-    put(&mut key, 1, &time.as_millis().to_be_bytes());
-    key
+pub fn fire_record(time: Timestamp) -> [u8; 9] {
+    u64_key(FIRED, time.as_millis())
 }
 
-/// Returns the time in a [`fired`] key.
-pub fn fired_time(key: &[u8]) -> Option<Timestamp> {
+/// Returns the time in a [`fire_record`] key.
+pub fn fire_record_time(key: &[u8]) -> Option<Timestamp> {
     Some(Timestamp::from_millis(u64_at(key, 1)?))
 }
 
@@ -312,28 +316,28 @@ pub fn minute_of(time: Timestamp) -> Timestamp {
 }
 
 /// Returns the key of a lane's counter of rows due in this minute.
-pub fn count(minute: Timestamp, lane: LaneId) -> [u8; 13] {
-    let mut key = [COUNT; 13];
-    put(&mut key, 1, &minute.as_millis().to_be_bytes());
-    put(&mut key, 9, &lane.number().to_be_bytes());
+pub fn minute_counter(minute: Timestamp, lane: LaneId) -> [u8; 13] {
+    let mut key = [MINUTE_COUNT; 13];
+    write_field(&mut key, 1, &minute.as_millis().to_be_bytes());
+    write_field(&mut key, 9, &lane.number().to_be_bytes());
     key
 }
 
-/// Returns the minute and lane in a [`count`] key.
-pub fn count_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
+/// Returns the minute and lane in a [`minute_counter`] key.
+pub fn minute_counter_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), LaneId::from_number(u32_at(key, 9)?)?))
 }
 
 /// Returns the key by which the sweep finds an ended trigger at `visible_until`.
-pub fn ended(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
+pub fn expiry(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
     let mut key = [ENDED; 25];
-    put(&mut key, 1, &visible_until.as_millis().to_be_bytes());
-    put(&mut key, 9, &hash.0);
+    write_field(&mut key, 1, &visible_until.as_millis().to_be_bytes());
+    write_field(&mut key, 9, &hash.0);
     key
 }
 
-/// Returns the time and hash in an [`ended`] key.
-pub fn ended_fields(key: &[u8]) -> Option<(Timestamp, IdHash)> {
+/// Returns the time and hash in an [`expiry`] key.
+pub fn expiry_fields(key: &[u8]) -> Option<(Timestamp, IdHash)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), IdHash(key.get(9..25)?.try_into().ok()?)))
 }
 
@@ -342,7 +346,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::lane::Class;
+    use crate::lane::{Class, Generation};
 
     fn place() -> impl Strategy<Value = (LaneId, Position)> {
         // Few distinct values, so that ties in the leading fields are common.
@@ -355,10 +359,10 @@ mod tests {
     }
 
     proptest! {
-        /// Fails if `positioned` writes a field little-endian.
+        /// Fails if `position_key` writes a field little-endian.
         #[test]
         fn sorting_bytes_sorts_triggers(mut places in proptest::collection::vec(place(), 0..40)) {
-            let mut keys: Vec<_> = places.iter().map(|&(lane, position)| due(lane, position)).collect();
+            let mut keys: Vec<_> = places.iter().map(|&(lane, position)| trigger(lane, position)).collect();
             places.sort();
             keys.sort();
             let sorted: Vec<_> = keys.iter().map(|key| (lane_of(key).unwrap(), position_of(key).unwrap())).collect();
@@ -367,23 +371,24 @@ mod tests {
 
         #[test]
         fn the_next_position_is_the_next_key((lane, position) in place()) {
-            let next = due(lane, position.next());
-            prop_assert!(next > due(lane, position) || position == Position::end_of(Timestamp::MAX));
-            prop_assert!(due(lane, position).as_slice() < lane_end(DUE, lane).as_slice());
+            let next = trigger(lane, position.next());
+            prop_assert!(next > trigger(lane, position) || position == Position::end_of(Timestamp::MAX));
+            prop_assert!(trigger(lane, position).as_slice() < lane_end(DUE, lane).as_slice());
         }
 
         #[test]
-        fn fields_come_back((lane, position) in place(), completing in 0u64..1 << 52) {
-            let key = run(lane, position.due, position.generation.index(), completing);
-            prop_assert_eq!(run_fields(&key), Some((position.due, position.generation.index(), completing)));
-            let key = count(minute_of(position.due), lane);
-            prop_assert_eq!(count_fields(&key), Some((minute_of(position.due), lane)));
+        fn fields_come_back((lane, position) in place(), completing_index in 0u64..1 << 52) {
+            let key = run(lane, position.due, position.generation.index(), completing_index);
+            prop_assert_eq!(run_fields(&key), Some((position.due, position.generation.index(), completing_index)));
+            let key = minute_counter(minute_of(position.due), lane);
+            prop_assert_eq!(minute_counter_fields(&key), Some((minute_of(position.due), lane)));
         }
 
         #[test]
         fn any_bytes_are_taken_for_keys(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
-            let _ = (position_of(&bytes), lane_of(&bytes), run_fields(&bytes), fired_time(&bytes));
-            let _ = (count_fields(&bytes), ended_fields(&bytes), campaign_names(&bytes), campaign_ended_fields(&bytes));
+            let _ = (position_of(&bytes), lane_of(&bytes), run_fields(&bytes), fire_record_time(&bytes));
+            let _ = (minute_counter_fields(&bytes), expiry_fields(&bytes));
+            let _ = (campaign_names(&bytes), campaign_expiry_fields(&bytes));
         }
     }
 

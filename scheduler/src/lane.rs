@@ -1,4 +1,19 @@
 //! Lanes: the triggers of one topic and class in a partition, in due order.
+//!
+//! A million triggers may be due in the same millisecond, so firing and deleting them must not cost a write each. The
+//! rows of a lane are therefore sorted by [`Position`], and a few [marks](crate::record::LaneMarks) divide them:
+//!
+//! ```text
+//!         forgotten           floor              released        watermark
+//! ────────────┼─────────────────┼───────────────────┼────────────────┼────────────▶ position
+//!  past their │ ended; runs are │ fired; some have  │ due, but held  │ not due yet
+//!  retention  │ still readable  │ completed in runs │ back           │
+//! ```
+//!
+//! - The watermark, which all lanes share, fires every row that it passes.
+//! - Only a paused or rate-limited lane has a **released** mark. It stops the firing before the watermark.
+//! - When the first rows have all ended, the leader raises the **floor**, and one range delete removes them.
+//! - When the retention of their runs has passed, the sweep deletes those, and moves the **forgotten** mark.
 
 use crate::time::Timestamp;
 
@@ -27,7 +42,7 @@ pub enum Class {
     Blocked = 7,
 }
 
-/// One lane of one topic.
+/// One lane of one topic: the topic's number, followed by three bits for the class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LaneId(u32);
 
@@ -102,8 +117,8 @@ impl Class {
     /// The classes of retries, by priority.
     pub const RETRIES: [Class; 3] = [Class::HighRetry, Class::Retry, Class::LowRetry];
 
-    /// Returns the first-attempt class with this number, if there is one.
-    pub fn first_attempt(number: u32) -> Option<Self> {
+    /// Converts a stored priority into the class of its first attempts. Returns `None` for an invalid priority.
+    pub fn from_priority(number: u32) -> Option<Self> {
         match number {
             0 => Some(Class::High),
             1 => Some(Class::Normal),
@@ -168,7 +183,7 @@ impl Generation {
         self.0 >> 12
     }
 
-    /// Returns its place in that entry.
+    /// Returns its place: its number among the generations of that entry, from 0.
     pub fn place(self) -> u16 {
         (self.0 & 0xfff) as u16
     }
@@ -178,11 +193,21 @@ impl Position {
     /// Before every position.
     pub const MIN: Position = Position { due: Timestamp::MIN, generation: Generation(0) };
 
+    /// Builds a position from the numbers that rows and commands store.
+    pub(crate) fn from_numbers(due_ms: u64, generation: u64) -> Self {
+        Position { due: Timestamp::from_millis(due_ms), generation: Generation(generation) }
+    }
+
+    /// Returns the first possible position with this due time.
+    pub(crate) fn start_of(due: Timestamp) -> Self {
+        Position { due, ..Position::MIN }
+    }
+
     /// Returns the position immediately after this one.
     pub fn next(self) -> Self {
         match self.generation.0.checked_add(1) {
             Some(number) => Position { due: self.due, generation: Generation(number) },
-            None => Position { due: self.due.after(crate::time::Delay::from_millis(1)), generation: Generation(0) },
+            None => Position { due: self.due.next(), generation: Generation(0) },
         }
     }
 

@@ -5,8 +5,9 @@
 //!
 //! - A **partition** is one Raft group. Its state is a set of **rows** in an ordered key-value store.
 //! - The **watermark** is the time of the latest applied entry. It is also called replicated time.
-//! - A **lane** holds the triggers of one topic and class (high, normal, low, retry or dead). A trigger's **position**
-//!   in its lane is its due time and its **generation** (its version).
+//! - A **lane** holds the triggers of one topic and class (a priority, its retries, dead or blocked). A trigger's
+//!   **position** in its lane is its due time and its **generation** (its version). [`lane`] has a picture.
+//! - A trigger has two rows: the **trigger row** at its position has its content, and the **id row** points to it.
 //! - A lane has three **marks**. Everything before the **floor** has ended. Everything before **forgotten** is past its
 //!   retention. In a paused or rate-limited lane, nothing after **released** has fired.
 //! - A **fire record** stores which entry advanced the watermark to a given time. Receipts are derived from it.

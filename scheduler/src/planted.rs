@@ -212,9 +212,9 @@ pub(crate) fn now(entry: Timestamp) -> Timestamp {
 
 /// Reorders items differently on each node, as a hash map might.
 #[inline(always)]
-pub(crate) fn shuffle<T>(things: &mut [T]) {
-    if is(Bug::UnstableOrder) && !things.is_empty() {
-        things.rotate_left(NODE.get().1 as usize % things.len());
+pub(crate) fn shuffle<T>(items: &mut [T]) {
+    if is(Bug::UnstableOrder) && !items.is_empty() {
+        items.rotate_left(NODE.get().1 as usize % items.len());
     }
 }
 
@@ -229,9 +229,9 @@ pub(crate) fn due_by(watermark: Timestamp) -> Timestamp {
 
 /// Returns the requested due time.
 #[inline(always)]
-pub(crate) fn asked(at: Timestamp) -> Timestamp {
+pub(crate) fn requested_due(due: Timestamp) -> Timestamp {
     match is(Bug::RoundsToSeconds) {
-        true => Timestamp::from_millis(at.as_millis() / 1_000 * 1_000),
-        false => at,
+        true => Timestamp::from_millis(due.as_millis() / 1_000 * 1_000),
+        false => due,
     }
 }

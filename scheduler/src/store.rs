@@ -38,6 +38,52 @@ pub trait Read {
     }
 }
 
+/// Returns the result with which a visitor ends a scan, or continues it.
+pub(crate) fn break_if(is_done: bool) -> ControlFlow<()> {
+    if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}
+
+/// Like [`Read::scan`], for a visitor that can fail. Its first error ends the scan.
+pub(crate) fn try_scan(
+    store: &dyn Read,
+    from: &[u8],
+    to: &[u8],
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, StoreError>,
+) -> Result<(), StoreError> {
+    let mut result = Ok(());
+    store.scan(from, to, &mut |key, value| {
+        visit(key, value).unwrap_or_else(|error| {
+            result = Err(error);
+            ControlFlow::Break(())
+        })
+    })?;
+    result
+}
+
+/// Visits all rows whose keys begin with this tag, until the visitor fails.
+pub(crate) fn scan_table(
+    store: &dyn Read,
+    tag: u8,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    try_scan(store, &[tag], &[tag + 1], |key, value| visit(key, value).map(ControlFlow::Continue))
+}
+
+/// Decodes the first row with `from <= key < to`, if there is one.
+pub(crate) fn first_row<T>(
+    store: &dyn Read,
+    from: &[u8],
+    to: &[u8],
+    decode: impl Fn(&[u8], &[u8]) -> Result<T, StoreError>,
+) -> Result<Option<T>, StoreError> {
+    let mut first = None;
+    store.scan(from, to, &mut |key, value| {
+        first = Some(decode(key, value));
+        ControlFlow::Break(())
+    })?;
+    first.transpose()
+}
+
 /// One change. A list of changes must be applied atomically and in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {

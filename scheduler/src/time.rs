@@ -41,6 +41,11 @@ impl Timestamp {
         self.0
     }
 
+    /// Returns the next millisecond, saturating at [`Timestamp::MAX`].
+    pub(crate) const fn next(self) -> Self {
+        self.after(Delay(1))
+    }
+
     /// Adds a delay, saturating at [`Timestamp::MAX`].
     pub const fn after(self, delay: Delay) -> Self {
         Timestamp(self.0.saturating_add(delay.0))
@@ -82,8 +87,8 @@ impl Delay {
         Delay(ms)
     }
 
-    pub const fn from_secs(s: u64) -> Self {
-        Delay(s * 1_000)
+    pub const fn from_secs(seconds: u64) -> Self {
+        Delay(seconds * 1_000)
     }
 
     /// Counts a day as 24 hours.

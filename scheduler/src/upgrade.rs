@@ -10,6 +10,8 @@
 //! Only the previous release can be in one cluster with this one, so a leader never writes below [`LEVEL_PREVIOUS`].
 //! Apply keeps the behaviour of all lower levels, because the logs of older releases are replayed.
 //! `docs/adr/0009-feature-levels.md` lists the changes of each level.
+//!
+//! Levels are plain integers. Each constant is named for the release that introduced its level: [`LEVEL_0_4`] is 4.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -57,10 +59,10 @@ pub fn build_level() -> u32 {
 ///
 /// `None` stands for a member that has not reported its level. It may run an older build, so the level then stays
 /// unchanged.
-pub fn level_to_write(in_force: u32, own: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
+pub fn level_to_write(in_force: u32, own_level: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
     let in_force = in_force.max(LEVEL_0_1);
-    let common = others.into_iter().try_fold(own, |least, other| Some(least.min(other?)));
-    common.map_or(in_force, |common| common.max(in_force))
+    let common_level = others.into_iter().try_fold(own_level, |lowest, other| Some(lowest.min(other?)));
+    common_level.map_or(in_force, |common_level| common_level.max(in_force))
 }
 
 #[cfg(test)]

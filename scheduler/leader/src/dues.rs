@@ -235,7 +235,7 @@ mod tests {
     fn a_count_for_a_replaced_wheel_is_ignored() {
         let lane = LaneId::new(TopicId(1), Class::Normal);
         let mut rows = MemoryStore::default();
-        rows.write(vec![Write::Add { key: keys::count(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
+        rows.write(vec![Write::Add { key: keys::minute_counter(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
         let mut dues = Dues::default();
         let [before, now] = [(); 2].map(|()| {
             dues.restore(&rows).expect("readable");

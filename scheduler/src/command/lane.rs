@@ -1,4 +1,5 @@
-//! Commands with which the leader releases triggers in a lane and removes ended rows.
+//! Commands with which the leader releases triggers in a lane and removes ended rows. [`crate::lane`] explains the
+//! marks that they move. `due`, in milliseconds, and `generation` together are a position.
 
 /// Lets a lane fire up to and including a position.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 pub struct Links {
     #[prost(string, repeated, tag = "1")]
     pub depends_on: Vec<String>,
-    /// Any ending of a dependency lets the trigger go on, and so does a dead letter.
+    /// If set, the trigger stops waiting for a dependency however that ends, and also when it becomes a dead letter.
     #[prost(bool, tag = "2")]
     pub ignore_failed_dependencies: bool,
     /// The id of the trigger that waits for this one, or empty.

@@ -42,7 +42,7 @@ pub struct Complete {
     /// A business command that is applied atomically with the completion, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub business: Bytes,
-    /// The trigger's output, which may be sealed. Ignored below feature level 4.
+    /// The trigger's output, which may be encrypted. Ignored below feature level 4.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
 }

@@ -1,7 +1,8 @@
 //! The command that pauses or resumes without a new version of the settings. Since feature level 4.
 
-use super::{Pause, TopicSettings};
 use crate::time::Timestamp;
+
+use super::{Pause, TopicSettings};
 
 /// Pauses or resumes a topic or a namespace, and keeps its other settings and their version.
 ///
@@ -24,10 +25,10 @@ pub struct SetPause {
 }
 
 impl SetPause {
-    /// Returns a stamp that is higher than `known`, and than the stamps of earlier times. The lowest bit marks a pause,
-    /// so that a pause wins over a resume of the same instant.
-    pub fn stamp_after(known: u64, now: Timestamp, is_pause: bool) -> u64 {
-        now.as_millis().max(known / 2 + 1).saturating_mul(2) | u64::from(is_pause)
+    /// Returns a stamp that is higher than `highest_stamp`, and than the stamps of earlier times. The lowest bit marks
+    /// a pause, so that a pause wins over a resume of the same instant.
+    pub fn stamp_after(highest_stamp: u64, now: Timestamp, is_pause: bool) -> u64 {
+        now.as_millis().max(highest_stamp / 2 + 1).saturating_mul(2) | u64::from(is_pause)
     }
 
     /// Returns the pause or resume that the settings of a topic contain.
@@ -40,7 +41,8 @@ impl SetPause {
     pub fn update_topic(&self, settings: &mut TopicSettings) -> bool {
         let is_newer = self.stamp > settings.pause_stamp;
         if is_newer {
-            (settings.paused, settings.pause) = (self.pause.is_some(), self.pause.clone());
+            settings.paused = self.pause.is_some();
+            settings.pause = self.pause.clone();
             settings.pause_stamp = self.stamp;
         }
         is_newer
@@ -53,7 +55,8 @@ mod tests {
 
     #[test]
     fn a_stamp_is_higher_than_a_known_one_even_if_the_clock_is_behind() {
-        let stamp = |known, ms, is_pause| SetPause::stamp_after(known, Timestamp::from_millis(ms), is_pause);
+        let stamp =
+            |highest_stamp, ms, is_pause| SetPause::stamp_after(highest_stamp, Timestamp::from_millis(ms), is_pause);
         let paused = stamp(0, 5_000, true);
         assert!(stamp(0, 5_000, false) < paused);
         assert!(stamp(0, 5_001, false) > paused);

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::command::{CompleteRun, Token};
-use crate::lane::{Class, Generation, LaneId, Position};
-use crate::time::Timestamp;
+use crate::lane::{Class, LaneId, Position};
+
+use super::{CompleteRun, Token};
 
 /// One success, before encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,17 +22,17 @@ pub struct Success {
 
 /// One success, after decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Item<'a> {
+pub struct DecodedSuccess<'a> {
     pub position: Position,
     pub executor: &'a str,
     /// Index of `executor` in [`CompleteRun::executors`].
-    pub executor_place: usize,
+    pub executor_index: usize,
     pub token: Token,
 }
 
 /// The reason why a run is invalid. It indicates a bug in the leader, and the whole run is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
+pub enum MalformedRun {
     /// The number is not that of a first-attempt lane.
     #[error("lane: {0} is not a first-attempt lane")]
     Lane(u32),
@@ -70,25 +70,25 @@ pub fn encode<'a>(
         counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
         ids: Bytes::new(),
     };
-    let mut before: Option<&Success> = None;
+    let mut previous: Option<&Success> = None;
     for success in successes {
-        let last = before.map_or(Position::MIN, |b| b.position);
-        assert!(before.is_none() || last < success.position, "{:?} after {last:?} in a run", success.position);
+        let last = previous.map_or(Position::MIN, |previous| previous.position);
+        assert!(previous.is_none() || last < success.position, "{:?} after {last:?} in a run", success.position);
         run.due_deltas.push(success.position.due.since(last.due).as_millis());
         let delta = success.position.generation.number().wrapping_sub(last.generation.number());
         run.generation_deltas.push(delta as i64);
-        match before {
-            Some(before) => run.counter_deltas.push(success.counter.wrapping_sub(before.counter) as i64),
+        match previous {
+            Some(previous) => run.counter_deltas.push(success.counter.wrapping_sub(previous.counter) as i64),
             None => run.token = Some(Token { epoch, term, counter: success.counter }),
         }
         match run.executor_counts.last_mut() {
-            Some(count) if before.is_some_and(|b| b.executor == success.executor) => *count += 1,
+            Some(count) if previous.is_some_and(|previous| previous.executor == success.executor) => *count += 1,
             _ => {
                 run.executors.push(success.executor.to_string());
                 run.executor_counts.push(1);
             }
         }
-        before = Some(success);
+        previous = Some(success);
     }
     run
 }
@@ -106,18 +106,19 @@ pub fn encode_ids<'a>(ids: impl Iterator<Item = &'a str>) -> Bytes {
 }
 
 /// Returns the id of each position of a run, or an empty list if the run has no ids.
-pub fn decode_ids(run: &CompleteRun) -> Result<Vec<&str>, Malformed> {
-    let (mut ids, mut rest) = (Vec::with_capacity(run.due_deltas.len()), &run.ids[..]);
+pub fn decode_ids(run: &CompleteRun) -> Result<Vec<&str>, MalformedRun> {
+    let mut ids = Vec::with_capacity(run.due_deltas.len());
+    let mut rest = &run.ids[..];
     while let Some((&length, tail)) = rest.split_first() {
-        let (id, tail) = tail.split_at_checked(length.into()).ok_or(Malformed::Ids)?;
-        ids.push(std::str::from_utf8(id).map_err(|_| Malformed::Ids)?);
+        let (id, tail) = tail.split_at_checked(length.into()).ok_or(MalformedRun::Ids)?;
+        ids.push(std::str::from_utf8(id).map_err(|_| MalformedRun::Ids)?);
         rest = tail;
     }
-    if ids.is_empty() || ids.len() == run.due_deltas.len() { Ok(ids) } else { Err(Malformed::Ids) }
+    if ids.is_empty() || ids.len() == run.due_deltas.len() { Ok(ids) } else { Err(MalformedRun::Ids) }
 }
 
 /// Validates a whole run, and returns its items in order of position.
-pub fn decode(run: &CompleteRun) -> Result<Items<'_>, Malformed> {
+pub fn decode(run: &CompleteRun) -> Result<DecodedSuccesses<'_>, MalformedRun> {
     let lane = lane_of(run)?;
     let count = run.due_deltas.len();
     let lengths = [
@@ -128,42 +129,43 @@ pub fn decode(run: &CompleteRun) -> Result<Items<'_>, Malformed> {
     ];
     for (field, found, expected) in lengths {
         if found != expected {
-            return Err(Malformed::Length { field, found, expected });
+            return Err(MalformedRun::Length { field, found, expected });
         }
     }
     let token = match run.token {
         Some(token) => token,
         None if count == 0 => Token::default(),
-        None => return Err(Malformed::Token),
+        None => return Err(MalformedRun::Token),
     };
     let mut last = Position::MIN;
-    for place in 0..count {
-        let position =
-            step(run, place, last).filter(|&p| place == 0 || p > last).ok_or(Malformed::OutOfOrder(place))?;
+    for index in 0..count {
+        let position = position_at(run, index, last)
+            .filter(|&position| index == 0 || position > last)
+            .ok_or(MalformedRun::OutOfOrder(index))?;
         last = position;
     }
-    Ok(Items { run, lane, place: 0, last: Position::MIN, token, executor: 0, executor_left: 0 })
+    Ok(DecodedSuccesses { run, lane, index: 0, last: Position::MIN, token, executor: 0, executor_left: 0 })
 }
 
-fn lane_of(run: &CompleteRun) -> Result<LaneId, Malformed> {
+fn lane_of(run: &CompleteRun) -> Result<LaneId, MalformedRun> {
     LaneId::from_number(run.lane)
         .filter(|lane| matches!(lane.class(), Class::High | Class::Normal | Class::Low))
-        .ok_or(Malformed::Lane(run.lane))
+        .ok_or(MalformedRun::Lane(run.lane))
 }
 
-/// Returns the position at index `place` from the previous one, or `None` if the due time overflows.
-fn step(run: &CompleteRun, place: usize, last: Position) -> Option<Position> {
-    let due = last.due.as_millis().checked_add(run.due_deltas[place])?;
-    let generation = last.generation.number().wrapping_add(run.generation_deltas[place] as u64);
-    Some(Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) })
+/// Returns the position at `index` from the previous one, or `None` if the due time overflows.
+fn position_at(run: &CompleteRun, index: usize, last: Position) -> Option<Position> {
+    let due = last.due.as_millis().checked_add(run.due_deltas[index])?;
+    let generation = last.generation.number().wrapping_add(run.generation_deltas[index] as u64);
+    Some(Position::from_numbers(due, generation))
 }
 
 /// The items of a validated run, in order of position.
 #[derive(Clone, Debug)]
-pub struct Items<'a> {
+pub struct DecodedSuccesses<'a> {
     run: &'a CompleteRun,
     lane: LaneId,
-    place: usize,
+    index: usize,
     last: Position,
     token: Token,
     /// The index of the previous item's executor, plus one.
@@ -172,22 +174,22 @@ pub struct Items<'a> {
     executor_left: u32,
 }
 
-impl Items<'_> {
+impl DecodedSuccesses<'_> {
     pub fn lane(&self) -> LaneId {
         self.lane
     }
 }
 
-impl<'a> Iterator for Items<'a> {
-    type Item = Item<'a>;
+impl<'a> Iterator for DecodedSuccesses<'a> {
+    type Item = DecodedSuccess<'a>;
 
-    fn next(&mut self) -> Option<Item<'a>> {
-        if self.place == self.run.due_deltas.len() {
+    fn next(&mut self) -> Option<DecodedSuccess<'a>> {
+        if self.index == self.run.due_deltas.len() {
             return None;
         }
-        let position = step(self.run, self.place, self.last)?;
-        if self.place > 0 {
-            let delta = self.run.counter_deltas[self.place - 1];
+        let position = position_at(self.run, self.index, self.last)?;
+        if self.index > 0 {
+            let delta = self.run.counter_deltas[self.index - 1];
             self.token.counter = self.token.counter.wrapping_add(delta as u64);
         }
         while self.executor_left == 0 {
@@ -195,26 +197,32 @@ impl<'a> Iterator for Items<'a> {
             self.executor += 1;
         }
         self.executor_left -= 1;
-        self.place += 1;
+        self.index += 1;
         self.last = position;
-        let executor_place = self.executor - 1;
-        Some(Item { position, executor: &self.run.executors[executor_place], executor_place, token: self.token })
+        let executor_index = self.executor - 1;
+        Some(DecodedSuccess {
+            position,
+            executor: &self.run.executors[executor_index],
+            executor_index,
+            token: self.token,
+        })
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let left = self.run.due_deltas.len() - self.place;
-        (left, Some(left))
+        let remaining = self.run.due_deltas.len() - self.index;
+        (remaining, Some(remaining))
     }
 }
 
-impl ExactSizeIterator for Items<'_> {}
+impl ExactSizeIterator for DecodedSuccesses<'_> {}
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::lane::TopicId;
+    use crate::lane::{Generation, TopicId};
+    use crate::time::Timestamp;
 
     fn lane() -> LaneId {
         LaneId::new(TopicId(3), Class::Normal)
@@ -287,7 +295,7 @@ mod tests {
         assert_eq!(decode_ids(&run), Ok(Vec::new()));
         assert_eq!(decode_ids(&with(encode_ids(["x", "yz"].into_iter()))), Ok(vec!["x", "yz"]));
         for broken in [&b"\x01x"[..], b"\x01x\x03yz", b"\x01x\x01\xff", b"\x01x\x01y\x01z"] {
-            assert_eq!(decode_ids(&with(Bytes::from_static(broken))), Err(Malformed::Ids), "{broken:?}");
+            assert_eq!(decode_ids(&with(Bytes::from_static(broken))), Err(MalformedRun::Ids), "{broken:?}");
         }
     }
 
@@ -295,6 +303,6 @@ mod tests {
     fn a_lane_of_retries_is_rejected() {
         let mut run = encode(lane(), 1, 1, [success(5, 5, "a", 1)].iter());
         run.lane = LaneId::new(TopicId(3), Class::Retry).number();
-        assert_eq!(decode(&run).unwrap_err(), Malformed::Lane(run.lane));
+        assert_eq!(decode(&run).unwrap_err(), MalformedRun::Lane(run.lane));
     }
 }

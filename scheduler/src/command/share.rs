@@ -32,10 +32,10 @@ pub struct Share {
     /// The executors with streams that may hold leases, sorted.
     #[prost(string, repeated, tag = "6")]
     pub executors: Vec<String>,
-    /// Whether others may hold leases too, such as polling workers.
+    /// Whether executors that are not in that list may hold leases too, such as polling workers.
     #[prost(bool, tag = "7")]
     pub has_unlisted: bool,
-    /// The time until which leases may last that were granted before the topic's lease was shortened.
+    /// After the topic's lease duration was shortened, the time until which an older, longer lease may last.
     #[prost(uint64, tag = "8")]
     pub long_leases_until_ms: u64,
 }

@@ -206,7 +206,8 @@ pub struct Abort {
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
     pub request: Bytes,
-    /// A generation that no leader has dispatched, and that the proposing leader withholds; 0 if there is none.
+    /// A generation that no leader has delivered, and that the proposing leader keeps from delivery; 0 if there is
+    /// none. If it is the trigger's, the receipt can promise that the work never started.
     #[prost(uint64, tag = "5")]
     pub undelivered_generation: u64,
 }

@@ -24,9 +24,9 @@ pub(super) struct Log {
 fn apply(log: &Log) -> (MemoryStore, usize) {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
-    for (place, entry) in log.entries.iter().take(ENTRIES_MAX).enumerate() {
-        let index = place as u64 + 1;
-        let Ok(applied) = store.apply(&mut machine, index, entry.clone()) else { return (store, place) };
+    for (applied_count, entry) in log.entries.iter().take(ENTRIES_MAX).enumerate() {
+        let index = applied_count as u64 + 1;
+        let Ok(applied) = store.apply(&mut machine, index, entry.clone()) else { return (store, applied_count) };
         assert_eq!((applied.index, applied.watermark, machine.applied()), (index, machine.watermark(), index));
     }
     (store, log.entries.len().min(ENTRIES_MAX))
@@ -46,8 +46,13 @@ pub(super) fn run(input: &[u8]) -> bool {
         loop {
             let page = read::list(&store, &query, after).expect("triggers can be read");
             for view in &page.items {
-                let alone = read::get(&store, &view.namespace, &view.id).expect("a trigger can be read");
-                assert_eq!(alone.map(|alone| (alone.state, alone.due)), Some((view.state, view.due)), "{}", view.id);
+                let single_view = read::get(&store, &view.namespace, &view.id).expect("a trigger can be read");
+                assert_eq!(
+                    single_view.map(|single_view| (single_view.state, single_view.due)),
+                    Some((view.state, view.due)),
+                    "{}",
+                    view.id
+                );
             }
             after = page.next;
             if after.is_none() {

@@ -36,45 +36,49 @@ pub const ENTRIES: Target = Target::new("scheduler-entries", entries);
 pub const MACHINE: Target = Target::new("scheduler-machine", machine::run).rounds(4_000).allocates(16 << 20);
 
 /// Checks that a successfully decoded value survives a round trip. Returns whether it was decoded.
-fn survives<T: Debug + PartialEq, E: Debug>(
+fn round_trips<T: Debug + PartialEq, E: Debug>(
     value: Result<T, E>,
     encode: impl Fn(&T) -> Vec<u8>,
     decode: impl Fn(Bytes) -> Result<T, E>,
 ) -> bool {
     let Ok(value) = value else { return false };
-    let again = decode(Bytes::from(encode(&value))).expect("what was written is read");
-    assert_eq!(again, value);
+    let decoded_again = decode(Bytes::from(encode(&value))).expect("what was written is read");
+    assert_eq!(decoded_again, value);
     true
 }
 
 fn link_row<T: Message + Default + Debug + PartialEq>(bytes: &[u8]) -> bool {
-    survives(links::decode::<T>(bytes), links::encode, |b| links::decode(&b))
+    round_trips(links::decode::<T>(bytes), links::encode, |encoded| links::decode(&encoded))
 }
 
 fn values(bytes: &[u8]) -> bool {
     let shared = Bytes::copy_from_slice(bytes);
     let topic = |bytes: &[u8]| Topic::decode(TopicId(1), bytes);
-    let mut read = survives(Meta::from_value(bytes), Meta::to_value, |b| Meta::from_value(&b));
-    read |= survives(Lane::decode(bytes), Lane::encode, |b| Lane::decode(&b));
-    read |= survives(topic(bytes), Topic::encode, |b| topic(&b));
-    read |= survives(IdRecord::decode(bytes), IdRecord::encode, |b| IdRecord::decode(&b));
-    read |= survives(Run::decode(bytes), Run::encode, |b| Run::decode(&b));
-    read |= survives(decode_trigger(&shared), |row| encode_trigger(&row.0, &row.1), |b| decode_trigger(&b));
-    read |= survives(decode_fired(bytes), |index| encode_fired(*index), |b| decode_fired(&b));
-    read |= survives(decode_release(bytes), |row| encode_release(row.0, row.1), |b| decode_release(&b));
-    read |= survives(decode_topic_number(bytes), |id| encode_topic_number(*id), |b| decode_topic_number(&b));
-    read |= survives(decode_history(&shared), |row| encode_history("a", row), |b| decode_history(&b));
-    read |= link_row::<links::Parent>(bytes) | link_row::<links::Key>(bytes);
-    read |= link_row::<links::Queued>(bytes) | link_row::<links::FollowUp>(bytes);
-    read |= survives(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |b| {
-        campaign::Campaign::from_value(&b)
+    let mut is_decoded = round_trips(Meta::from_value(bytes), Meta::to_value, |encoded| Meta::from_value(&encoded));
+    is_decoded |= round_trips(LaneMarks::decode(bytes), LaneMarks::encode, |encoded| LaneMarks::decode(&encoded));
+    is_decoded |= round_trips(topic(bytes), Topic::encode, |encoded| topic(&encoded));
+    is_decoded |= round_trips(IdRecord::decode(bytes), IdRecord::encode, |encoded| IdRecord::decode(&encoded));
+    is_decoded |= round_trips(Run::decode(bytes), Run::encode, |encoded| Run::decode(&encoded));
+    is_decoded |=
+        round_trips(decode_trigger(&shared), |row| encode_trigger(&row.0, &row.1), |encoded| decode_trigger(&encoded));
+    is_decoded |= round_trips(decode_fired(bytes), |index| encode_fired(*index), |encoded| decode_fired(&encoded));
+    is_decoded |=
+        round_trips(decode_release(bytes), |row| encode_release(row.0, row.1), |encoded| decode_release(&encoded));
+    is_decoded |=
+        round_trips(decode_topic_number(bytes), |id| encode_topic_number(*id), |encoded| decode_topic_number(&encoded));
+    is_decoded |=
+        round_trips(decode_history(&shared), |row| encode_history("a", row), |encoded| decode_history(&encoded));
+    is_decoded |= link_row::<links::Parent>(bytes) | link_row::<links::ConcurrencyKey>(bytes);
+    is_decoded |= link_row::<links::Queued>(bytes) | link_row::<links::FollowUp>(bytes);
+    is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
+        campaign::Campaign::from_value(&encoded)
     });
     let counter = decode_counter(bytes);
     assert_eq!(decode_counter(&encode_counter(counter)), counter);
 
     // Partial decoders must agree with the full decoder.
     if let Ok(record) = IdRecord::decode(bytes) {
-        let place = IdRecord::decode_place(bytes).expect("part of a record that was read");
+        let place = IdRecord::decode_location(bytes).expect("part of a record that was read");
         assert_eq!(place, (record.stage, record.lane, record.position));
     }
     if let Ok(run) = Run::decode(bytes) {
@@ -88,41 +92,41 @@ fn values(bytes: &[u8]) -> bool {
         assert_eq!(decode_links(bytes).expect("part of a row that was read"), trigger.links);
         assert_eq!(trigger_id(bytes).expect("part of a row that was read"), id);
     }
-    read
+    is_decoded
 }
 
 fn all_keys(bytes: &[u8]) -> bool {
-    let mut read = false;
-    if let Some((due, scheduling, completing)) = keys::run_fields(bytes) {
-        read = true;
+    let mut is_decoded = false;
+    if let Some((due, scheduling_index, completing_index)) = keys::run_fields(bytes) {
+        is_decoded = true;
         // `run_fields` does not return the lane, so it is read separately.
         if let Some(lane) = keys::lane_of(bytes).filter(|_| bytes[0] == keys::run(Default::default(), due, 0, 0)[0]) {
-            assert_eq!(keys::run(lane, due, scheduling, completing), bytes);
+            assert_eq!(keys::run(lane, due, scheduling_index, completing_index), bytes);
         }
     }
-    if let Some((minute, lane)) = keys::count_fields(bytes) {
-        read = true;
-        assert_eq!(keys::count_fields(&keys::count(minute, lane)), Some((minute, lane)));
+    if let Some((minute, lane)) = keys::minute_counter_fields(bytes) {
+        is_decoded = true;
+        assert_eq!(keys::minute_counter_fields(&keys::minute_counter(minute, lane)), Some((minute, lane)));
     }
-    if let Some(time) = keys::fired_time(bytes) {
-        read = true;
-        assert_eq!(keys::fired_time(&keys::fired(time)), Some(time));
+    if let Some(time) = keys::fire_record_time(bytes) {
+        is_decoded = true;
+        assert_eq!(keys::fire_record_time(&keys::fire_record(time)), Some(time));
     }
-    if let Some((visible_until, hash)) = keys::ended_fields(bytes) {
-        read = true;
-        assert_eq!(keys::ended_fields(&keys::ended(visible_until, hash)), Some((visible_until, hash)));
+    if let Some((visible_until, hash)) = keys::expiry_fields(bytes) {
+        is_decoded = true;
+        assert_eq!(keys::expiry_fields(&keys::expiry(visible_until, hash)), Some((visible_until, hash)));
     }
     if let (Some(lane), Some(position)) = (keys::lane_of(bytes), keys::position_of(bytes)) {
-        read = true;
-        let key = keys::due(lane, position);
+        is_decoded = true;
+        let key = keys::trigger(lane, position);
         assert_eq!((keys::lane_of(&key), keys::position_of(&key)), (Some(lane), Some(position)));
-        assert!(keys::due(lane, position.next()) > key || position.next() < position);
+        assert!(keys::trigger(lane, position.next()) > key || position.next() < position);
     }
     if let Some(cursor) = Cursor::from_bytes(bytes) {
-        read = true;
+        is_decoded = true;
         assert_eq!(Cursor::from_bytes(&cursor.to_bytes()), Some(cursor));
     }
-    read
+    is_decoded
 }
 
 fn entries(bytes: &[u8]) -> bool {
@@ -130,20 +134,21 @@ fn entries(bytes: &[u8]) -> bool {
     for command in entry.iter().flat_map(|entry| &entry.commands) {
         let Some(Kind::CompleteRun(run)) = &command.kind else { continue };
         let Ok(items) = run_codec::decode(run) else { continue };
-        let (lane, said) = (items.lane(), items.len());
-        let found: Vec<_> = items.collect();
-        assert_eq!(found.len(), said, "as many items as were promised");
-        let Some(first) = found.first() else { continue };
-        let success = |item: &run_codec::Item<'_>| Success {
+        let lane = items.lane();
+        let announced_count = items.len();
+        let decoded_items: Vec<_> = items.collect();
+        assert_eq!(decoded_items.len(), announced_count, "as many items as were promised");
+        let Some(first) = decoded_items.first() else { continue };
+        let success = |item: &run_codec::DecodedSuccess<'_>| Success {
             position: item.position,
             executor: item.executor.into(),
             counter: item.token.counter,
         };
-        let successes: Vec<Success> = found.iter().map(success).collect();
-        let again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());
-        let again: Vec<Success> =
-            run_codec::decode(&again).expect("what was written is read").map(|item| success(&item)).collect();
-        assert_eq!(again, successes);
+        let successes: Vec<Success> = decoded_items.iter().map(success).collect();
+        let decoded_again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());
+        let decoded_again: Vec<Success> =
+            run_codec::decode(&decoded_again).expect("what was written is read").map(|item| success(&item)).collect();
+        assert_eq!(decoded_again, successes);
     }
-    survives(entry, Entry::encode_to_vec, Entry::decode)
+    round_trips(entry, Entry::encode_to_vec, Entry::decode)
 }

@@ -6,9 +6,9 @@ use crate::record::campaign::Campaign;
 pub(super) fn rows(golden: &mut Golden) {
     let key = golden.bytes("key-campaign", &keys::campaign("shop", "mail", "봄"));
     assert_eq!(keys::campaign_names(&key), Some(["shop", "mail", "봄"]));
-    let ended = golden.bytes("key-campaign-ended", &keys::campaign_ended(at(9_000), &key));
-    assert_eq!(keys::campaign_ended_fields(&ended), Some((at(9_000), &key[..])));
-    golden.bytes("key-in-campaigns", &keys::in_campaigns(TopicId(7)));
+    let ended = golden.bytes("key-campaign-ended", &keys::campaign_expiry(at(9_000), &key));
+    assert_eq!(keys::campaign_expiry_fields(&ended), Some((at(9_000), &key[..])));
+    golden.bytes("key-in-campaigns", &keys::in_campaigns_counter(TopicId(7)));
     let counts =
         Campaign { waiting: 1, dead: 2, completed: 3, dropped: 4, cancelled: 5, created: 6, visible_until: Some(7) };
     golden.value("campaign", counts, Campaign::to_value, |kept| Campaign::from_value(&kept).unwrap());

@@ -3,7 +3,9 @@
 use std::fmt::Debug;
 
 use super::*;
-use crate::record::links::{self, Dependency, Dependent, Ending, FollowUp, Key, Member, Moves, Parent, Queued};
+use crate::record::links::{
+    self, ConcurrencyKey, Dependency, DependencyEnding, Dependent, FollowUp, FollowUpMoves, KeyMember, Parent, Queued,
+};
 use crate::reply::{ChildCounts, Outcome};
 
 const CHILDREN: Option<Children> = Some(Children { wait_for_dead_letters: true });
@@ -45,26 +47,27 @@ pub(super) fn entries(golden: &mut Golden) {
 
 pub(super) fn new_tables(golden: &mut Golden) {
     let hash = IdHash::of("shop", "order-1");
-    assert_eq!(keys::counted_topic(&golden.bytes("key-linked", &keys::linked(TopicId(7)))), Some(TopicId(7)));
+    assert_eq!(keys::counted_topic(&golden.bytes("key-linked", &keys::linked_counter(TopicId(7)))), Some(TopicId(7)));
     golden.bytes("key-children", &keys::children(hash));
     golden.bytes("key-concurrency", &keys::concurrency_key(hash));
     golden.bytes("key-queue", &keys::key_queue(hash, position()));
     golden.bytes("key-follow-up", &keys::follow_up(0x0102));
 
     let namespace = || "shop".to_owned();
-    let member = |id: &str, has_fired| Member { id: id.into(), due: 5_000, first_generation: 4_097, has_fired };
+    let member = |id: &str, has_fired| KeyMember { id: id.into(), due: 5_000, first_generation: 4_097, has_fired };
     let (id, first_generation) = ("p".into(), 4_096);
     let parent = Parent { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
     row(golden, "children", parent);
     let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
-    let key = Key { namespace: namespace(), name, limit: 5, limit_generation: 4_098, holders, queued: 9, head };
+    let key =
+        ConcurrencyKey { namespace: namespace(), name, limit: 5, limit_generation: 4_098, holders, queued: 9, head };
     row(golden, "concurrency", key);
     row(golden, "queue", Queued { namespace: namespace(), member: member("b", false) });
-    let ending = Ending { dependency: dependency(), may_return: true, dependents: dependents() };
+    let ending = DependencyEnding { dependency: dependency(), may_be_requeued: true, dependents: dependents() };
     for (name, moves) in [
-        ("follow-up-dependents", Moves::Dependents(Box::new(ending))),
-        ("follow-up-parent", Moves::Parent("p".into())),
-        ("follow-up-key", Moves::Key("shop-3".into())),
+        ("follow-up-dependents", FollowUpMoves::Dependents(Box::new(ending))),
+        ("follow-up-parent", FollowUpMoves::Parent("p".into())),
+        ("follow-up-key", FollowUpMoves::Key("shop-3".into())),
     ] {
         row(golden, name, FollowUp { namespace: namespace(), moves: Some(moves) });
     }
@@ -109,7 +112,7 @@ pub(super) fn old_tables(golden: &mut Golden) {
         fingerprint: 8,
         created: at(1_000),
         visible_until: Timestamp::MIN,
-        tail: Tail::default(),
+        extras: IdExtras::default(),
     };
     golden.value("id-blocked", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }

@@ -95,16 +95,16 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("topic-name", keys::topic_name("shop", "mail")),
         ("topic", keys::topic(TopicId(0x0102)).to_vec()),
         ("lane", keys::lane(lane()).to_vec()),
-        ("due", keys::due(lane(), position()).to_vec()),
+        ("due", keys::trigger(lane(), position()).to_vec()),
         ("id", keys::id(hash).to_vec()),
         ("run", keys::run(lane(), position().due, 0x0a_bcde, 0x0a_bcdf).to_vec()),
-        ("fired", keys::fired(position().due).to_vec()),
-        ("release", keys::released(lane(), position()).to_vec()),
-        ("count", keys::count(keys::minute_of(position().due), lane()).to_vec()),
-        ("live", keys::live(lane()).to_vec()),
-        ("ended", keys::ended(position().due, hash).to_vec()),
+        ("fired", keys::fire_record(position().due).to_vec()),
+        ("release", keys::release(lane(), position()).to_vec()),
+        ("count", keys::minute_counter(keys::minute_of(position().due), lane()).to_vec()),
+        ("live", keys::unfinished_counter(lane()).to_vec()),
+        ("ended", keys::expiry(position().due, hash).to_vec()),
         ("history", keys::history(lane(), position()).to_vec()),
-        ("done", keys::done(lane()).to_vec()),
+        ("done", keys::completions_counter(lane()).to_vec()),
     ];
     for (name, today) in all {
         let kept = golden.bytes(&format!("key-{name}"), &today);
@@ -113,9 +113,9 @@ fn keys_of_every_table(golden: &mut Golden) {
                 assert_eq!((keys::lane_of(&kept), keys::position_of(&kept)), (Some(lane()), Some(position())));
             }
             "run" => assert_eq!(keys::run_fields(&kept), Some((position().due, 0x0a_bcde, 0x0a_bcdf))),
-            "fired" => assert_eq!(keys::fired_time(&kept), Some(position().due)),
-            "count" => assert_eq!(keys::count_fields(&kept), Some((keys::minute_of(position().due), lane()))),
-            "ended" => assert_eq!(keys::ended_fields(&kept), Some((position().due, hash))),
+            "fired" => assert_eq!(keys::fire_record_time(&kept), Some(position().due)),
+            "count" => assert_eq!(keys::minute_counter_fields(&kept), Some((keys::minute_of(position().due), lane()))),
+            "ended" => assert_eq!(keys::expiry_fields(&kept), Some((position().due, hash))),
             "lane" | "live" | "done" => assert_eq!(keys::lane_of(&kept), Some(lane())),
             _ => {}
         }
@@ -123,7 +123,7 @@ fn keys_of_every_table(golden: &mut Golden) {
 }
 
 fn values_of_every_table(golden: &mut Golden) {
-    let sweep = Some(Sweep { lane: 9, oldest_due_ms: 4_000 });
+    let sweep = Some(SweepProgress { lane: 9, oldest_due_ms: 4_000 });
     let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
@@ -143,10 +143,10 @@ fn values_of_every_table(golden: &mut Golden) {
         lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
-    let marks = Lane { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
-    golden.value("lane", marks, Lane::encode, |kept| Lane::decode(&kept).unwrap());
-    let held = Lane { released: Some(Position { due: at(9), ..position() }), ..marks };
-    golden.value("lane-held", held, Lane::encode, |kept| Lane::decode(&kept).unwrap());
+    let marks = LaneMarks { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
+    golden.value("lane", marks, LaneMarks::encode, |kept| LaneMarks::decode(&kept).unwrap());
+    let held = LaneMarks { released: Some(Position { due: at(9), ..position() }), ..marks };
+    golden.value("lane-held", held, LaneMarks::encode, |kept| LaneMarks::decode(&kept).unwrap());
 
     let progress = Progress {
         class: 2,
@@ -183,14 +183,14 @@ fn values_of_every_table(golden: &mut Golden) {
         |kept| trigger_id(&kept).unwrap().to_owned(),
     );
 
-    let remembered = Remembered {
+    let remembered = PastRequest {
         request: Bytes::from_static(&[7; 16]),
         kind: 3,
         receipt: Some(receipt(0)),
-        ..Remembered::default()
+        ..PastRequest::default()
     };
-    let tail = Tail {
-        origin: Some(Origin { generation: 4_096, due: 4_000 }),
+    let extras = IdExtras {
+        first_version: Some(FirstVersion { generation: 4_096, due: 4_000 }),
         local: local(),
         ended: Some(receipt(3)),
         requests: vec![remembered],
@@ -212,7 +212,7 @@ fn values_of_every_table(golden: &mut Golden) {
             fingerprint: 0x0123_4567_89ab_cdef,
             created: at(1_000),
             visible_until: if stage == Stage::Ended { at(9_000) } else { Timestamp::MIN },
-            tail: if stage == Stage::Live { Tail::default() } else { tail.clone() },
+            extras: if stage == Stage::Live { IdExtras::default() } else { extras.clone() },
         };
         let name = format!("id-{stage:?}").to_lowercase();
         golden.value(&name, record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
@@ -286,8 +286,9 @@ fn conditions(golden: &mut Golden) {
     let traced = ("a".to_owned(), Trigger { traceparent, ..Trigger::default() });
     golden.value("trigger-traced", traced, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
     let remembered =
-        Remembered { request, kind: 19, receipt: Some(receipt(0)), fingerprint: 9, existed: true, asked_ms: 6_000 };
-    let tail = Tail { requests: vec![remembered.clone()], replacement: Some(Box::new(remembered)), ..Tail::default() };
+        PastRequest { request, kind: 19, receipt: Some(receipt(0)), fingerprint: 9, existed: true, applied_ms: 6_000 };
+    let extras =
+        IdExtras { requests: vec![remembered.clone()], replacement: Some(Box::new(remembered)), ..IdExtras::default() };
     let record = IdRecord {
         stage: Stage::Live,
         lane: LaneId::new(TopicId(7), Class::Low),
@@ -295,7 +296,7 @@ fn conditions(golden: &mut Golden) {
         fingerprint: 8,
         created: at(1_000),
         visible_until: Timestamp::MIN,
-        tail,
+        extras,
     };
     golden.value("id-replaced", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
@@ -349,7 +350,7 @@ fn control(golden: &mut Golden) {
         fingerprint: 8,
         created: at(1_000),
         visible_until: at(9_000),
-        tail: Tail { ended: Some(receipt(6)), restarted: true, ..Tail::default() },
+        extras: IdExtras { ended: Some(receipt(6)), restarted: true, ..IdExtras::default() },
     };
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }

@@ -1,9 +1,12 @@
-//! Keeps the counts of campaigns. Commands only collect their changes, and the entry writes each campaign's row once.
+//! Keeps the counts of campaigns. A campaign is the triggers of a topic with the same value in the label `campaign`.
 //!
-//! A trigger is counted if its row has [`in_campaign`](Trigger::in_campaign), so those of earlier feature levels never
-//! are. Completions read no trigger rows otherwise, so a counter for each topic tells whether it has such triggers.
+//! One entry often changes many triggers of one campaign. So commands only collect their changes, and the entry writes
+//! each campaign's row once, at its end.
+//!
+//! Only triggers with [`in_campaign`](Trigger::in_campaign) are counted, which feature levels below 4 never set.
+//! Finding the campaign costs a read of the trigger row, which a completion does not otherwise need. A counter for each
+//! topic lets topics without campaigns skip that read.
 
-use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::keys;
@@ -12,16 +15,17 @@ use crate::read::sparse;
 use crate::record::campaign::Campaign;
 use crate::record::{IdRecord, Stage, Trigger, corrupt, decode_campaign};
 use crate::reply::Outcome;
+use crate::state::cache::ApplyCache;
 use crate::state::trigger_state;
-use crate::store::{Read, StoreError};
-use crate::time::{Delay, Timestamp};
+use crate::store::{Read, StoreError, break_if};
+use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_4;
 
-use super::ApplyContext;
+use super::PartitionWriter;
 
 /// One of the counts of a [`Campaign`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Count {
+pub(super) enum CampaignCount {
     Waiting,
     Dead,
     Completed,
@@ -29,143 +33,185 @@ pub(super) enum Count {
     Cancelled,
 }
 
-impl Count {
-    /// Returns the count of the triggers that have ended with this outcome.
-    pub fn ended(outcome: Outcome) -> Count {
+impl CampaignCount {
+    /// Returns the count to which a trigger belongs after it has ended with this outcome.
+    pub fn after_outcome(outcome: Outcome) -> CampaignCount {
         match outcome {
-            Outcome::Completed => Count::Completed,
-            Outcome::DeadLettered => Count::Dropped,
-            _ => Count::Cancelled,
+            Outcome::Completed => CampaignCount::Completed,
+            Outcome::DeadLettered => CampaignCount::Dropped,
+            _ => CampaignCount::Cancelled,
         }
     }
 
-    fn of(self, campaign: &mut Campaign) -> &mut u64 {
+    fn field_in(self, campaign: &mut Campaign) -> &mut u64 {
         match self {
-            Count::Waiting => &mut campaign.waiting,
-            Count::Dead => &mut campaign.dead,
-            Count::Completed => &mut campaign.completed,
-            Count::Dropped => &mut campaign.dropped,
-            Count::Cancelled => &mut campaign.cancelled,
+            CampaignCount::Waiting => &mut campaign.waiting,
+            CampaignCount::Dead => &mut campaign.dead,
+            CampaignCount::Completed => &mut campaign.completed,
+            CampaignCount::Dropped => &mut campaign.dropped,
+            CampaignCount::Cancelled => &mut campaign.cancelled,
         }
     }
 }
 
 /// The move of one trigger between counts. `None` means outside the campaign.
-pub(super) struct Recount {
-    campaign: (TopicId, Rc<str>),
-    from: Option<Count>,
-    to: Option<Count>,
+struct CountChange {
+    campaign: CampaignId,
+    from: Option<CampaignCount>,
+    to: Option<CampaignCount>,
 }
 
-impl ApplyContext<'_, '_> {
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CampaignId {
+    topic: TopicId,
+    name: Rc<str>,
+}
+
+/// The changes to the counts of campaigns that the current entry has not written yet.
+#[derive(Default)]
+pub(super) struct CampaignChanges(Vec<CountChange>);
+
+impl CampaignChanges {
+    pub fn savepoint(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn rollback(&mut self, savepoint: usize) {
+        self.0.truncate(savepoint);
+    }
+
     /// Moves a trigger between the counts of its campaign, if it has one.
     #[inline]
-    pub(super) fn recount(&mut self, lane: LaneId, trigger: &Trigger, from: Option<Count>, to: Count) {
+    pub fn move_trigger(
+        &mut self,
+        cache: &mut ApplyCache,
+        lane: LaneId,
+        trigger: &Trigger,
+        from: Option<CampaignCount>,
+        to: CampaignCount,
+    ) {
         if let Some(name) = trigger.campaign() {
-            self.recount_in(lane.topic(), name, from, Some(to));
+            self.move_in_campaign(cache, lane.topic(), name, from, Some(to));
         }
     }
 
-    /// Like [`recount`](Self::recount), for a trigger whose row is about to be removed. In a topic without campaigns, it
-    /// reads nothing.
+    /// Like [`move_trigger`](Self::move_trigger), but reads the campaign from the trigger's row. Call it before that
+    /// row is removed.
     #[inline]
-    pub(super) fn recount_stored(&mut self, record: &IdRecord, to: Option<Count>) -> Result<(), StoreError> {
-        if self.cache.without_campaigns(record.lane.topic()) {
+    pub fn move_stored_trigger(
+        &mut self,
+        partition: &mut PartitionWriter<'_, '_>,
+        record: &IdRecord,
+        to: Option<CampaignCount>,
+    ) -> Result<(), StoreError> {
+        if !partition.cache.may_have_campaigns(record.lane.topic()) {
             return Ok(());
         }
-        let row = self.overlay.get(&keys::due(record.lane, record.position))?.ok_or_else(|| corrupt("trigger"))?;
+        let row = trigger_state::encoded_row(partition.overlay, record.lane, record.position)?;
         if let Some(name) = decode_campaign(&row)? {
-            let from = if record.stage == Stage::Dead { Count::Dead } else { Count::Waiting };
-            self.recount_in(record.lane.topic(), name, Some(from), to);
+            let from = if record.stage == Stage::Dead { CampaignCount::Dead } else { CampaignCount::Waiting };
+            self.move_in_campaign(partition.cache, record.lane.topic(), name, Some(from), to);
         }
         Ok(())
     }
 
-    /// Counts the successes of a run. The positions must be in order.
-    pub(super) fn recount_run(
+    /// Counts the successes of a run as completed. The positions must be in order.
+    pub fn complete_run(
         &mut self,
+        store: &dyn Read,
         lane: LaneId,
         positions: impl Iterator<Item = Position>,
     ) -> Result<(), StoreError> {
-        let ranges: Vec<_> = positions.map(|at| (keys::due(lane, at), keys::due(lane, at.next()))).collect();
-        sparse::visit(self.overlay, &ranges, |_, _, row| {
+        sparse::visit_triggers(store, lane, positions, |_, _, row| {
             if let Some(name) = decode_campaign(row)? {
-                push(&mut self.recounts, lane.topic(), name, Some(Count::Waiting), Some(Count::Completed));
+                self.push(lane.topic(), name, Some(CampaignCount::Waiting), Some(CampaignCount::Completed));
             }
             Ok(())
         })
     }
 
-    pub(super) fn recount_in(&mut self, topic: TopicId, name: &str, from: Option<Count>, to: Option<Count>) {
-        self.cache.record_campaigns(topic);
-        push(&mut self.recounts, topic, name, from, to);
+    /// Moves one trigger between the counts of the campaign with this name.
+    pub fn move_in_campaign(
+        &mut self,
+        cache: &mut ApplyCache,
+        topic: TopicId,
+        name: &str,
+        from: Option<CampaignCount>,
+        to: Option<CampaignCount>,
+    ) {
+        cache.record_campaigns(topic);
+        self.push(topic, name, from, to);
+    }
+
+    fn push(&mut self, topic: TopicId, name: &str, from: Option<CampaignCount>, to: Option<CampaignCount>) {
+        // Consecutive changes usually have the same campaign, so they share one allocation of its name.
+        let same_name = self.0.last().map(|last| &last.campaign.name).filter(|last| ***last == *name);
+        let name = same_name.map_or_else(|| name.into(), Rc::clone);
+        self.0.push(CountChange { campaign: CampaignId { topic, name }, from, to });
     }
 
     /// Writes the rows of the campaigns that this entry has changed.
-    pub(super) fn store_campaigns(&mut self) -> Result<(), StoreError> {
-        let mut recounts = std::mem::take(&mut self.recounts);
+    pub fn write(mut self, partition: &mut PartitionWriter<'_, '_>) -> Result<(), StoreError> {
         // The sort is stable, so a trigger enters a count before it leaves it.
-        recounts.sort_by(|one, other| one.campaign.cmp(&other.campaign));
-        recounts.chunk_by(|one, next| one.campaign == next.campaign).try_for_each(|own| self.store_campaign(own))
-    }
-
-    fn store_campaign(&mut self, recounts: &[Recount]) -> Result<(), StoreError> {
-        let (id, name) = &recounts[0].campaign;
-        let topic = self.topics.topic(*id).ok_or_else(|| corrupt("topic"))?;
-        let key = keys::campaign(&topic.namespace, &topic.name, name);
-        let stored = self.overlay.get(&key)?.map(|value| Campaign::from_value(&value)).transpose()?;
-        if let Some(until) = stored.and_then(|stored| stored.visible_until) {
-            self.overlay.delete(&keys::campaign_ended(Timestamp::from_millis(until), &key));
-        }
-        let new = Campaign { created: self.now.as_millis(), ..Campaign::default() };
-        let mut campaign = stored.filter(|stored| stored.is_visible(self.now)).unwrap_or(new);
-        let before = campaign.unfinished();
-        for recount in recounts {
-            for (count, change) in [(recount.from, -1), (recount.to, 1)] {
-                if let Some(count) = count.map(|count| count.of(&mut campaign)) {
-                    *count = count.saturating_add_signed(change);
-                }
-            }
-        }
-        if campaign.unfinished() != before {
-            self.overlay.add(&keys::in_campaigns(*id), campaign.unfinished().wrapping_sub(before) as i64);
-        }
-        if campaign.is_empty() {
-            self.overlay.delete(&key);
-            return Ok(());
-        }
-        campaign.visible_until = None;
-        if campaign.unfinished() == 0 {
-            let until = trigger_state::visible_until(self.now, topic.settings.retention_ms);
-            campaign.visible_until = Some(until.as_millis());
-            self.overlay.put(&keys::campaign_ended(until, &key), Vec::new());
-        }
-        self.overlay.put(&key, campaign.to_value());
-        Ok(())
-    }
-
-    /// Deletes up to `max` campaigns that are past their retention. Returns whether none is left.
-    pub(super) fn sweep_campaigns(&mut self, max: usize) -> Result<bool, StoreError> {
-        let mut passed = Vec::new();
-        if self.level >= LEVEL_0_4 {
-            let end = keys::campaign_ended(self.now.after(Delay::from_millis(1)), &[]);
-            self.overlay.scan(&[keys::CAMPAIGN_ENDED], &end, &mut |key, _| {
-                passed.push(key.to_vec());
-                if passed.len() == max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
-        }
-        for key in &passed {
-            let (_, campaign) = keys::campaign_ended_fields(key).ok_or_else(|| corrupt("expiry of a campaign"))?;
-            self.overlay.delete(campaign);
-            self.overlay.delete(key);
-        }
-        Ok(passed.len() < max)
+        self.0.sort_by(|one, other| one.campaign.cmp(&other.campaign));
+        self.0
+            .chunk_by(|one, next| one.campaign == next.campaign)
+            .try_for_each(|changes| store_campaign(partition, changes))
     }
 }
 
-/// Appends a recount. Neighbours usually have the same campaign, and then share its name.
-fn push(recounts: &mut Vec<Recount>, topic: TopicId, name: &str, from: Option<Count>, to: Option<Count>) {
-    let last = recounts.last().map(|last| &last.campaign.1).filter(|last| ***last == *name);
-    let campaign = (topic, last.map_or_else(|| name.into(), Rc::clone));
-    recounts.push(Recount { campaign, from, to });
+/// Applies the changes of one campaign to its row. Its retention begins when its last trigger has ended.
+fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChange]) -> Result<(), StoreError> {
+    let CampaignId { topic: topic_id, name } = &changes[0].campaign;
+    let topic = partition.topics.topic(*topic_id).ok_or_else(|| corrupt("topic"))?;
+    let key = keys::campaign(&topic.namespace, &topic.name, name);
+    let stored = partition.overlay.get(&key)?.map(|value| Campaign::from_value(&value)).transpose()?;
+    if let Some(until) = stored.and_then(|stored| stored.visible_until) {
+        partition.overlay.delete(&keys::campaign_expiry(Timestamp::from_millis(until), &key));
+    }
+    let new_campaign = Campaign { created: partition.now.as_millis(), ..Campaign::default() };
+    let mut campaign = stored.filter(|stored| stored.is_visible(partition.now)).unwrap_or(new_campaign);
+    let unfinished_before = campaign.unfinished();
+    for change in changes {
+        for (count, delta) in [(change.from, -1), (change.to, 1)] {
+            if let Some(count) = count.map(|count| count.field_in(&mut campaign)) {
+                *count = count.saturating_add_signed(delta);
+            }
+        }
+    }
+    if campaign.unfinished() != unfinished_before {
+        partition
+            .overlay
+            .add(&keys::in_campaigns_counter(*topic_id), campaign.unfinished().wrapping_sub(unfinished_before) as i64);
+    }
+    if campaign.is_empty() {
+        partition.overlay.delete(&key);
+        return Ok(());
+    }
+    campaign.visible_until = None;
+    if campaign.unfinished() == 0 {
+        let until = trigger_state::visible_until(partition.now, topic.settings.retention_ms);
+        campaign.visible_until = Some(until.as_millis());
+        partition.overlay.put(&keys::campaign_expiry(until, &key), Vec::new());
+    }
+    partition.overlay.put(&key, campaign.to_value());
+    Ok(())
+}
+
+/// Deletes up to `max` campaigns that are past their retention. Returns whether none is left.
+pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
+    let mut expired_keys = Vec::new();
+    if partition.level >= LEVEL_0_4 {
+        let end = keys::campaign_expiry(partition.now.next(), &[]);
+        partition.overlay.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
+            expired_keys.push(key.to_vec());
+            break_if(expired_keys.len() == max)
+        })?;
+    }
+    for key in &expired_keys {
+        let (_, campaign) = keys::campaign_expiry_fields(key).ok_or_else(|| corrupt("expiry of a campaign"))?;
+        partition.overlay.delete(campaign);
+        partition.overlay.delete(key);
+    }
+    Ok(expired_keys.len() < max)
 }

@@ -1,7 +1,9 @@
 //! Validates the fields of commands. The server validates requests first, but apply does not rely on that.
+//!
+//! Most functions are named for the field that they validate, as in `check::namespace`. `level` is the feature level in
+//! force, and a constant such as `LEVEL_0_2` is the level that release 0.2.0 introduced.
 
-use crate::command::sealed;
-use crate::command::{Label, Links, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
+use crate::command::{Label, Links, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When, sealed};
 use crate::lane::Class;
 use crate::reply::Refusal;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
@@ -12,42 +14,46 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
 
-fn require(holds: bool, field: &'static str, expected: &'static str) -> Result<(), Refusal> {
-    if holds { Ok(()) } else { Err(Refusal::Invalid { field, expected }) }
+fn require(is_valid: bool, field: &'static str, expected: &'static str) -> Result<(), Refusal> {
+    if is_valid { Ok(()) } else { Err(Refusal::Invalid { field, expected }) }
 }
 
-fn chars_within(text: &str, max: usize) -> bool {
+fn has_at_most_chars(text: &str, max: usize) -> bool {
     text.len() <= max || text.chars().count() <= max
 }
 
 /// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     names(&command.namespace, &command.id, &command.topic)?;
-    let payload = if level < LEVEL_0_2 { command.payload.len() } else { sealed::plain_len(&command.payload) };
-    sizes(&command.shard_key, payload, command.labels.len())?;
+    let payload_bytes = if level < LEVEL_0_2 { command.payload.len() } else { sealed::plain_len(&command.payload) };
+    sizes(&command.shard_key, payload_bytes, command.labels.len())?;
     labels(&command.labels)?;
-    let class = Class::first_attempt(command.priority)
+    let class = Class::from_priority(command.priority)
         .ok_or(Refusal::Invalid { field: "priority", expected: "high, normal or low" })?;
     if let Some(policy) = &command.retry {
         retry(policy, true)?;
     }
-    let skip = command.skip_when_later_ms;
-    require(skip == 0 || (1_000..=30 * DAY_MS).contains(&skip), "late.skip_when_later_than", "1 s..30 d")?;
+    let lateness_max_ms = command.skip_when_later_ms;
+    require(
+        lateness_max_ms == 0 || (1_000..=30 * DAY_MS).contains(&lateness_max_ms),
+        "late.skip_when_later_than",
+        "1 s..30 d",
+    )?;
     local(command.local.as_ref())?;
     traceparent(&command.traceparent)?;
-    if let Some(given) = command.links.as_deref().filter(|_| level >= LEVEL_0_4) {
-        links(&command.id, given)?;
+    if let Some(requested_links) = command.links.as_deref().filter(|_| level >= LEVEL_0_4) {
+        links(&command.id, requested_links)?;
     }
     Ok((class, when(command.when)?))
 }
 
-pub(super) fn names(tenant: &str, id: &str, topic: &str) -> Result<(), Refusal> {
-    namespace(tenant)?;
-    id_form("id", id)?;
+pub(super) fn names(namespace_name: &str, id: &str, topic: &str) -> Result<(), Refusal> {
+    namespace(namespace_name)?;
+    id_syntax("id", id)?;
     topic_name(topic)
 }
 
-fn id_form(field: &'static str, id: &str) -> Result<(), Refusal> {
+fn id_syntax(field: &'static str, id: &str) -> Result<(), Refusal> {
     let printable = id.bytes().all(|byte| byte.is_ascii_graphic());
     require((1..=128).contains(&id.len()) && printable, field, "1..128 printable ASCII characters without spaces")
 }
@@ -55,9 +61,9 @@ fn id_form(field: &'static str, id: &str) -> Result<(), Refusal> {
 fn links(own_id: &str, links: &Links) -> Result<(), Refusal> {
     let ids = &links.depends_on;
     require(ids.len() <= Links::DEPENDENCIES_MAX, "depends_on", "at most 32 ids")?;
-    for (at, id) in ids.iter().enumerate() {
-        id_form("depends_on", id)?;
-        require(id != own_id && !ids[..at].contains(id), "depends_on", "ids of other triggers, each once")?;
+    for (index, id) in ids.iter().enumerate() {
+        id_syntax("depends_on", id)?;
+        require(id != own_id && !ids[..index].contains(id), "depends_on", "ids of other triggers, each once")?;
     }
     require(
         !links.ignore_failed_dependencies || !ids.is_empty(),
@@ -65,11 +71,11 @@ fn links(own_id: &str, links: &Links) -> Result<(), Refusal> {
         "only with depends_on",
     )?;
     if !links.parent.is_empty() {
-        id_form("parent", &links.parent)?;
+        id_syntax("parent", &links.parent)?;
         require(links.parent != own_id, "parent", "the id of another trigger")?;
     }
     let Some(concurrency) = &links.concurrency else { return Ok(()) };
-    id_form("concurrency.key", &concurrency.key)?;
+    id_syntax("concurrency.key", &concurrency.key)?;
     require((1..=Links::KEY_LIMIT_MAX).contains(&concurrency.limit), "concurrency.limit", "1..100")
 }
 
@@ -77,10 +83,10 @@ pub(super) fn output(output: &[u8]) -> Result<(), Refusal> {
     require(sealed::plain_len(output) <= 64 << 10, "output", "at most 64 KiB")
 }
 
-pub(super) fn sizes(shard_key: &str, payload_bytes: usize, labels: usize) -> Result<(), Refusal> {
+pub(super) fn sizes(shard_key: &str, payload_bytes: usize, label_count: usize) -> Result<(), Refusal> {
     require(shard_key.len() <= 128, "shard_key", "at most 128 bytes")?;
     require(payload_bytes <= 64 << 10, "payload", "at most 64 KiB")?;
-    require(labels <= 16, "labels", "at most 16")
+    require(label_count <= 16, "labels", "at most 16")
 }
 
 pub(super) fn traceparent(text: &str) -> Result<(), Refusal> {
@@ -92,8 +98,8 @@ pub(super) fn when(when: Option<When>) -> Result<When, Refusal> {
 }
 
 pub(super) fn local(local: Option<&LocalTime>) -> Result<(), Refusal> {
-    let short = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
-    require(local.is_none_or(short), "when.local", "at most 64 characters in each field")
+    let is_short = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
+    require(local.is_none_or(is_short), "when.local", "at most 64 characters in each field")
 }
 
 pub(super) fn namespace(namespace: &str) -> Result<(), Refusal> {
@@ -107,28 +113,32 @@ pub(super) fn topic_name(topic: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn is_label(key: &str, value: &str) -> bool {
-    !key.is_empty() && chars_within(key, 63) && chars_within(value, 255)
+    !key.is_empty() && has_at_most_chars(key, 63) && has_at_most_chars(value, 255)
 }
 
 fn labels(labels: &[Label]) -> Result<(), Refusal> {
-    let whole = |label: &Label| is_label(&label.key, &label.value);
-    require(labels.iter().all(whole), "labels", "keys of 1..63 and values of 0..255 characters")?;
+    let is_valid = |label: &Label| is_label(&label.key, &label.value);
+    require(labels.iter().all(is_valid), "labels", "keys of 1..63 and values of 0..255 characters")?;
     require(labels.is_sorted_by(|one, next| one.key < next.key), "labels", "each key once, in order")
 }
 
-/// Validates a retry policy. If `partial`, a field may be 0, which means the topic's value.
-pub(super) fn retry(policy: &RetryPolicy, partial: bool) -> Result<(), Refusal> {
-    let open = |value: u64| partial && value == 0;
+/// Validates a retry policy. If `may_inherit`, a field may be 0, which means the topic's value.
+pub(super) fn retry(policy: &RetryPolicy, may_inherit: bool) -> Result<(), Refusal> {
+    let is_inherited = |value: u64| may_inherit && value == 0;
     let attempts = policy.max_attempts;
-    require(open(attempts.into()) || (1..=100).contains(&attempts), "retry.max_attempts", "1..100")?;
+    require(is_inherited(attempts.into()) || (1..=100).contains(&attempts), "retry.max_attempts", "1..100")?;
     let initial = policy.initial_backoff_ms;
-    require(open(initial) || (1..=HOUR_MS).contains(&initial), "retry.initial_backoff", "1 ms..1 h")?;
+    require(is_inherited(initial) || (1..=HOUR_MS).contains(&initial), "retry.initial_backoff", "1 ms..1 h")?;
     let max = policy.max_backoff_ms;
-    require(open(max) || (1..=DAY_MS).contains(&max), "retry.max_backoff", "1 ms..24 h")?;
+    require(is_inherited(max) || (1..=DAY_MS).contains(&max), "retry.max_backoff", "1 ms..24 h")?;
     let multiplier = policy.multiplier_percent;
-    require(open(multiplier.into()) || (100..=1_000).contains(&multiplier), "retry.multiplier_percent", "100..1000")?;
+    require(
+        is_inherited(multiplier.into()) || (100..=1_000).contains(&multiplier),
+        "retry.multiplier_percent",
+        "100..1000",
+    )?;
     let jitter = policy.jitter_percent_plus_one;
-    require(open(jitter.into()) || (1..=101).contains(&jitter), "retry.jitter_percent", "0..100")
+    require(is_inherited(jitter.into()) || (1..=101).contains(&jitter), "retry.jitter_percent", "0..100")
 }
 
 pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
@@ -142,6 +152,7 @@ pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
     require((1_000..=400 * DAY_MS).contains(&settings.retention_ms), "limits.retention", "1 s..400 d")
 }
 
+/// Validates the part of an outcome that identifies its delivery and its executor.
 pub(super) fn report(report: Option<Report>) -> Result<Report, Refusal> {
     let report = report.ok_or(Refusal::Invalid { field: "report", expected: "present" })?;
     require(report.attempt >= 1, "attempt", "counted from 1")?;
@@ -150,7 +161,7 @@ pub(super) fn report(report: Option<Report>) -> Result<Report, Refusal> {
 }
 
 pub(super) fn executor(name: &str) -> Result<(), Refusal> {
-    require(chars_within(name, 128), "executor", "at most 128 characters")
+    require(has_at_most_chars(name, 128), "executor", "at most 128 characters")
 }
 
 pub(super) fn retry_after(retry_after_ms: u64) -> Result<(), Refusal> {
@@ -158,7 +169,7 @@ pub(super) fn retry_after(retry_after_ms: u64) -> Result<(), Refusal> {
 }
 
 /// Truncates an error text to the stored length.
-pub(super) fn kept_error(mut error: String) -> String {
+pub(super) fn truncate_error(mut error: String) -> String {
     if let Some((end, _)) = error.char_indices().nth(ERROR_CHARS_MAX) {
         error.truncate(end);
     }

@@ -8,12 +8,14 @@ use bytes::Bytes;
 use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
-use crate::machine::{ApplyContext, Stop};
 use crate::record::encode_erased;
-use crate::reply::{Effect, Refusal, Reply};
+use crate::reply::{Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_4;
+
+use super::triggers::redact::{redact, stored_payload};
+use super::{ApplyContext, CommandError};
 
 /// A business domain, or several composed into one.
 ///
@@ -34,10 +36,10 @@ pub trait Domain: Send + Sync + 'static {
         self.apply(cx, namespace, body).map(|_| ())
     }
 
-    /// Calls `call` with each domain key that the command is expected to read, so that the rows can be prefetched in
-    /// one batch. This affects only performance.
-    fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
-        let _ = (namespace, body, call);
+    /// Calls `visit_key` with each domain key that the command is expected to read, so that the rows can be prefetched
+    /// in one batch. This affects only performance.
+    fn reads(&self, namespace: &str, body: &Bytes, visit_key: &mut dyn FnMut(Vec<u8>)) {
+        let _ = (namespace, body, visit_key);
     }
 
     /// Called atomically when any trigger becomes a dead letter, including triggers that the domain did not schedule.
@@ -75,6 +77,10 @@ impl Domain for NoDomain {
     }
 }
 
+/// The result of a scheduler command that a domain has issued. The outer error halts the replica. The inner one is a
+/// rejection, which the domain may handle.
+pub type CommandResult = Result<Result<Reply, Refusal>, DomainError>;
+
 /// A domain's access to rows and triggers while it applies one command.
 pub struct DomainContext<'c, 's, 'o> {
     context: &'c mut ApplyContext<'s, 'o>,
@@ -87,29 +93,29 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
 
     /// Returns the replicated time, which is the time of the entry.
     pub fn now(&self) -> Timestamp {
-        self.context.now
+        self.context.partition.now
     }
 
     /// Returns the log index of the entry.
     pub fn index(&self) -> u64 {
-        self.context.index
+        self.context.partition.index
     }
 
     /// Returns the feature level in force. Changes of behaviour must depend on this, never on the build
     /// ([`crate::upgrade`]).
     pub fn level(&self) -> u32 {
-        self.context.level
+        self.context.partition.level
     }
 
     /// Returns the command's current generation number, which is unique in the partition.
     pub fn generation(&self) -> Generation {
-        self.context.generation()
+        self.context.partition.generation()
     }
 
     /// Reads a domain row, including the writes of earlier commands.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
-        own(key)?;
-        Ok(self.context.overlay.get(key)?)
+        require_domain_key(key)?;
+        Ok(self.context.partition.overlay.get(key)?)
     }
 
     /// Visits the domain rows with `from <= key < to`, in order, until the visitor breaks.
@@ -120,28 +126,28 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), DomainError> {
-        own(from)?;
-        Ok(self.context.overlay.scan(from, to, visit)?)
+        require_domain_key(from)?;
+        Ok(self.context.partition.overlay.scan(from, to, visit)?)
     }
 
     /// Writes a domain row.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), DomainError> {
-        own(key)?;
-        self.context.overlay.put(key, value);
+        require_domain_key(key)?;
+        self.context.partition.overlay.put(key, value);
         Ok(())
     }
 
     /// Deletes a domain row.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
-        own(key)?;
-        self.context.overlay.delete(key);
+        require_domain_key(key)?;
+        self.context.partition.overlay.delete(key);
         Ok(())
     }
 
     /// Adds to a domain counter: a little-endian `i64` that is zero when absent ([`crate::overlay::decode_counter`]).
     pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
-        own(key)?;
-        self.context.overlay.add(key, delta);
+        require_domain_key(key)?;
+        self.context.partition.overlay.add(key, delta);
         Ok(())
     }
 
@@ -149,105 +155,105 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// ([`crate::read::erasure`]). Does nothing below feature level 4.
     pub fn erased(&mut self) {
         if self.level() >= LEVEL_0_4 {
-            self.context.overlay.put(&keys::erased(self.context.index), encode_erased(self.context.now));
+            let key = keys::erased(self.index());
+            let value = encode_erased(self.now());
+            self.context.partition.overlay.put(&key, value);
         }
     }
 
     /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
     /// a trigger's id.
     pub fn changed(&mut self, namespace: &str, id: &str) {
-        self.context.effect(Effect::Changed { namespace: namespace.into(), id: id.to_owned() });
+        self.context.partition.notify_watchers(namespace, id);
     }
 
     /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention
     /// has passed.
     pub fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
-        Ok(self.context.has_ended(namespace, id)?)
+        Ok(self.context.partition.has_ended(namespace, id)?)
     }
 
     /// Schedules a trigger, as the Schedule command does.
-    pub fn schedule(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
+    pub fn schedule(&mut self, command: Schedule) -> CommandResult {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
-        if !self.context.take_place() {
-            return Ok(Err(no_place()));
-        }
-        answer(self.context.schedule(command, hash))
+        self.with_next_generation(|context| context.schedule(command, hash))
     }
 
     /// Like [`schedule`](Self::schedule), for an id that contains a [`generation`](Self::generation) of the current
     /// command. No older trigger can have such an id, so the store lookup is skipped.
-    pub fn schedule_numbered(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
+    pub fn schedule_numbered(&mut self, command: Schedule) -> CommandResult {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
-        if !self.context.take_place() {
-            return Ok(Err(no_place()));
-        }
-        answer(self.context.schedule_numbered(command, hash))
+        self.with_next_generation(|context| context.schedule_numbered(command, hash))
     }
 
     /// Replaces a trigger that has not fired. It never creates one.
-    pub fn replace(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
-        if !self.context.take_place() {
-            return Ok(Err(no_place()));
-        }
-        answer(self.context.replace(command))
+    pub fn replace(&mut self, command: Schedule) -> CommandResult {
+        self.with_next_generation(|context| context.replace(command))
     }
 
     /// Cancels a trigger, as the Cancel command does.
-    pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.context.cancel(command))
+    pub fn cancel(&mut self, command: Cancel) -> CommandResult {
+        into_command_result(self.context.cancel(command))
     }
 
     /// Aborts a trigger, as the Abort command does.
-    pub fn abort(&mut self, command: Abort) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.context.abort(command))
+    pub fn abort(&mut self, command: Abort) -> CommandResult {
+        into_command_result(self.context.abort(command))
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.
     pub fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
-        Ok(self.context.is_dead_letter(namespace, id)?)
+        Ok(self.context.partition.is_dead_letter(namespace, id)?)
     }
 
     /// Drops a dead letter, as the Drop command does.
-    pub fn drop_dead_letter(&mut self, command: Drop) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.context.drop_dead(command))
+    pub fn drop_dead_letter(&mut self, command: Drop) -> CommandResult {
+        into_command_result(self.context.drop_dead_letter(command))
     }
 
     /// Returns the payload of a trigger, for as long as it is stored.
     pub fn payload(&self, namespace: &str, id: &str) -> Result<Option<Bytes>, DomainError> {
-        Ok(self.context.payload(namespace, id)?)
+        Ok(stored_payload(self.context.partition, namespace, id)?)
     }
 
     /// Replaces the stored payload of a trigger and clears its last error, and returns whether that changed anything.
     /// A delivery that the leader has read already keeps the old payload.
     pub fn redact(&mut self, namespace: &str, id: &str, payload: Bytes) -> Result<bool, DomainError> {
-        Ok(self.context.redact(namespace, id, payload)?)
+        Ok(redact(self.context.partition, namespace, id, payload)?)
     }
 
     /// Changes the due time of a trigger, as the Reschedule command does.
-    pub fn reschedule(&mut self, command: Reschedule) -> Result<Result<Reply, Refusal>, DomainError> {
-        if !self.context.take_place() {
-            return Ok(Err(no_place()));
+    pub fn reschedule(&mut self, command: Reschedule) -> CommandResult {
+        self.with_next_generation(|context| context.reschedule(command))
+    }
+
+    /// Runs a command that needs a generation of its own. Rejects it if the entry has none left.
+    fn with_next_generation(
+        &mut self,
+        command: impl FnOnce(&mut ApplyContext<'s, 'o>) -> Result<Reply, CommandError>,
+    ) -> CommandResult {
+        if !self.context.partition.next_generation() {
+            return Ok(Err(Refusal::Invalid {
+                field: "entry",
+                expected: "fewer triggers scheduled by business commands",
+            }));
         }
-        answer(self.context.reschedule(command))
+        into_command_result(command(self.context))
     }
 }
 
-fn no_place() -> Refusal {
-    Refusal::Invalid { field: "entry", expected: "fewer triggers scheduled by business commands" }
-}
-
 /// Checks that a key belongs to the domains and not to the scheduler's tables.
-fn own(key: &[u8]) -> Result<(), DomainError> {
+fn require_domain_key(key: &[u8]) -> Result<(), DomainError> {
     match key.first() {
         Some(&tag) if tag >= keys::DOMAIN_FIRST => Ok(()),
         tag => Err(DomainError::Halt(format!("a business domain used the reserved table tag {tag:?}"))),
     }
 }
 
-fn answer(result: Result<Reply, Stop>) -> Result<Result<Reply, Refusal>, DomainError> {
+fn into_command_result(result: Result<Reply, CommandError>) -> CommandResult {
     match result {
         Ok(reply) => Ok(Ok(reply)),
-        Err(Stop::Refused(refusal)) => Ok(Err(*refusal)),
-        Err(Stop::Halt(reason)) => Err(DomainError::Halt(reason)),
+        Err(CommandError::Refused(refusal)) => Ok(Err(*refusal)),
+        Err(CommandError::Halt(reason)) => Err(DomainError::Halt(reason)),
     }
 }

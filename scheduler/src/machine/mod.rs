@@ -2,16 +2,17 @@
 //!
 //! For any input bytes, an entry is either applied or halts the replica with a reason. It is never skipped.
 //!
-//! This file decodes an entry and routes its commands. `context` has the state and helpers that commands share, `check`
-//! validates their fields, and `idempotency` detects duplicate requests. `sweep` and `prune` delete expired rows. The
-//! commands are in `triggers`, `topics` and `run`. `links` blocks and unblocks triggers, `campaigns` counts them,
-//! [`retry`] computes the backoff, and [`domain`] calls the businesses.
+//! This file decodes an entry and routes its commands. `context` shows which code may change which state, and `writer`
+//! changes the rows. `check` validates the fields of commands, and `idempotency` detects duplicate requests. `sweep`
+//! and `prune` delete expired rows. The commands are in `triggers`, `topics`, `lanes` and `run`. `links` blocks and
+//! unblocks triggers, `campaigns` counts them, [`retry`] computes the backoff, and [`domain`] calls the businesses.
 
 mod campaigns;
 mod check;
 mod context;
 pub mod domain;
 pub(crate) mod idempotency;
+mod lanes;
 mod links;
 mod prune;
 pub mod retry;
@@ -19,6 +20,7 @@ mod run;
 mod sweep;
 mod topics;
 mod triggers;
+mod writer;
 
 use bytes::Bytes;
 use prost::Message;
@@ -26,27 +28,33 @@ use prost::Message;
 use crate::command::{Cancel, Command, Kind, Report, Reschedule, RunNow};
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
-use crate::machine::domain::{Domain, DomainContext, DomainError, NoDomain};
 use crate::overlay::Overlay;
 use crate::planted;
 use crate::read::erasure;
 use crate::record::{Meta, encode_erased, encode_fired};
 use crate::reply::{Effect, Fired, Outcome, Refusal, Reply};
-use crate::state::cache::Cache;
+use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, build_level, is_next_release};
 
+use context::ApplyContext;
+use domain::{Domain, DomainContext, DomainError, NoDomain};
+use lanes::{clear_completed, raise_floor, release_lane};
+use topics::delete::delete_topic;
+use topics::settings::{set_namespace, set_pause, set_topic};
+use topics::share::set_share;
+use triggers::fast_path::SimpleSchedule;
+use writer::PartitionWriter;
+
 pub use crate::time::HORIZON;
 pub use crate::upgrade::FEATURE_LEVEL;
-pub(crate) use context::ApplyContext;
 pub use idempotency::remembers_request;
 pub(crate) use topics::limits::topic_numbers_max;
 pub use topics::limits::{
     NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX, check_new_topic,
 };
-use triggers::fast_path::Plain;
 
 /// How long the reply to a request id is remembered, counted from the time in the id.
 pub const REQUEST_WINDOW: Delay = Delay::from_days(1);
@@ -63,10 +71,10 @@ const TIME_END: Timestamp = Timestamp::from_millis(253_402_300_800_000);
 pub struct Machine<D: Domain = NoDomain> {
     domain: D,
     /// The highest feature level that it applies.
-    build: u32,
+    supported_level: u32,
     meta: Meta,
     topics: Topics,
-    cache: Cache,
+    cache: ApplyCache,
 }
 
 /// The result of applying one entry, apart from the writes in the overlay.
@@ -80,7 +88,8 @@ pub struct Applied {
     pub replies: Vec<Reply>,
     /// In the order in which they happened. They are not replicated, and only point readers to what changed.
     pub effects: Vec<Effect>,
-    /// Whether the sweep or the moves of linked triggers are unfinished. Further entries continue them, even empty ones.
+    /// Whether the sweep or the moves of linked triggers are unfinished. Further entries continue them, even empty
+    /// ones.
     pub owed: bool,
 }
 
@@ -105,30 +114,35 @@ struct Framed {
     level: u32,
 }
 
-/// A command of an entry.
-enum Decoded<'a> {
-    Plain(Plain<'a>),
+/// A command of an entry, decoded for the fast path of simple Schedules or for the general path.
+enum DecodedCommand<'a> {
+    Fast(SimpleSchedule<'a>),
     General(Command),
 }
 
 /// The reason why a command was not applied.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum CommandError {
     /// A rejection, which becomes the command's reply. Boxed, because it is large and rare.
     Refused(Box<Refusal>),
     /// The replica must stop.
     Halt(String),
 }
 
-impl From<Refusal> for Stop {
+/// Returns the rejection of an invalid field. `expected` describes its valid values.
+fn invalid(field: &'static str, expected: &'static str) -> CommandError {
+    Refusal::Invalid { field, expected }.into()
+}
+
+impl From<Refusal> for CommandError {
     fn from(refusal: Refusal) -> Self {
-        Stop::Refused(Box::new(refusal))
+        CommandError::Refused(Box::new(refusal))
     }
 }
 
-impl From<StoreError> for Stop {
+impl From<StoreError> for CommandError {
     fn from(error: StoreError) -> Self {
-        Stop::Halt(error.to_string())
+        CommandError::Halt(error.to_string())
     }
 }
 
@@ -140,7 +154,13 @@ impl<D: Domain> Machine<D> {
 
     /// Like [`Machine::new`], but acts as a build with this feature level. For tests of clusters with mixed versions.
     pub fn of_build(domain: D, level: u32) -> Self {
-        Machine { domain, build: level, meta: Meta::first(), topics: Topics::default(), cache: Cache::default() }
+        Machine {
+            domain,
+            supported_level: level,
+            meta: Meta::first(),
+            topics: Topics::default(),
+            cache: ApplyCache::default(),
+        }
     }
 
     /// Creates the machine of a partition from its rows.
@@ -154,13 +174,15 @@ impl<D: Domain> Machine<D> {
     /// need a higher feature level than this build supports.
     pub fn restored(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         let meta = crate::read::status(store)?;
-        if meta.feature_level > self.build {
-            let (rows, build) = (meta.feature_level, self.build);
-            return Err(StoreError(format!("the rows need feature level {rows}, this build has {build}")));
+        if meta.feature_level > self.supported_level {
+            return Err(StoreError(format!(
+                "the rows need feature level {}, this build has {}",
+                meta.feature_level, self.supported_level
+            )));
         }
         self.meta = meta;
         self.topics = Topics::load(store)?;
-        self.cache = Cache::load(store, meta.watermark())?;
+        self.cache = ApplyCache::load(store, meta.watermark())?;
         Ok(())
     }
 
@@ -202,89 +224,63 @@ impl<D: Domain> Machine<D> {
 
     fn apply_entry(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, String> {
         let entry = Framed::decode(entry).map_err(undecodable)?;
-        let mut commands = Vec::with_capacity(entry.commands.len());
-        for bytes in &entry.commands {
-            commands.push(match Plain::parse(bytes) {
-                Some(plain) => Decoded::Plain(plain),
-                None => Decoded::General(Command::decode(bytes.clone()).map_err(undecodable)?),
-            });
-        }
-        let before = self.meta;
-        let now = self.admit(index, &entry)?;
+        let commands = decode_commands(&entry)?;
+        let old_watermark = self.meta.watermark();
+        let now = self.validate_entry(index, &entry)?;
+        self.advance(index, now, entry.level, overlay).map_err(halt_reason)?;
+        self.cache.ids.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
+        let hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(halt_reason)?;
+
+        let level = self.level();
+        let mut effects = Vec::new();
+        let mut partition =
+            PartitionWriter::new(overlay, &mut self.topics, &mut self.cache, &mut effects, now, index, level);
+        sweep::continue_sweep(&mut partition, &mut self.meta, old_watermark, commands.len()).map_err(halt_reason)?;
+        let mut context = ApplyContext::new(&mut partition);
+        let replies = apply_commands(&self.domain, &mut context, &entry, commands, hashes)?;
+        context.run_follow_ups(&mut self.meta).map_err(halt_reason)?;
+        context.campaigns.write(context.partition).map_err(halt_reason)?;
+
+        self.topics.commit();
+        overlay.put(&keys::meta(), self.meta.to_value());
+        let owed = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
+        Ok(Applied { index, watermark: now, level, replies, effects, owed })
+    }
+
+    /// Advances the applied index, the watermark and the feature level to those of an entry. This fires what is due.
+    fn advance(
+        &mut self,
+        index: u64,
+        now: Timestamp,
+        entry_level: u32,
+        overlay: &mut Overlay<'_>,
+    ) -> Result<(), StoreError> {
+        let old_meta = self.meta;
         self.meta.watermark_ms = now.as_millis();
         self.meta.applied = index;
-        self.meta.feature_level = before.feature_level.max(entry.level);
-        if now > before.watermark() || before.applied == 0 {
-            overlay.put(&keys::fired(now), encode_fired(index));
+        self.meta.feature_level = old_meta.feature_level.max(entry_level);
+        if now > old_meta.watermark() || old_meta.applied == 0 {
+            overlay.put(&keys::fire_record(now), encode_fired(index));
             self.cache.record_firing(Fired { time: now, index });
         }
-        // Earlier levels did not record their erasures.
-        if (before.feature_level + 1..=entry.level).contains(&LEVEL_0_4)
-            && erasure::is_possible(&*overlay).map_err(|error| error.to_string())?
-        {
+        // Lower levels did not record their erasures, so the entry that reaches level 4 counts as one.
+        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::is_possible(&*overlay)? {
             overlay.put(&keys::erased(index), encode_erased(now));
         }
         if is_next_release() {
-            next_level(self.level(), index, overlay);
+            apply_test_level(self.level(), index, overlay);
         }
-        let mut applied = Applied {
-            index,
-            watermark: now,
-            level: self.level(),
-            replies: Vec::with_capacity(entry.commands.len()),
-            ..Applied::default()
-        };
-        self.cache.ids.applying(entry.commands.len(), &*overlay).map_err(|error| error.to_string())?;
-        let hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(|error| error.to_string())?;
-        let level = self.level();
-        let mut context =
-            ApplyContext::new(overlay, &mut self.topics, &mut self.cache, &mut applied.effects, now, index, level);
-        let count = entry.commands.len();
-        context.sweep(&mut self.meta, before.watermark(), count).map_err(|error| error.to_string())?;
-        for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
-            context.begin(count - number - 1);
-            let command = match command {
-                Decoded::General(command) => command,
-                Decoded::Plain(plain) => {
-                    if let Some(reply) = context.schedule_plain(&plain) {
-                        applied.replies.push(reply);
-                        continue;
-                    }
-                    Command::decode(entry.commands[number].clone()).map_err(undecodable)?
-                }
-            };
-            let Some(kind) = command.kind else {
-                return Err(format!("command {number} is of a kind this build does not know"));
-            };
-            let savepoint = context.savepoint();
-            let reply = match run(&self.domain, &mut context, kind, hash) {
-                Ok(reply) => {
-                    context.release(savepoint);
-                    reply
-                }
-                Err(Stop::Refused(refusal)) => {
-                    context.rollback(savepoint);
-                    Reply::Refused(*refusal)
-                }
-                Err(Stop::Halt(reason)) => return Err(format!("command {number}: {reason}")),
-            };
-            applied.replies.push(reply);
-        }
-        context.follow_up(&mut self.meta).map_err(|error| error.to_string())?;
-        context.store_campaigns().map_err(|error| error.to_string())?;
-        applied.owed = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
-        self.topics.settle();
-        overlay.put(&keys::meta(), self.meta.to_value());
-        Ok(applied)
+        Ok(())
     }
 
     /// Validates the parts of an entry that do not depend on rows, before anything is written. Returns the entry's
     /// time.
-    fn admit(&self, index: u64, entry: &Framed) -> Result<Timestamp, String> {
-        let (applied, watermark) = (self.meta.applied, self.meta.watermark());
+    fn validate_entry(&self, index: u64, entry: &Framed) -> Result<Timestamp, String> {
+        let applied = self.meta.applied;
+        let watermark = self.meta.watermark();
         let now = planted::now(Timestamp::from_millis(entry.time));
-        if entry.level > self.build {
-            return Err(format!("entry needs feature level {}, this build has {}", entry.level, self.build));
+        if entry.level > self.supported_level {
+            return Err(format!("entry needs feature level {}, this build has {}", entry.level, self.supported_level));
         }
         if index <= applied || index >= 1 << 52 {
             return Err(format!("entry has index {index}, after {applied}"));
@@ -303,12 +299,58 @@ impl<D: Domain> Machine<D> {
     }
 }
 
+fn decode_commands(entry: &Framed) -> Result<Vec<DecodedCommand<'_>>, String> {
+    let mut commands = Vec::with_capacity(entry.commands.len());
+    for bytes in &entry.commands {
+        commands.push(match SimpleSchedule::parse(bytes) {
+            Some(schedule) => DecodedCommand::Fast(schedule),
+            None => DecodedCommand::General(Command::decode(bytes.clone()).map_err(undecodable)?),
+        });
+    }
+    Ok(commands)
+}
+
+/// Applies an entry's commands in order, and returns their replies. `hashes` is the result of [`prefetch`].
+fn apply_commands(
+    domain: &dyn Domain,
+    context: &mut ApplyContext<'_, '_>,
+    entry: &Framed,
+    commands: Vec<DecodedCommand<'_>>,
+    hashes: Vec<Option<IdHash>>,
+) -> Result<Vec<Reply>, String> {
+    let count = commands.len();
+    let mut replies = Vec::with_capacity(count);
+    for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
+        context.partition.begin_command(count - number - 1);
+        let command = match command {
+            DecodedCommand::General(command) => command,
+            DecodedCommand::Fast(schedule) => {
+                if let Some(reply) = context.schedule_fast(&schedule) {
+                    replies.push(reply);
+                    continue;
+                }
+                Command::decode(entry.commands[number].clone()).map_err(undecodable)?
+            }
+        };
+        let Some(kind) = command.kind else {
+            return Err(format!("command {number} is of a kind this build does not know"));
+        };
+        let reply = context.atomically(|context| apply_command(domain, context, kind, hash));
+        replies.push(reply.map_err(|reason| format!("command {number}: {reason}"))?);
+    }
+    Ok(replies)
+}
+
+fn halt_reason(error: StoreError) -> String {
+    error.to_string()
+}
+
 fn undecodable(error: prost::DecodeError) -> String {
     format!("entry cannot be decoded: {error}")
 }
 
 /// The behaviour of the test-only next level: it stores the index of the latest entry in an extra row.
-fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
+fn apply_test_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     if level > FEATURE_LEVEL {
         overlay.put(&[keys::DOMAIN_FIRST, b'n'], index.to_be_bytes().to_vec());
     }
@@ -318,53 +360,57 @@ fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
 /// exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
-    cache: &Cache,
-    commands: &[Decoded<'_>],
+    cache: &ApplyCache,
+    commands: &[DecodedCommand<'_>],
     overlay: &mut Overlay<'_>,
 ) -> Result<Vec<Option<IdHash>>, StoreError> {
     let mut keys = Vec::with_capacity(commands.len());
-    let hash = |command: &Decoded<'_>| {
-        let kind = match command {
-            Decoded::General(command) => command.kind.as_ref()?,
-            Decoded::Plain(Plain { hash, .. }) => {
-                keys.extend((!cache.ids.is_new(*hash)).then(|| keys::id(*hash).to_vec()));
-                return Some(*hash);
-            }
+    let mut hashes = Vec::with_capacity(commands.len());
+    for command in commands {
+        let hash = match command {
+            DecodedCommand::Fast(schedule) => Some(schedule.hash),
+            DecodedCommand::General(command) => expected_reads(domain, command, &mut keys),
         };
-        let hash = match kind {
-            Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
-            Kind::Cancel(Cancel { namespace, id, .. })
-            | Kind::Reschedule(Reschedule { namespace, id, .. })
-            | Kind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
-            Kind::Complete(complete) => {
-                let report = complete.report.as_ref()?;
-                if !complete.business.is_empty() {
-                    domain.reads(&report.namespace, &complete.business, &mut |key| keys.push(key));
-                }
-                IdHash::of(&report.namespace, &report.id)
-            }
-            Kind::Business(business) => {
-                domain.reads(&business.namespace, &business.body, &mut |key| keys.push(key));
-                return None;
-            }
-            _ => return None,
-        };
-        if !cache.ids.is_new(hash) {
+        if let Some(hash) = hash
+            && !cache.ids.is_new(hash)
+        {
             keys.push(keys::id(hash).to_vec());
         }
-        Some(hash)
-    };
-    let hashes: Vec<_> = commands.iter().map(hash).collect();
+        hashes.push(hash);
+    }
     overlay.prefetch(&keys)?;
     Ok(hashes)
 }
 
-fn run(
+/// Appends the domain keys that a command will read, and returns the hash of its id if it is of a common kind.
+fn expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec<Vec<u8>>) -> Option<IdHash> {
+    Some(match command.kind.as_ref()? {
+        Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
+        Kind::Cancel(Cancel { namespace, id, .. })
+        | Kind::Reschedule(Reschedule { namespace, id, .. })
+        | Kind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
+        Kind::Complete(complete) => {
+            let report = complete.report.as_ref()?;
+            if !complete.business.is_empty() {
+                domain.reads(&report.namespace, &complete.business, &mut |key| keys.push(key));
+            }
+            IdHash::of(&report.namespace, &report.id)
+        }
+        Kind::Business(business) => {
+            domain.reads(&business.namespace, &business.body, &mut |key| keys.push(key));
+            return None;
+        }
+        _ => return None,
+    })
+}
+
+/// Routes a command to the code for its kind. `hash` is the hash of its id, if that is already computed.
+fn apply_command(
     domain: &dyn Domain,
     context: &mut ApplyContext<'_, '_>,
     kind: Kind,
     hash: Option<IdHash>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match kind {
         Kind::Schedule(command) => {
             let hash = hash.unwrap_or_else(|| IdHash::of(&command.namespace, &command.id));
@@ -374,52 +420,56 @@ fn run(
         Kind::Reschedule(command) => context.reschedule(command),
         Kind::RunNow(command) => context.run_now(command),
         Kind::Complete(command) => {
-            let business =
-                command.report.as_ref().map(|report| report.namespace.clone()).zip(Some(command.business.clone()));
+            let namespace = command.report.as_ref().map(|report| report.namespace.clone());
+            let business = command.business.clone();
             let reply = context.complete(command, hash)?;
-            match business {
-                Some((namespace, body)) if !body.is_empty() && matches!(reply, Reply::Decided(_)) => {
-                    domain.apply_reported(&mut DomainContext::new(context), &namespace, &body).map_err(stop)?;
-                }
-                _ => {}
+            if let Some(namespace) = namespace
+                && !business.is_empty()
+                && matches!(reply, Reply::Decided(_))
+            {
+                domain
+                    .apply_reported(&mut DomainContext::new(context), &namespace, &business)
+                    .map_err(from_domain_error)?;
             }
             Ok(reply)
         }
         Kind::Retry(command) => {
-            let of = trigger_of(command.report.as_ref());
+            let namespace_and_id = reported_trigger(command.report.as_ref());
             let reply = context.retry(command)?;
-            notify_if_dead_lettered(domain, context, of, reply)
+            notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
         Kind::Fail(command) => {
-            let of = trigger_of(command.report.as_ref());
+            let namespace_and_id = reported_trigger(command.report.as_ref());
             let reply = context.fail(command)?;
-            notify_if_dead_lettered(domain, context, of, reply)
+            notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
         Kind::CompleteRun(command) => context.complete_run(&command),
-        Kind::Release(command) => context.release_lane(command),
+        Kind::Release(command) => release_lane(context.partition, command),
         Kind::SkipLate(command) => {
-            let of = Some((command.namespace.clone(), command.id.clone()));
+            let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip_late(command)?;
-            notify_if_dead_lettered(domain, context, of, reply)
+            notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::SetTopic(command) => context.set_topic(command),
+        Kind::SetTopic(command) => set_topic(context.partition, command),
         Kind::Requeue(command) => context.requeue(command),
-        Kind::Drop(command) => context.drop_dead(command),
-        Kind::RaiseFloor(command) => context.raise_floor(command),
-        Kind::Clear(command) if context.level >= LEVEL_0_2 => context.clear(command),
-        Kind::SetNamespace(command) if context.level >= LEVEL_0_2 => context.set_namespace(command),
-        Kind::Skip(command) if context.level >= LEVEL_0_2 => {
-            let of = Some((command.namespace.clone(), command.id.clone()));
-            let reply = context.skip(command)?;
-            notify_if_dead_lettered(domain, context, of, reply)
+        Kind::Drop(command) => context.drop_dead_letter(command),
+        Kind::RaiseFloor(command) => raise_floor(context.partition, command),
+        Kind::Clear(command) if context.partition.level >= LEVEL_0_2 => clear_completed(context.partition, command),
+        Kind::SetNamespace(command) if context.partition.level >= LEVEL_0_2 => {
+            set_namespace(context.partition, command)
         }
-        Kind::Transact(command) if context.level >= LEVEL_0_2 => context.transact(command),
-        Kind::Abort(command) if context.level >= LEVEL_0_3 => context.abort(command),
-        Kind::RetryNow(command) if context.level >= LEVEL_0_3 => context.retry_now(command),
-        Kind::SetShare(command) if context.level >= LEVEL_0_3 => context.set_share(command),
-        Kind::SetPause(command) if context.level >= LEVEL_0_4 => context.set_pause(&command),
-        Kind::DeleteTopic(command) if context.level >= LEVEL_0_4 => context.delete_topic(&command),
-        Kind::CloseChildren(command) if context.level >= LEVEL_0_4 => context.close_children(&command),
+        Kind::Skip(command) if context.partition.level >= LEVEL_0_2 => {
+            let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
+            let reply = context.skip(command)?;
+            notify_if_dead_lettered(domain, context, namespace_and_id, reply)
+        }
+        Kind::Transact(command) if context.partition.level >= LEVEL_0_2 => context.transact(command),
+        Kind::Abort(command) if context.partition.level >= LEVEL_0_3 => context.abort(command),
+        Kind::RetryNow(command) if context.partition.level >= LEVEL_0_3 => context.retry_now(command),
+        Kind::SetShare(command) if context.partition.level >= LEVEL_0_3 => set_share(context.partition, command),
+        Kind::SetPause(command) if context.partition.level >= LEVEL_0_4 => set_pause(context.partition, &command),
+        Kind::DeleteTopic(command) if context.partition.level >= LEVEL_0_4 => delete_topic(context.partition, &command),
+        Kind::CloseChildren(command) if context.partition.level >= LEVEL_0_4 => context.close_children(&command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
@@ -430,17 +480,18 @@ fn run(
         | Kind::SetShare(_)
         | Kind::SetPause(_)
         | Kind::DeleteTopic(_)
-        | Kind::CloseChildren(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
+        | Kind::CloseChildren(_) => Err(CommandError::Halt("this kind of command needs a higher feature level".into())),
         Kind::Business(command) => {
-            let body =
-                domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;
+            let body = domain
+                .apply(&mut DomainContext::new(context), &command.namespace, &command.body)
+                .map_err(from_domain_error)?;
             Ok(Reply::Business(body))
         }
     }
 }
 
 /// Returns the namespace and id of the trigger that a report refers to.
-fn trigger_of(report: Option<&Report>) -> Option<(String, String)> {
+fn reported_trigger(report: Option<&Report>) -> Option<(String, String)> {
     report.map(|report| (report.namespace.clone(), report.id.clone()))
 }
 
@@ -448,25 +499,25 @@ fn trigger_of(report: Option<&Report>) -> Option<(String, String)> {
 fn notify_if_dead_lettered(
     domain: &dyn Domain,
     context: &mut ApplyContext<'_, '_>,
-    of: Option<(String, String)>,
+    namespace_and_id: Option<(String, String)>,
     reply: Reply,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let receipt = match &reply {
         Reply::Decided(receipt) | Reply::Ended(receipt) => receipt,
         _ => return Ok(reply),
     };
-    if let (Some((namespace, id)), Outcome::DeadLettered) = (of, receipt.outcome) {
+    if let (Some((namespace, id)), Outcome::DeadLettered) = (namespace_and_id, receipt.outcome) {
         domain.dead_lettered(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
-            DomainError::Refused(_) => Stop::Halt(format!("a business domain rejected the dead letter {id}")),
-            DomainError::Halt(reason) => Stop::Halt(reason),
+            DomainError::Refused(_) => CommandError::Halt(format!("a business domain rejected the dead letter {id}")),
+            DomainError::Halt(reason) => CommandError::Halt(reason),
         })?;
     }
     Ok(reply)
 }
 
-fn stop(error: DomainError) -> Stop {
+fn from_domain_error(error: DomainError) -> CommandError {
     match error {
         DomainError::Refused(body) => Refusal::Business(body).into(),
-        DomainError::Halt(reason) => Stop::Halt(reason),
+        DomainError::Halt(reason) => CommandError::Halt(reason),
     }
 }

@@ -1,67 +1,71 @@
 //! Prunes the fire records between triggers that stay unfinished for a long time.
 //!
-//! Every entry that advances the watermark writes a fire record. A trigger needs only the first record at or after its
-//! due time. Each round passes a bounded number of needed records and deletes those between them, and the next round
-//! continues from there. So the number of records grows with the unfinished triggers, not with time.
+//! Every entry that advances the watermark writes a fire record, and the sweep deletes only those before the oldest
+//! trigger row. One stuck trigger would therefore keep all later records. But a trigger needs only the first record at
+//! or after its due time:
+//!
+//! ```text
+//! triggers due at     10                  42
+//! fire records        10   20   30   40   50   60
+//! deleted                  20   30   40
+//! ```
+//!
+//! Each round deletes a bounded number of such gaps, and the next round continues from there.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{Class, LaneId};
 use crate::record::corrupt;
-use crate::store::{Read, StoreError};
+use crate::store::{StoreError, first_row};
 use crate::time::{Delay, Timestamp};
 
-use super::ApplyContext;
+use super::PartitionWriter;
+use super::sweep::first_due;
 
 /// Maximum number of steps per round. Each costs at most three seeks and a range delete.
 const STEPS_MAX: usize = 256;
 
 /// Pruning starts at this age. Most triggers end sooner, and the sweep then removes their records with one range
 /// delete.
-const LONG: Delay = Delay::from_secs(60);
+const PRUNE_AGE_MIN: Delay = Delay::from_secs(60);
 
-impl ApplyContext<'_, '_> {
-    /// Runs one round, and returns where the next one starts. Of the records at or after `from`, triggers due before
-    /// `from` need only the first.
-    pub(super) fn prune_fire_records(&mut self, from: Timestamp) -> Result<Timestamp, StoreError> {
-        if self.now.since(from) < LONG {
-            return Ok(Timestamp::MIN);
-        }
-        let mut kept = self.fire_record_from(from)?;
-        let mut heads: BTreeSet<(Timestamp, LaneId)> = BTreeSet::new();
-        for lane in
-            self.topics.iter().flat_map(|topic| [Class::High, Class::Normal, Class::Low].map(|class| topic.lane(class)))
-        {
-            heads.extend(self.first_due(lane, just_after(kept))?.map(|due| (due, lane)));
-        }
-        for _ in 0..STEPS_MAX {
-            let head = heads.pop_first().filter(|(due, _)| *due < self.now);
-            let due = head.map_or(self.now, |(due, _)| due);
-            if due > kept {
-                if self.fire_record_from(just_after(kept))? < due {
-                    self.overlay.delete_range(&keys::fired(just_after(kept)), &keys::fired(due));
-                }
-                kept = self.fire_record_from(due)?;
+/// Runs one round from the first record at or after `from`, which it keeps. Returns where the next round starts, or
+/// [`Timestamp::MIN`] if it has reached the present.
+pub(super) fn prune_fire_records(
+    partition: &mut PartitionWriter<'_, '_>,
+    from: Timestamp,
+) -> Result<Timestamp, StoreError> {
+    if partition.now.since(from) < PRUNE_AGE_MIN {
+        return Ok(Timestamp::MIN);
+    }
+    let mut last_kept_record = fire_record_from(partition, from)?;
+    // For each lane, the first due time that the records kept so far do not cover.
+    let mut next_dues: BTreeSet<(Timestamp, LaneId)> = BTreeSet::new();
+    for lane in partition
+        .topics
+        .iter()
+        .flat_map(|topic| [Class::High, Class::Normal, Class::Low].map(|class| topic.lane(class)))
+    {
+        next_dues.extend(first_due(partition, lane, last_kept_record.next())?.map(|due| (due, lane)));
+    }
+    for _ in 0..STEPS_MAX {
+        let earliest = next_dues.pop_first().filter(|(due, _)| *due < partition.now);
+        let due = earliest.map_or(partition.now, |(due, _)| due);
+        if due > last_kept_record {
+            if fire_record_from(partition, last_kept_record.next())? < due {
+                partition.overlay.delete_range(&keys::fire_record(last_kept_record.next()), &keys::fire_record(due));
             }
-            let Some((_, lane)) = head else { return Ok(Timestamp::MIN) };
-            heads.extend(self.first_due(lane, just_after(kept))?.map(|due| (due, lane)));
+            last_kept_record = fire_record_from(partition, due)?;
         }
-        Ok(kept)
+        let Some((_, lane)) = earliest else { return Ok(Timestamp::MIN) };
+        next_dues.extend(first_due(partition, lane, last_kept_record.next())?.map(|due| (due, lane)));
     }
-
-    /// Returns the time of the first fire record at or after `moment`. A record for the current time always exists.
-    fn fire_record_from(&self, moment: Timestamp) -> Result<Timestamp, StoreError> {
-        let mut found = Some(self.now);
-        self.overlay.scan(&keys::fired(moment), &[keys::FIRED + 1], &mut |key, _| {
-            found = keys::fired_time(key);
-            ControlFlow::Break(())
-        })?;
-        found.ok_or_else(|| corrupt("fired"))
-    }
+    Ok(last_kept_record)
 }
 
-fn just_after(moment: Timestamp) -> Timestamp {
-    moment.after(Delay::from_millis(1))
+/// Returns the time of the first fire record at or after `time`. A record for the current time always exists.
+fn fire_record_from(partition: &PartitionWriter<'_, '_>, time: Timestamp) -> Result<Timestamp, StoreError> {
+    let read_time = |key: &[u8], _: &[u8]| keys::fire_record_time(key).ok_or_else(|| corrupt("fired"));
+    Ok(first_row(partition.overlay, &keys::fire_record(time), &[keys::FIRED + 1], read_time)?.unwrap_or(partition.now))
 }

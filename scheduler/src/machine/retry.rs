@@ -5,22 +5,23 @@ use crate::lane::Generation;
 use crate::time::Delay;
 use crate::upgrade::LEVEL_0_5;
 
-/// Bounds how long the 1,000 snoozes of a trigger can last, so that work that is always throttled ends.
+/// The most steps by which throttling raises the backoff. Work that is always throttled ends only after its 1,000
+/// snoozes, so these must not grow without limit.
 const THROTTLE_STEPS_MAX: u32 = 6;
 
 /// Returns a trigger's retry policy, with unset fields taken from its topic. The topic's maximum never shortens the
 /// trigger's own initial backoff.
-pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, level: u32) -> RetryPolicy {
+pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, level: u32) -> RetryPolicy {
     let Some(own) = trigger else { return *topic };
-    let or = |own: u64, topic: u64| if own == 0 { topic } else { own };
-    let or_short = |own: u32, topic: u32| if own == 0 { topic } else { own };
-    let least_max_ms = if level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
+    let inherit_u64 = |own: u64, topic: u64| if own == 0 { topic } else { own };
+    let inherit_u32 = |own: u32, topic: u32| if own == 0 { topic } else { own };
+    let inherited_max_floor_ms = if level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
     RetryPolicy {
-        max_attempts: or_short(own.max_attempts, topic.max_attempts),
-        initial_backoff_ms: or(own.initial_backoff_ms, topic.initial_backoff_ms),
-        max_backoff_ms: or(own.max_backoff_ms, topic.max_backoff_ms.max(least_max_ms)),
-        multiplier_percent: or_short(own.multiplier_percent, topic.multiplier_percent),
-        jitter_percent_plus_one: or_short(own.jitter_percent_plus_one, topic.jitter_percent_plus_one),
+        max_attempts: inherit_u32(own.max_attempts, topic.max_attempts),
+        initial_backoff_ms: inherit_u64(own.initial_backoff_ms, topic.initial_backoff_ms),
+        max_backoff_ms: inherit_u64(own.max_backoff_ms, topic.max_backoff_ms.max(inherited_max_floor_ms)),
+        multiplier_percent: inherit_u32(own.multiplier_percent, topic.multiplier_percent),
+        jitter_percent_plus_one: inherit_u32(own.jitter_percent_plus_one, topic.jitter_percent_plus_one),
     }
 }
 
@@ -29,18 +30,18 @@ pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, level: u32)
 /// It grows by the multiplier up to the maximum, and then the jitter is subtracted. The jitter is a hash of the
 /// generation and the attempt, so it is the same on every replica.
 pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> Delay {
-    let bound = policy.max_backoff_ms.max(1);
-    let mut delay = policy.initial_backoff_ms.clamp(1, bound);
+    let delay_max = policy.max_backoff_ms.max(1);
+    let mut delay = policy.initial_backoff_ms.clamp(1, delay_max);
     for _ in 1..attempt {
-        if delay >= bound || policy.multiplier_percent <= 100 {
+        if delay >= delay_max || policy.multiplier_percent <= 100 {
             break;
         }
-        let grown = u128::from(delay) * u128::from(policy.multiplier_percent) / 100;
-        let grown = u64::try_from(grown).unwrap_or(u64::MAX).min(bound);
-        if grown == delay {
+        let next_delay = u128::from(delay) * u128::from(policy.multiplier_percent) / 100;
+        let next_delay = u64::try_from(next_delay).unwrap_or(u64::MAX).min(delay_max);
+        if next_delay == delay {
             break;
         }
-        delay = grown;
+        delay = next_delay;
     }
     let percent = policy.jitter_percent_plus_one.saturating_sub(1).min(100);
     let jitter_max = (u128::from(delay) * u128::from(percent) / 100) as u64;
@@ -52,7 +53,7 @@ pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> De
 ///
 /// The backoff grows by one step whenever that number doubles. So a receiver that stays overloaded is asked less and
 /// less often, and a few throttles in a burst delay the work only a little.
-pub fn step(attempt: u32, throttles: u32) -> u32 {
+pub fn backoff_step(attempt: u32, throttles: u32) -> u32 {
     attempt.saturating_add(throttles.checked_ilog2().unwrap_or(0).min(THROTTLE_STEPS_MAX))
 }
 
@@ -87,15 +88,18 @@ mod tests {
 
     #[test]
     fn throttles_raise_the_backoff_slowly_and_up_to_a_bound() {
-        assert_eq!([0, 1, 2, 3, 4, 63, 64, 1_000].map(|throttles| step(2, throttles)), [2, 2, 3, 3, 4, 7, 8, 8]);
+        assert_eq!(
+            [0, 1, 2, 3, 4, 63, 64, 1_000].map(|throttles| backoff_step(2, throttles)),
+            [2, 2, 3, 3, 4, 7, 8, 8]
+        );
     }
 
     #[test]
     fn unset_fields_of_a_trigger_come_from_its_topic() {
         let own = RetryPolicy { max_attempts: 2, jitter_percent_plus_one: 1, ..RetryPolicy::default() };
         let topic = RetryPolicy { jitter_percent_plus_one: 51, ..PLAIN };
-        assert_eq!(effective(Some(&own), &topic, LEVEL_0_5), RetryPolicy { max_attempts: 2, ..PLAIN });
-        assert_eq!(effective(None, &topic, LEVEL_0_5), topic);
+        assert_eq!(effective_policy(Some(&own), &topic, LEVEL_0_5), RetryPolicy { max_attempts: 2, ..PLAIN });
+        assert_eq!(effective_policy(None, &topic, LEVEL_0_5), topic);
     }
 
     #[test]
@@ -107,7 +111,7 @@ mod tests {
             (0, 10, LEVEL_0_5, 10),
         ] {
             let own = RetryPolicy { initial_backoff_ms, max_backoff_ms, ..RetryPolicy::default() };
-            let delay = backoff(&effective(Some(&own), &PLAIN, level), Generation::new(7, 0), 1);
+            let delay = backoff(&effective_policy(Some(&own), &PLAIN, level), Generation::new(7, 0), 1);
             assert_eq!(delay.as_millis(), expected_ms, "{own:?} at level {level}");
         }
     }

@@ -1,82 +1,167 @@
-//! The leader's commands for whole lanes: CompleteRun, RaiseFloor, Clear and Release.
+//! CompleteRun: records many successful first attempts with few writes.
+//!
+//! Ending one trigger individually changes four rows, and a burst has very many triggers. So the leader merges their
+//! successes into one command. Apply groups them by **origin**, the due time and the entry that scheduled them, and
+//! writes one row for each origin: a **run**. It names each trigger by its **place** in that entry.
+//!
+//! ```text
+//! trigger rows    (09:00, entry 7, place 0)   (09:00, entry 7, place 1)   (09:00, entry 7, place 2)
+//! run             (09:00, entry 7), completed by entry 12: places 0 and 2
+//! ```
+//!
+//! The trigger rows and id rows stay as they are, so a reader must look for a run to learn that a trigger has
+//! completed. The trigger rows are deleted later, many at once, when the lane's floor rises.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::command::run_codec::{self, Item};
-use crate::command::{Clear, Complete, CompleteRun, RaiseFloor, Release, Report};
+use crate::command::run_codec::{self, DecodedSuccess};
+use crate::command::{Complete, CompleteRun, Report};
 use crate::keys;
-use crate::lane::{Class, Generation, LaneId, Position};
-use crate::planted::{self, Bug};
-use crate::read;
+use crate::lane::{Generation, LaneId, Position};
+use crate::planted;
 use crate::read::sparse;
-use crate::record::{Lane, Run, RunGroup, encode_release, trigger_id};
-use crate::reply::{Effect, Fired, Refusal, Reply};
-use crate::state::trigger_state::{self, FireRecords};
+use crate::record::{Run, RunGroup, trigger_id};
+use crate::reply::{Effect, Fired, Reply};
+use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5};
+use crate::upgrade::{LEVEL_0_3, LEVEL_0_5};
 
-use super::{ApplyContext, Stop, check};
+use super::lanes::require_lane;
+use super::links::links_at;
+use super::{ApplyContext, CommandError, PartitionWriter, check, invalid};
 
 /// Maximum number of positions that one command may complete.
 const POSITIONS_MAX: usize = 65_536;
 
-/// Maximum number of rows that one RaiseFloor or Clear may cover.
-const FLOOR_ROWS_MAX: usize = 100_000;
+/// The stored runs of one origin.
+#[derive(Clone, Default)]
+struct ExistingRuns {
+    /// The places that they have completed, sorted.
+    places: Vec<u32>,
+    /// The run that an earlier command of the current entry has written. New successes are appended to it.
+    current_entry_run: Option<Run>,
+}
 
-/// The places that are already completed, sorted, and the run that the current entry has already written, if any.
-type Completed = (Vec<u32>, Option<Run>);
+/// Appends the successes of one command to a run.
+struct RunBuilder {
+    run: Run,
+    /// The number of groups that the run had before this command.
+    groups_before: usize,
+    /// The entry that fired the last success, and that success's token counter.
+    last_fired: Option<Fired>,
+    last_counter: u64,
+}
 
-fn invalid(field: &'static str, expected: &'static str) -> Stop {
-    Refusal::Invalid { field, expected }.into()
+impl RunBuilder {
+    /// Appends a success. `expected_count` is the number of successes for which the first group reserves memory.
+    fn push(&mut self, success: &DecodedSuccess<'_>, id: &str, fired: Fired, expected_count: usize) {
+        if self.last_fired != Some(fired) {
+            // Only a rate-limited lane has further groups.
+            let capacity = if self.last_fired.is_none() { expected_count } else { 0 };
+            self.run.groups.push(RunGroup {
+                fired_time: fired.time.as_millis(),
+                fired_index: fired.index,
+                places: Vec::with_capacity(capacity),
+                ids: Vec::with_capacity(capacity),
+                counter_deltas: Vec::with_capacity(capacity),
+                epoch: success.token.epoch,
+                term: success.token.term,
+                ..RunGroup::default()
+            });
+            self.last_fired = Some(fired);
+            self.last_counter = 0;
+        }
+        if let Some(group) = self.run.groups.last_mut() {
+            group.push(success.position.generation, id, success.executor, success.token.counter, self.last_counter);
+            self.last_counter = success.token.counter;
+        }
+    }
+
+    /// Writes the run if it has new successes, and reports each of them as ended.
+    fn write(
+        self,
+        partition: &mut PartitionWriter<'_, '_>,
+        namespace: &Arc<str>,
+        lane: LaneId,
+        (due, scheduling_index): (Timestamp, u64),
+    ) {
+        let RunBuilder { mut run, groups_before, .. } = self;
+        if run.groups.len() > groups_before {
+            partition.overlay.put(&keys::run(lane, due, scheduling_index, partition.index), run.encode());
+            partition.cache.record_run(lane);
+        }
+        for RunGroup { places, ids, .. } in run.groups.drain(groups_before..) {
+            for (place, id) in places.into_iter().zip(ids) {
+                let position = Position { due, generation: Generation::new(scheduling_index, place as usize) };
+                partition.push_effect(Effect::Ended { lane, position });
+                partition.push_effect(Effect::Changed { namespace: namespace.clone(), id });
+            }
+        }
+    }
 }
 
 impl ApplyContext<'_, '_> {
-    /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
-    fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
-        let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
-        let lane = lane.filter(|lane| self.level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
-        let lane = lane.filter(|lane| lane.class() != Class::Blocked);
-        let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
-        Ok((lane, self.topics.lane(lane)))
-    }
-
     /// Completes first attempts. Positions that have not fired, no longer exist or are already completed are returned
     /// as rejected.
-    pub(super) fn complete_run(&mut self, command: &CompleteRun) -> Result<Reply, Stop> {
-        let (lane, marks) = self.known_lane(command.lane)?;
+    pub(super) fn complete_run(&mut self, command: &CompleteRun) -> Result<Reply, CommandError> {
+        let (lane, marks) = require_lane(self.partition, command.lane)?;
         if !(1..=POSITIONS_MAX).contains(&command.due_deltas.len()) {
             return Err(invalid("due_deltas", "1..65,536 positions"));
         }
         for executor in &command.executors {
             check::executor(executor)?;
         }
-        let items: Vec<_> = run_codec::decode(command).map_err(malformed)?.collect();
-        let given =
-            if self.level >= LEVEL_0_3 { run_codec::decode_ids(command).map_err(malformed)? } else { Vec::new() };
+        let items: Vec<_> = run_codec::decode(command).map_err(malformed_run_error)?.collect();
+        let leader_ids = if self.partition.level >= LEVEL_0_3 {
+            run_codec::decode_ids(command).map_err(malformed_run_error)?
+        } else {
+            Vec::new()
+        };
         // The items are in order, so those between the floor and the last fired position are adjacent.
         let from = items.partition_point(|success| success.position < marks.floor);
-        let to = items.partition_point(|success| marks.has_fired(success.position, self.now)).max(from);
+        let to = items.partition_point(|success| marks.has_fired(success.position, self.partition.now)).max(from);
         let candidates = &items[from..to];
         let mut rejected: Vec<_> = items[..from].iter().chain(&items[to..]).map(|success| success.position).collect();
-        let ids = self.ids_of(lane, candidates, given.get(from..to).unwrap_or_default())?;
-        let topic = self.topic_of(lane)?;
-        let visible_until = trigger_state::visible_until(self.now, topic.settings.retention_ms);
-        let namespace: Arc<str> = topic.namespace.as_str().into();
-        self.reserve_effects(2 * candidates.len());
+        let ids = ids_of_successes(self.partition, lane, candidates, leader_ids.get(from..to).unwrap_or_default())?;
+        let merged_positions = self.merge_into_runs(lane, candidates, ids, &mut rejected)?;
+        let merged_count = merged_positions.len() as i64;
+        if merged_count > 0 {
+            self.partition.overlay.add(&keys::unfinished_counter(lane), -merged_count);
+            self.partition.overlay.add(&keys::completions_counter(lane), merged_count);
+        }
+        rejected.sort_unstable();
+        if self.partition.cache.may_have_campaigns(lane.topic()) {
+            self.campaigns.complete_run(self.partition.overlay, lane, merged_positions.into_iter())?;
+        }
+        Ok(Reply::RunDecided { rejected })
+    }
 
-        let mut fire_records = FireRecords::new(lane);
-        let mut merged = Vec::with_capacity(candidates.len());
-        let mut linked = self.links_at(lane, candidates.iter().map(|success| success.position))?;
-        let entries: Vec<_> = candidates.chunk_by(|one, next| origin(one) == origin(next)).collect();
-        let completed = self.completed_at(lane, &entries)?;
+    /// Writes the runs of fired positions, and returns the positions that they have gained. A position that has no id,
+    /// or that is already completed, is appended to `rejected`.
+    fn merge_into_runs(
+        &mut self,
+        lane: LaneId,
+        candidates: &[DecodedSuccess<'_>],
+        ids: Vec<Option<Cow<'_, str>>>,
+        rejected: &mut Vec<Position>,
+    ) -> Result<Vec<Position>, CommandError> {
+        let topic = self.partition.topic_of(lane)?;
+        let visible_until = trigger_state::visible_until(self.partition.now, topic.settings.retention_ms);
+        let namespace: Arc<str> = topic.namespace.as_str().into();
+        self.partition.reserve_effects(2 * candidates.len());
+
+        let mut fire_records = FireRecordReader::new(lane);
+        let mut merged_positions = Vec::with_capacity(candidates.len());
+        let mut links_by_position = links_at(self.partition, lane, candidates.iter().map(|success| success.position))?;
+        let origins: Vec<_> = candidates.chunk_by(|one, next| origin(one) == origin(next)).collect();
+        let existing_runs = read_existing_runs(self.partition, lane, &origins)?;
         let mut ids = ids.into_iter();
-        for (successes, (places, own)) in entries.into_iter().zip(completed) {
-            let (due, scheduling) = origin(&successes[0]);
-            let mut run = own.unwrap_or(Run { visible_until, decided: self.now, groups: Vec::new() });
-            let groups_before = run.groups.len();
-            let mut last: Option<(Fired, u64)> = None;
+        for (successes, ExistingRuns { places, current_entry_run }) in origins.into_iter().zip(existing_runs) {
+            let run =
+                current_entry_run.unwrap_or(Run { visible_until, decided: self.partition.now, groups: Vec::new() });
+            let mut builder = RunBuilder { groups_before: run.groups.len(), run, last_fired: None, last_counter: 0 };
             for (success, id) in successes.iter().zip(&mut ids) {
                 let position = success.position;
                 let place = u32::from(position.generation.place());
@@ -84,203 +169,90 @@ impl ApplyContext<'_, '_> {
                     rejected.push(position);
                     continue;
                 };
-                if let Some(links) = linked.remove(&position) {
-                    // Lists match children with their parent by history rows, which a run does not have.
-                    if (!links.parent.is_empty() || links.children.is_some()) && self.level >= LEVEL_0_5 {
-                        self.complete(single_success(&namespace, &id, success), None)?;
+                if let Some(links) = links_by_position.remove(&position) {
+                    // Lists find the children of a parent by their history rows, so these must end individually.
+                    if (!links.parent.is_empty() || links.children.is_some()) && self.partition.level >= LEVEL_0_5 {
+                        self.complete(individual_completion(&namespace, &id, success), None)?;
                         continue;
                     }
-                    self.end_links_in_run(lane, &id, *links)?;
+                    self.linker().record_end_in_run(lane, &id, *links)?;
                 }
-                let fired = fire_records.at(self.overlay, position)?;
-                if last.is_none_or(|(before, _)| before != fired) {
-                    // Only a rate-limited lane has further groups.
-                    let expected = if last.is_none() { successes.len() } else { 0 };
-                    run.groups.push(RunGroup {
-                        fired_time: fired.time.as_millis(),
-                        fired_index: fired.index,
-                        places: Vec::with_capacity(expected),
-                        ids: Vec::with_capacity(expected),
-                        counter_deltas: Vec::with_capacity(expected),
-                        epoch: success.token.epoch,
-                        term: success.token.term,
-                        ..RunGroup::default()
-                    });
-                    last = Some((fired, 0));
-                }
-                if let (Some(group), Some((_, counter_before))) = (run.groups.last_mut(), last.as_mut()) {
-                    let counter = success.token.counter;
-                    group.push(position.generation, &id, success.executor, counter, *counter_before);
-                    *counter_before = counter;
-                }
-                merged.push(position);
+                let fired = fire_records.firing_of(self.partition.overlay, position)?;
+                builder.push(success, &id, fired, successes.len());
+                merged_positions.push(position);
             }
-            if run.groups.len() > groups_before {
-                self.overlay.put(&keys::run(lane, due, scheduling, self.index), run.encode());
-                self.cache.record_run(lane);
-            }
-            for RunGroup { places, ids, .. } in run.groups.drain(groups_before..) {
-                for (place, id) in places.into_iter().zip(ids) {
-                    let position = Position { due, generation: Generation::new(scheduling, place as usize) };
-                    self.effect(Effect::Ended { lane, position });
-                    self.effect(Effect::Changed { namespace: namespace.clone(), id });
-                }
-            }
+            builder.write(self.partition, &namespace, lane, origin(&successes[0]));
         }
-        let accepted = merged.len() as i64;
-        if accepted > 0 {
-            self.overlay.add(&keys::live(lane), -accepted);
-            self.overlay.add(&keys::done(lane), accepted);
-        }
-        rejected.sort_unstable();
-        if !self.cache.without_campaigns(lane.topic()) {
-            self.recount_run(lane, merged.into_iter())?;
-        }
-        Ok(Reply::RunDecided { rejected })
-    }
-
-    /// Returns the id of the row at each position, or `None` if there is no row.
-    ///
-    /// The leader has read these rows, and `given` has their ids or is empty. Only a row that may have been removed
-    /// since is read again. The result is the same either way, so replicas agree whatever their caches hold.
-    fn ids_of<'a>(
-        &self,
-        lane: LaneId,
-        successes: &[Item<'_>],
-        given: &[&'a str],
-    ) -> Result<Vec<Option<Cow<'a, str>>>, Stop> {
-        if given.is_empty() {
-            return Ok(self.read_ids(lane, successes)?);
-        }
-        let intact_from = self.cache.intact_from(lane);
-        let doubtful = successes.partition_point(|success| success.position < intact_from);
-        let mut ids = self.read_ids(lane, &successes[..doubtful])?;
-        ids.extend(given[doubtful..].iter().map(|id| Some(Cow::Borrowed(*id))));
-        // Tests, the simulation and the fuzzers check the shortcut against the rows.
-        let is_checked = planted::AVAILABLE || cfg!(feature = "fuzzing");
-        if is_checked && ids != self.read_ids(lane, successes)? {
-            return Err(Stop::Halt("the ids of a run differ from its rows".into()));
-        }
-        Ok(ids)
-    }
-
-    fn read_ids<'a>(&self, lane: LaneId, successes: &[Item<'_>]) -> Result<Vec<Option<Cow<'a, str>>>, StoreError> {
-        let one = |success: &Item<'_>| (keys::due(lane, success.position), keys::due(lane, success.position.next()));
-        let ranges: Vec<_> = successes.iter().map(one).collect();
-        let mut ids = vec![None; successes.len()];
-        sparse::visit(self.overlay, &ranges, |number, _, value| {
-            ids[number] = Some(Cow::Owned(trigger_id(value)?.to_owned()));
-            Ok(())
-        })?;
-        Ok(ids)
-    }
-
-    /// Reads the existing runs of each group of successes. A group shares one due time and one scheduling entry.
-    fn completed_at(&self, lane: LaneId, entries: &[&[Item<'_>]]) -> Result<Vec<Completed>, StoreError> {
-        let range = |successes: &&[Item<'_>]| {
-            let (due, scheduling) = origin(&successes[0]);
-            (keys::run(lane, due, scheduling, 0), keys::run(lane, due, scheduling, u64::MAX))
-        };
-        let ranges: Vec<_> = entries.iter().map(range).collect();
-        let mut completed: Vec<Completed> = vec![(Vec::new(), None); entries.len()];
-        let index = self.index;
-        sparse::visit(self.overlay, &ranges, |number, key, value| {
-            let run = Run::decode(value)?;
-            let (places, own) = &mut completed[number];
-            places.extend(run.places());
-            if keys::run_fields(key).is_some_and(|(_, _, completing)| completing == index) {
-                *own = Some(run);
-            }
-            Ok(())
-        })?;
-        for (places, _) in &mut completed {
-            places.sort_unstable();
-        }
-        Ok(completed)
-    }
-
-    /// Raises a lane's floor, after checking that every row before the new floor has ended.
-    pub(super) fn raise_floor(&mut self, command: RaiseFloor) -> Result<Reply, Stop> {
-        let (lane, marks) = self.known_lane(command.lane)?;
-        if lane.class() == Class::Dead {
-            return Err(invalid("lane", "one that is delivered"));
-        }
-        let floor = position(command.due, command.generation);
-        if floor <= marks.floor {
-            return Ok(Reply::Done);
-        }
-        // Later commands must be able to insert rows at or after the floor.
-        if floor > self.here() {
-            return Err(invalid("due", "not after the watermark"));
-        }
-        let checked = !planted::is(Bug::RaisesFloorTooFar);
-        if checked && !read::all_ended(self.overlay, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
-            return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
-        }
-        self.overlay.delete_range(&keys::due(lane, marks.floor), &keys::due(lane, floor));
-        if read::any_between(self.overlay, &keys::released(lane, Position::MIN), &keys::released(lane, floor))? {
-            self.overlay.delete_range(&keys::released(lane, Position::MIN), &keys::released(lane, floor));
-        }
-        self.set_lane(lane, Lane { floor, ..marks });
-        Ok(Reply::Done)
-    }
-
-    /// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
-    pub(super) fn clear(&mut self, command: Clear) -> Result<Reply, Stop> {
-        let (lane, marks) = self.known_lane(command.lane)?;
-        if !lane.class().is_first_attempt() {
-            return Err(invalid("lane", "of first attempts"));
-        }
-        let from = position(command.from_due, command.from_generation).max(marks.floor);
-        let to = position(command.due, command.generation);
-        if to > self.here() {
-            return Err(invalid("due", "not after the watermark"));
-        }
-        let rows = read::rows_between(self.overlay, lane, from, to, FLOOR_ROWS_MAX)?;
-        let rows = rows.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
-        let ended = read::completed(self.overlay, lane, &rows)?;
-        let rows: Vec<_> = rows.into_iter().zip(ended).collect();
-        for stretch in rows.chunk_by(|(_, ended), (_, next)| ended == next) {
-            if let ([(first, true), ..], [.., (last, _)]) = (stretch, stretch)
-                && stretch.len() >= command.together_min as usize
-            {
-                self.overlay.delete_range(&keys::due(lane, *first), &keys::due(lane, last.next()));
-                self.cache.record_removal(lane, last.next());
-            }
-        }
-        Ok(Reply::Done)
-    }
-
-    /// Lets a rate-limited lane fire up to a position.
-    pub(super) fn release_lane(&mut self, command: Release) -> Result<Reply, Stop> {
-        let (lane, marks) = self.known_lane(command.lane)?;
-        let topic = self.topic_of(lane)?;
-        let lower = marks.released.filter(|_| topic.settings.rate_milli_per_second > 0 && !topic.is_paused());
-        let lower = lower.ok_or_else(|| invalid("lane", "rate-limited and not paused"))?;
-        if command.due > self.now.as_millis() {
-            return Err(invalid("due", "not after the watermark"));
-        }
-        // Stop at this point of the log, so that triggers created later in this millisecond are not released.
-        let upper = position(command.due, command.generation).min(self.here());
-        if upper > lower {
-            self.fire_held(lane, lower, upper);
-            self.set_lane(lane, Lane { released: Some(upper), ..marks });
-        }
-        Ok(Reply::Done)
-    }
-
-    /// Records that this entry fired the held-back positions after `lower`, up to and including `upper`.
-    pub(super) fn fire_held(&mut self, lane: LaneId, lower: Position, upper: Position) {
-        // Rows in a retry lane store their first firing themselves.
-        if !lane.class().is_retry() {
-            let fired = Fired { time: self.now, index: self.index };
-            self.overlay.put(&keys::released(lane, upper), encode_release(lower, fired));
-            self.cache.record_release(lane);
-        }
+        Ok(merged_positions)
     }
 }
 
-fn single_success(namespace: &str, id: &str, success: &Item<'_>) -> Complete {
+/// Returns the id of the row at each position, or `None` if there is no row.
+///
+/// The leader has read these rows, and `leader_ids` has their ids or is empty. Only a row that may have been removed
+/// since is read again. The result is the same either way, so replicas agree whatever their caches hold.
+fn ids_of_successes<'a>(
+    partition: &PartitionWriter<'_, '_>,
+    lane: LaneId,
+    successes: &[DecodedSuccess<'_>],
+    leader_ids: &[&'a str],
+) -> Result<Vec<Option<Cow<'a, str>>>, CommandError> {
+    if leader_ids.is_empty() {
+        return Ok(read_ids(partition, lane, successes)?);
+    }
+    let intact_from = partition.cache.intact_from(lane);
+    let reread_count = successes.partition_point(|success| success.position < intact_from);
+    let mut ids = read_ids(partition, lane, &successes[..reread_count])?;
+    ids.extend(leader_ids[reread_count..].iter().map(|id| Some(Cow::Borrowed(*id))));
+    // Tests, the simulation and the fuzzers check the shortcut against the rows.
+    let is_checked = planted::AVAILABLE || cfg!(feature = "fuzzing");
+    if is_checked && ids != read_ids(partition, lane, successes)? {
+        return Err(CommandError::Halt("the ids of a run differ from its rows".into()));
+    }
+    Ok(ids)
+}
+
+fn read_ids<'a>(
+    partition: &PartitionWriter<'_, '_>,
+    lane: LaneId,
+    successes: &[DecodedSuccess<'_>],
+) -> Result<Vec<Option<Cow<'a, str>>>, StoreError> {
+    let mut ids = vec![None; successes.len()];
+    sparse::visit_triggers(
+        partition.overlay,
+        lane,
+        successes.iter().map(|success| success.position),
+        |index, _, value| {
+            ids[index] = Some(Cow::Owned(trigger_id(value)?.to_owned()));
+            Ok(())
+        },
+    )?;
+    Ok(ids)
+}
+
+/// Reads the existing runs of each origin.
+fn read_existing_runs(
+    partition: &PartitionWriter<'_, '_>,
+    lane: LaneId,
+    origins: &[&[DecodedSuccess<'_>]],
+) -> Result<Vec<ExistingRuns>, StoreError> {
+    let ranges: Vec<_> = origins.iter().map(|successes| keys::run_range(lane, successes[0].position)).collect();
+    let mut existing_runs = vec![ExistingRuns::default(); origins.len()];
+    sparse::visit(partition.overlay, &ranges, |index, key, value| {
+        let run = Run::decode(value)?;
+        existing_runs[index].places.extend(run.places());
+        if keys::run_fields(key).is_some_and(|(_, _, completing_index)| completing_index == partition.index) {
+            existing_runs[index].current_entry_run = Some(run);
+        }
+        Ok(())
+    })?;
+    for runs in &mut existing_runs {
+        runs.places.sort_unstable();
+    }
+    Ok(existing_runs)
+}
+
+fn individual_completion(namespace: &str, id: &str, success: &DecodedSuccess<'_>) -> Complete {
     let report = Report {
         namespace: namespace.to_owned(),
         id: id.to_owned(),
@@ -292,22 +264,18 @@ fn single_success(namespace: &str, id: &str, success: &Item<'_>) -> Complete {
     Complete { report: Some(report), ..Complete::default() }
 }
 
-fn position(due: u64, generation: u64) -> Position {
-    Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) }
-}
-
 /// Returns the due time and scheduling index, which determine the run that a success belongs to.
-fn origin(success: &Item<'_>) -> (Timestamp, u64) {
+fn origin(success: &DecodedSuccess<'_>) -> (Timestamp, u64) {
     (success.position.due, success.position.generation.index())
 }
 
 /// Converts a decoding error into a rejection.
-fn malformed(error: run_codec::Malformed) -> Stop {
+fn malformed_run_error(error: run_codec::MalformedRun) -> CommandError {
     match error {
-        run_codec::Malformed::Lane(_) => invalid("lane", "of first attempts"),
-        run_codec::Malformed::Length { field, .. } => invalid(field, "as many as positions ask for"),
-        run_codec::Malformed::Ids => invalid("ids", "none, or one for each position"),
-        run_codec::Malformed::Token => invalid("token", "present"),
-        run_codec::Malformed::OutOfOrder(_) => invalid("due_deltas", "positions in order, each once"),
+        run_codec::MalformedRun::Lane(_) => invalid("lane", "of first attempts"),
+        run_codec::MalformedRun::Length { field, .. } => invalid(field, "as many as positions ask for"),
+        run_codec::MalformedRun::Ids => invalid("ids", "none, or one for each position"),
+        run_codec::MalformedRun::Token => invalid("token", "present"),
+        run_codec::MalformedRun::OutOfOrder(_) => invalid("due_deltas", "positions in order, each once"),
     }
 }

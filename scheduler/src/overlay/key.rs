@@ -2,53 +2,53 @@
 //! are.
 
 /// Number of bytes stored inline.
-const HEAD: usize = 32;
+const HEAD_BYTES: usize = 32;
 
 /// A key that sorts in the order of its bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Key {
+pub(super) struct OverlayKey {
     /// The first bytes as big-endian integers, padded with zeros.
-    head: [u64; HEAD / 8],
+    head: [u64; HEAD_BYTES / 8],
     /// The remaining bytes.
     tail: Box<[u8]>,
     /// The total length. It sorts a key before the same key with trailing zeros.
     length: usize,
 }
 
-impl From<&[u8]> for Key {
-    fn from(bytes: &[u8]) -> Key {
-        let mut head = [0; HEAD];
-        let inside = bytes.len().min(HEAD);
-        head[..inside].copy_from_slice(&bytes[..inside]);
+impl From<&[u8]> for OverlayKey {
+    fn from(bytes: &[u8]) -> OverlayKey {
+        let mut head = [0; HEAD_BYTES];
+        let head_length = bytes.len().min(HEAD_BYTES);
+        head[..head_length].copy_from_slice(&bytes[..head_length]);
         let (numbers, _) = head.as_chunks::<8>();
-        Key {
-            head: std::array::from_fn(|at| u64::from_be_bytes(numbers[at])),
-            tail: bytes[inside..].into(),
+        OverlayKey {
+            head: std::array::from_fn(|index| u64::from_be_bytes(numbers[index])),
+            tail: bytes[head_length..].into(),
             length: bytes.len(),
         }
     }
 }
 
-impl Key {
-    /// Calls `then` with the key's bytes.
-    pub(super) fn with<T>(&self, then: impl FnOnce(&[u8]) -> T) -> T {
+impl OverlayKey {
+    /// Calls `visit` with the key's bytes.
+    pub(super) fn with_bytes<T>(&self, visit: impl FnOnce(&[u8]) -> T) -> T {
         if !self.tail.is_empty() {
-            return then(&self.to_vec());
+            return visit(&self.to_vec());
         }
-        then(&self.head_bytes()[..self.length])
+        visit(&self.head_bytes()[..self.length])
     }
 
     pub(super) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.length);
-        bytes.extend_from_slice(&self.head_bytes()[..self.length.min(HEAD)]);
+        bytes.extend_from_slice(&self.head_bytes()[..self.length.min(HEAD_BYTES)]);
         bytes.extend_from_slice(&self.tail);
         bytes
     }
 
-    fn head_bytes(&self) -> [u8; HEAD] {
-        let mut bytes = [0; HEAD];
-        for (place, number) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(self.head) {
-            *place = number.to_be_bytes();
+    fn head_bytes(&self) -> [u8; HEAD_BYTES] {
+        let mut bytes = [0; HEAD_BYTES];
+        for (chunk, number) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(self.head) {
+            *chunk = number.to_be_bytes();
         }
         bytes
     }
@@ -60,8 +60,8 @@ mod tests {
 
     use super::*;
 
-    /// Generates keys with few distinct bytes, including zero, and lengths near `HEAD`, so that one is often a prefix
-    /// of another.
+    /// Generates keys with few distinct bytes, including zero, and lengths near `HEAD_BYTES`, so that one is often a
+    /// prefix of another.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![
             proptest::collection::vec(0u8..2, 0..4),
@@ -78,11 +78,12 @@ mod tests {
         /// Fails if `length` is not compared, or is compared before the bytes.
         #[test]
         fn keys_are_in_the_order_of_their_bytes(one in bytes(), other in bytes()) {
-            let (a, b) = (Key::from(one.as_slice()), Key::from(other.as_slice()));
+            let a = OverlayKey::from(one.as_slice());
+            let b = OverlayKey::from(other.as_slice());
             prop_assert_eq!(a.cmp(&b), one.cmp(&other));
             prop_assert_eq!(a == b, one == other);
             prop_assert_eq!(a.to_vec(), one.clone());
-            a.with(|bytes| assert_eq!(bytes, one));
+            a.with_bytes(|bytes| assert_eq!(bytes, one));
         }
     }
 }

@@ -5,12 +5,13 @@ mod key;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use self::key::Key;
 use crate::store::{Change, Read, StoreError, Write};
+
+use self::key::OverlayKey;
 
 /// Buffers writes over a base store, with savepoints.
 ///
@@ -18,14 +19,14 @@ use crate::store::{Change, Read, StoreError, Write};
 /// are summed, so each key yields at most one write.
 pub struct Overlay<'a> {
     base: &'a dyn Read,
-    rows: BTreeMap<Key, Slot>,
+    rows: BTreeMap<OverlayKey, PendingWrite>,
     /// Ranges deleted from the base. A range delete also removes earlier writes from `rows`, so `rows` always takes
     /// precedence.
-    ranges: Vec<(Vec<u8>, Vec<u8>)>,
+    deleted_ranges: Vec<(Vec<u8>, Vec<u8>)>,
     /// The results of `prefetch`, sorted by key.
-    known: Vec<(Key, Option<Bytes>)>,
-    undo: Vec<Undo>,
-    savepoints: usize,
+    prefetched: Vec<(OverlayKey, Option<Bytes>)>,
+    undo: Vec<UndoStep>,
+    open_savepoints: usize,
 }
 
 /// A point to roll back to. Savepoints must be rolled back or released in reverse order of creation.
@@ -35,42 +36,54 @@ pub struct Savepoint {
     undo: usize,
 }
 
+/// The buffered change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Slot {
+enum PendingWrite {
     Put(Vec<u8>),
     Deleted,
     /// A delta to add to the base's counter.
     Add(i64),
 }
 
-impl Slot {
-    /// Returns the value. `below` is the base's value if the row is a counter.
-    fn resolved(&self, below: i64) -> Option<Cow<'_, [u8]>> {
+impl PendingWrite {
+    /// Returns the row's value after this write. `base_counter` is the value in the base store, if the row is a
+    /// counter.
+    fn value_over(&self, base_counter: i64) -> Option<Cow<'_, [u8]>> {
         match self {
-            Slot::Put(value) => Some(Cow::Borrowed(value)),
-            Slot::Deleted => None,
-            Slot::Add(delta) => Some(Cow::Owned(encode_counter(below.wrapping_add(*delta)))),
+            PendingWrite::Put(value) => Some(Cow::Borrowed(value)),
+            PendingWrite::Deleted => None,
+            PendingWrite::Add(delta) => Some(Cow::Owned(encode_counter(base_counter.wrapping_add(*delta)))),
         }
     }
 }
 
-enum Undo {
-    Row(Key, Option<Slot>),
-    Range(Vec<(Key, Slot)>),
+/// The state that a rollback restores.
+enum UndoStep {
+    /// The earlier write to a key, if it had one.
+    Row(OverlayKey, Option<PendingWrite>),
+    /// The writes that a range delete has discarded.
+    Range(Vec<(OverlayKey, PendingWrite)>),
 }
 
 impl<'a> Overlay<'a> {
     pub fn new(base: &'a dyn Read) -> Self {
-        Overlay { base, rows: BTreeMap::new(), ranges: Vec::new(), known: Vec::new(), undo: Vec::new(), savepoints: 0 }
+        Overlay {
+            base,
+            rows: BTreeMap::new(),
+            deleted_ranges: Vec::new(),
+            prefetched: Vec::new(),
+            undo: Vec::new(),
+            open_savepoints: 0,
+        }
     }
 
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) {
-        self.set(key, Slot::Put(value));
+        self.set(key, PendingWrite::Put(value));
     }
 
     /// Removes a key, if it exists.
     pub fn delete(&mut self, key: &[u8]) {
-        self.set(key, Slot::Deleted);
+        self.set(key, PendingWrite::Deleted);
     }
 
     /// Removes every key with `from <= key < to`.
@@ -78,45 +91,45 @@ impl<'a> Overlay<'a> {
         if from >= to {
             return;
         }
-        let mut inside = self.rows.split_off(&Key::from(from));
-        self.rows.append(&mut inside.split_off(&Key::from(to)));
-        if self.savepoints > 0 {
-            self.undo.push(Undo::Range(inside.into_iter().collect()));
+        let mut discarded_writes = self.rows.split_off(&OverlayKey::from(from));
+        self.rows.append(&mut discarded_writes.split_off(&OverlayKey::from(to)));
+        if self.open_savepoints > 0 {
+            self.undo.push(UndoStep::Range(discarded_writes.into_iter().collect()));
         }
-        self.ranges.push((from.to_vec(), to.to_vec()));
+        self.deleted_ranges.push((from.to_vec(), to.to_vec()));
     }
 
     /// Adds to a counter.
     pub fn add(&mut self, key: &[u8], delta: i64) {
-        let key = Key::from(key);
-        let before = match self.rows.entry(key.clone()) {
+        let key = OverlayKey::from(key);
+        let old_write = match self.rows.entry(key.clone()) {
             Entry::Occupied(mut row) => {
-                let slot = row.get_mut();
-                let before = slot.clone();
-                match slot {
-                    Slot::Add(sum) => *sum = sum.wrapping_add(delta),
-                    Slot::Put(value) => *value = encode_counter(decode_counter(value).wrapping_add(delta)),
-                    Slot::Deleted => *slot = Slot::Put(encode_counter(delta)),
+                let write = row.get_mut();
+                let old_write = write.clone();
+                match write {
+                    PendingWrite::Add(sum) => *sum = sum.wrapping_add(delta),
+                    PendingWrite::Put(value) => *value = encode_counter(decode_counter(value).wrapping_add(delta)),
+                    PendingWrite::Deleted => *write = PendingWrite::Put(encode_counter(delta)),
                 }
-                Some(before)
+                Some(old_write)
             }
             Entry::Vacant(row) => {
-                row.insert(Slot::Add(delta));
+                row.insert(PendingWrite::Add(delta));
                 None
             }
         };
-        self.remember(key, before);
+        self.log_undo(key, old_write);
     }
 
-    fn set(&mut self, key: &[u8], slot: Slot) {
-        let key = Key::from(key);
-        let before = self.rows.insert(key.clone(), slot);
-        self.remember(key, before);
+    fn set(&mut self, key: &[u8], write: PendingWrite) {
+        let key = OverlayKey::from(key);
+        let old_write = self.rows.insert(key.clone(), write);
+        self.log_undo(key, old_write);
     }
 
-    fn remember(&mut self, key: Key, before: Option<Slot>) {
-        if self.savepoints > 0 {
-            self.undo.push(Undo::Row(key, before));
+    fn log_undo(&mut self, key: OverlayKey, old_write: Option<PendingWrite>) {
+        if self.open_savepoints > 0 {
+            self.undo.push(UndoStep::Row(key, old_write));
         }
     }
 
@@ -131,23 +144,23 @@ impl<'a> Overlay<'a> {
                 return Err(StoreError(format!("{} values for {} keys", values.len(), keys.len())));
             }
             // The previous entry's rows are no longer needed.
-            self.known.clear();
-            self.known.extend(keys.iter().map(|key| Key::from(key.as_slice())).zip(values));
-            self.known.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+            self.prefetched.clear();
+            self.prefetched.extend(keys.iter().map(|key| OverlayKey::from(key.as_slice())).zip(values));
+            self.prefetched.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         }
         Ok(())
     }
 
     /// Returns the value written to this overlay, ignoring the base.
     pub fn written(&self, key: &[u8]) -> Option<Bytes> {
-        match self.rows.get(&Key::from(key)) {
-            Some(Slot::Put(value)) => Some(Bytes::copy_from_slice(value)),
+        match self.rows.get(&OverlayKey::from(key)) {
+            Some(PendingWrite::Put(value)) => Some(Bytes::copy_from_slice(value)),
             _ => None,
         }
     }
 
     pub fn savepoint(&mut self) -> Savepoint {
-        self.savepoints += 1;
+        self.open_savepoints += 1;
         Savepoint { undo: self.undo.len() }
     }
 
@@ -155,66 +168,66 @@ impl<'a> Overlay<'a> {
     pub fn rollback(&mut self, savepoint: Savepoint) {
         for undo in self.undo.drain(savepoint.undo..).rev() {
             match undo {
-                Undo::Row(key, Some(slot)) => drop(self.rows.insert(key, slot)),
-                Undo::Row(key, None) => drop(self.rows.remove(&key)),
-                Undo::Range(rows) => {
-                    self.ranges.pop();
+                UndoStep::Row(key, Some(write)) => drop(self.rows.insert(key, write)),
+                UndoStep::Row(key, None) => drop(self.rows.remove(&key)),
+                UndoStep::Range(rows) => {
+                    self.deleted_ranges.pop();
                     self.rows.extend(rows);
                 }
             }
         }
-        self.savepoints -= 1;
+        self.open_savepoints -= 1;
     }
 
     /// Keeps the writes since the savepoint. An outer savepoint can still undo them.
     pub fn release(&mut self, savepoint: Savepoint) {
         let _ = savepoint;
-        self.savepoints -= 1;
-        if self.savepoints == 0 {
+        self.open_savepoints -= 1;
+        if self.open_savepoints == 0 {
             self.undo.clear();
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.ranges.is_empty()
+        self.rows.is_empty() && self.deleted_ranges.is_empty()
     }
 
     /// Returns the writes in the order in which they must be applied: range deletes first, then the others by key.
     pub fn into_writes(self) -> Vec<Write> {
-        let mut writes = Vec::with_capacity(self.ranges.len() + self.rows.len());
+        let mut writes = Vec::with_capacity(self.deleted_ranges.len() + self.rows.len());
         self.each_change(|change| writes.push(change.into()));
         writes
     }
 
-    /// Calls `call` with every write, in the order of [`into_writes`](Self::into_writes).
-    pub fn each_change(&self, mut call: impl FnMut(Change<'_>)) {
-        for (from, to) in &self.ranges {
-            call(Change::DeleteRange { from, to });
+    /// Calls `visit` with every write, in the order of [`into_writes`](Self::into_writes).
+    pub fn each_change(&self, mut visit: impl FnMut(Change<'_>)) {
+        for (from, to) in &self.deleted_ranges {
+            visit(Change::DeleteRange { from, to });
         }
-        for (key, slot) in &self.rows {
-            key.with(|key| match slot {
-                Slot::Put(value) => call(Change::Put { key, value }),
-                Slot::Deleted => call(Change::Delete { key }),
-                Slot::Add(delta) => call(Change::Add { key, delta: *delta }),
+        for (key, write) in &self.rows {
+            key.with_bytes(|key| match write {
+                PendingWrite::Put(value) => visit(Change::Put { key, value }),
+                PendingWrite::Deleted => visit(Change::Delete { key }),
+                PendingWrite::Add(delta) => visit(Change::Add { key, delta: *delta }),
             });
         }
     }
 
     /// Returns the approximate size of the writes, including their keys.
     pub fn bytes(&self) -> usize {
-        self.rows.values().map(|slot| if let Slot::Put(value) = slot { 64 + value.len() } else { 64 }).sum()
+        self.rows.values().map(|write| if let PendingWrite::Put(value) = write { 64 + value.len() } else { 64 }).sum()
     }
 
-    fn removed(&self, key: &[u8]) -> bool {
-        self.ranges.iter().any(|(from, to)| from.as_slice() <= key && key < to.as_slice())
+    fn is_range_deleted(&self, key: &[u8]) -> bool {
+        self.deleted_ranges.iter().any(|(from, to)| from.as_slice() <= key && key < to.as_slice())
     }
 
-    fn base_get(&self, key: &Key, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if self.removed(bytes) {
+    fn base_get(&self, key: &OverlayKey, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if self.is_range_deleted(bytes) {
             return Ok(None);
         }
-        match self.known.binary_search_by(|(known, _)| known.cmp(key)) {
-            Ok(at) => Ok(self.known[at].1.clone()),
+        match self.prefetched.binary_search_by(|(prefetched, _)| prefetched.cmp(key)) {
+            Ok(index) => Ok(self.prefetched[index].1.clone()),
             Err(_) => self.base.get(bytes),
         }
     }
@@ -222,13 +235,13 @@ impl<'a> Overlay<'a> {
 
 impl Read for Overlay<'_> {
     fn get(&self, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let key = Key::from(bytes);
+        let key = OverlayKey::from(bytes);
         match self.rows.get(&key) {
-            Some(Slot::Put(value)) => Ok(Some(Bytes::copy_from_slice(value))),
-            Some(Slot::Deleted) => Ok(None),
-            Some(Slot::Add(delta)) => {
-                let below = self.base_get(&key, bytes)?.map_or(0, |value| decode_counter(&value));
-                Ok(Some(Bytes::from(encode_counter(below.wrapping_add(*delta)))))
+            Some(PendingWrite::Put(value)) => Ok(Some(Bytes::copy_from_slice(value))),
+            Some(PendingWrite::Deleted) => Ok(None),
+            Some(PendingWrite::Add(delta)) => {
+                let base_counter = self.base_get(&key, bytes)?.map_or(0, |value| decode_counter(&value));
+                Ok(Some(Bytes::from(encode_counter(base_counter.wrapping_add(*delta)))))
             }
             None => self.base_get(&key, bytes),
         }
@@ -243,44 +256,52 @@ impl Read for Overlay<'_> {
         if from >= to {
             return Ok(());
         }
-        let mut above = self.rows.range((Bound::Included(Key::from(from)), Bound::Excluded(Key::from(to)))).peekable();
+        // Merges two sorted sequences: the rows of the base, and the buffered writes, which take precedence.
+        let mut buffered_writes = self.rows.range(OverlayKey::from(from)..OverlayKey::from(to)).peekable();
         let mut stopped = false;
         self.base.scan(from, to, &mut |key, value| {
-            let removed = self.removed(key);
-            if above.peek().is_none() {
-                let flow = if removed { ControlFlow::Continue(()) } else { visit(key, value) };
+            let is_range_deleted = self.is_range_deleted(key);
+            if buffered_writes.peek().is_none() {
+                let flow = if is_range_deleted { ControlFlow::Continue(()) } else { visit(key, value) };
                 stopped = flow.is_break();
                 return flow;
             }
-            let place = Key::from(key);
-            while let Some((own, slot)) = above.next_if(|(own, _)| **own < place) {
-                if show(own, slot, &mut *visit).is_break() {
+            let base_key = OverlayKey::from(key);
+            while let Some((buffered_key, write)) =
+                buffered_writes.next_if(|(buffered_key, _)| **buffered_key < base_key)
+            {
+                if visit_buffered(buffered_key, write, &mut *visit).is_break() {
                     stopped = true;
                     return ControlFlow::Break(());
                 }
             }
-            let flow = match above.next_if(|(own, _)| **own == place) {
-                Some((_, slot)) => {
-                    let below = if removed { 0 } else { decode_counter(value) };
-                    slot.resolved(below).map_or(ControlFlow::Continue(()), |value| visit(key, &value))
+            let flow = match buffered_writes.next_if(|(buffered_key, _)| **buffered_key == base_key) {
+                Some((_, write)) => {
+                    let base_counter = if is_range_deleted { 0 } else { decode_counter(value) };
+                    write.value_over(base_counter).map_or(ControlFlow::Continue(()), |value| visit(key, &value))
                 }
-                None if removed => ControlFlow::Continue(()),
+                None if is_range_deleted => ControlFlow::Continue(()),
                 None => visit(key, value),
             };
             stopped = flow.is_break();
             flow
         })?;
         if !stopped {
-            let _ = above.try_for_each(|(own, slot)| show(own, slot, &mut *visit));
+            let _ =
+                buffered_writes.try_for_each(|(buffered_key, write)| visit_buffered(buffered_key, write, &mut *visit));
         }
         Ok(())
     }
 }
 
 /// Visits a row that exists only in the overlay.
-fn show(key: &Key, slot: &Slot, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
-    match slot.resolved(0) {
-        Some(value) => key.with(|key| visit(key, &value)),
+fn visit_buffered(
+    key: &OverlayKey,
+    write: &PendingWrite,
+    mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    match write.value_over(0) {
+        Some(value) => key.with_bytes(|key| visit(key, &value)),
         None => ControlFlow::Continue(()),
     }
 }
@@ -288,6 +309,11 @@ fn show(key: &Key, slot: &Slot, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFl
 /// Encodes a counter in the format of [`Write::Add`].
 pub fn encode_counter(value: i64) -> Vec<u8> {
     value.to_le_bytes().to_vec()
+}
+
+/// Reads a counter. An absent one is zero.
+pub(crate) fn read_counter(store: &dyn Read, key: &[u8]) -> Result<i64, StoreError> {
+    Ok(store.get(key)?.map_or(0, |bytes| decode_counter(&bytes)))
 }
 
 /// Decodes a counter in the format of [`Write::Add`]. A value that is not eight bytes long counts as zero.

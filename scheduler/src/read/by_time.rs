@@ -1,7 +1,7 @@
 //! Pages of triggers in the order of their times: a merge of the lanes of a partition.
 //!
-//! The order is that of positions, which are unique in a partition. So a retry sorts by its retry time, a dead letter by
-//! the time at which it was dead-lettered, and any other trigger by its due time.
+//! The order is that of positions, which are unique in a partition. So a retry sorts by its retry time, a dead letter
+//! by the time at which it was dead-lettered, and any other trigger by its due time.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -11,9 +11,9 @@ use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-use super::links::describe;
+use super::links::add_link_state;
 use super::list::ListQuery;
-use super::scan::Scan;
+use super::scan::LaneScan;
 use super::view::TriggerView;
 
 /// Part of a list in the order of time.
@@ -37,43 +37,47 @@ pub fn list_by_time(
 ) -> Result<TimePage, StoreError> {
     let topics = Topics::load(store)?;
     let from = after.unwrap_or(Position::MIN).next();
-    // Each lane has its unread part, and the matches that were read. The heap has the first position of either.
-    let (mut lanes, mut heap) = (Vec::new(), BinaryHeap::new());
-    for mut scan in Scan::all(store, &topics, query)? {
+    // Each lane has a scan for its unread part, and a buffer of matches. The heap has each lane's next position: that
+    // of its first match, or else the start of its unread part.
+    let mut lanes = Vec::new();
+    let mut heap = BinaryHeap::new();
+    for mut scan in LaneScan::all(store, &topics, query)? {
         scan.from = scan.from.max(from);
         if scan.seek(store)? {
             heap.push(Reverse((scan.from, lanes.len())));
             lanes.push((scan, VecDeque::new()));
         }
     }
-    let share = query.limit.div_ceil(lanes.len().max(1));
-    let (mut items, mut rows, mut bytes) = (Vec::<TriggerView>::new(), 0, 0);
-    while let Some(Reverse((first, number))) = heap.pop() {
+    let rows_per_lane = query.limit.div_ceil(lanes.len().max(1));
+    let mut items = Vec::<TriggerView>::new();
+    let mut rows = 0;
+    let mut bytes = 0;
+    while let Some(Reverse((first, lane_index))) = heap.pop() {
         if query.is_full(&items, bytes) {
             return Ok(TimePage { next: items.last().map(|view| view.position), items, rows });
         }
-        let (scan, matches) = &mut lanes[number];
+        let (scan, matches) = &mut lanes[lane_index];
         if let Some(view) = matches.pop_front() {
-            let view = describe(store, view)?;
+            let view = add_link_state(store, view)?;
             bytes += view.weight();
             items.push(view);
         } else if rows > 0 && first > from && (rows >= rows_max || store.is_out_of_time()) {
             // The unread part of this lane may begin at the position of the last item, which is in another lane.
-            let next = Some(before(first)).max(items.last().map(|view| view.position));
+            let next = Some(position_before(first)).max(items.last().map(|view| view.position));
             return Ok(TimePage { items, next, rows });
         } else {
-            let chunk = scan.read(store, share.min(rows_max))?;
+            let chunk = scan.read(store, rows_per_lane.min(rows_max))?;
             rows += chunk.rows;
             matches.extend(chunk.views);
         }
         let next = matches.front().map(|view| view.position).or((scan.from < scan.to).then_some(scan.from));
-        heap.extend(next.map(|position| Reverse((position, number))));
+        heap.extend(next.map(|position| Reverse((position, lane_index))));
     }
     Ok(TimePage { items, next: None, rows })
 }
 
 /// Returns the position immediately before one that is not the first.
-fn before(position: Position) -> Position {
+fn position_before(position: Position) -> Position {
     match position.generation.number().checked_sub(1) {
         Some(number) => Position { generation: Generation::from_number(number), ..position },
         None => Position::end_of(Timestamp::from_millis(position.due.as_millis().saturating_sub(1))),

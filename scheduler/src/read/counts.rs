@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::overlay::decode_counter;
+use crate::overlay::{decode_counter, read_counter};
 use crate::record::corrupt;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if, scan_table, try_scan};
 use crate::time::Timestamp;
 
-use super::dispatch::{completed, first_rows};
+use super::dispatch::{completed_in_runs, first_positions};
 use super::{lane as lane_marks, status};
 
 /// Number of rows read in one batch.
@@ -51,29 +51,23 @@ pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
 
 /// Like [`minute_counts`], for one future minute of one lane.
 pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result<u64, StoreError> {
-    let count = store.get(&keys::count(minute, lane))?.map_or(0, |value| decode_counter(&value));
+    let count = read_counter(store, &keys::minute_counter(minute, lane))?;
     Ok(u64::try_from(count).unwrap_or(0))
 }
 
 /// Like [`minute_counts`], for the minutes that begin at or after `from` and before `to`. Both must be whole minutes.
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
-    let from = keys::count(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());
+    let from = keys::minute_counter(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
-    let mut failed = None;
-    store.scan(&from, &[keys::COUNT + 1], &mut |key, value| {
-        match keys::count_fields(key) {
-            Some((minute, _)) if minute >= to => return ControlFlow::Break(()),
-            Some((minute, lane)) => {
-                let count = u64::try_from(decode_counter(value)).unwrap_or(0);
-                if count > 0 {
-                    counts.push(MinuteCount { minute, lane, count });
-                }
-            }
-            None => failed = Some(corrupt("count")),
+    try_scan(store, &from, &[keys::MINUTE_COUNT + 1], |key, value| {
+        let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt("count"))?;
+        let count = u64::try_from(decode_counter(value)).unwrap_or(0);
+        if minute < to && count > 0 {
+            counts.push(MinuteCount { minute, lane, count });
         }
-        if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        Ok(break_if(minute >= to))
     })?;
-    failed.map_or(Ok(counts), Err)
+    Ok(counts)
 }
 
 /// Counts rows by due millisecond and lane for `from <= due < to`, ordered by time and lane. It reads only keys, and
@@ -86,67 +80,58 @@ pub fn count_dues(
     to: Timestamp,
 ) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
     let mut topics: Vec<TopicId> = Vec::new();
-    let mut failed = None;
-    store.scan(&[keys::TOPIC], &[keys::TOPIC + 1], &mut |key, _| {
-        match key.get(1..5).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes) {
-            Some(number) if number < 1 << 28 => topics.push(TopicId(number)),
-            _ => failed = Some(corrupt("topic")),
-        }
-        if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    scan_table(store, keys::TOPIC, |key, _| {
+        let number = key.get(1..5).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes);
+        topics.push(TopicId(number.filter(|number| *number < 1 << 28).ok_or_else(|| corrupt("topic"))?));
+        Ok(())
     })?;
-    if let Some(error) = failed {
-        return Err(error);
-    }
     let mut counts: BTreeMap<(Timestamp, LaneId), u64> = BTreeMap::new();
-    let at = |due| Position { due, ..Position::MIN };
     for topic in topics {
         for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
             let lane = LaneId::new(topic, class);
+            let key_at = |due| keys::trigger(lane, Position::start_of(due));
+            // The millisecond that is being counted, and its rows so far.
             let mut last: Option<(Timestamp, u64)> = None;
-            store.scan(&keys::due(lane, at(from)), &keys::due(lane, at(to)), &mut |key, _| {
-                let Some(position) = keys::position_of(key) else {
-                    failed = Some(corrupt("trigger"));
-                    return ControlFlow::Break(());
-                };
+            try_scan(store, &key_at(from), &key_at(to), |key, _| {
+                let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
                 match &mut last {
                     Some((due, count)) if *due == position.due => *count += 1,
                     _ => {
-                        let before = last.replace((position.due, 1));
-                        counts.extend(before.map(|(due, count)| ((due, lane), count)));
+                        let previous = last.replace((position.due, 1));
+                        counts.extend(previous.map(|(due, count)| ((due, lane), count)));
                     }
                 }
-                ControlFlow::Continue(())
+                Ok(ControlFlow::Continue(()))
             })?;
             counts.extend(last.map(|(due, count)| ((due, lane), count)));
         }
     }
-    match failed {
-        Some(error) => Err(error),
-        None => Ok(counts.into_iter().map(|((due, lane), count)| (due, lane, count)).collect()),
-    }
+    Ok(counts.into_iter().map(|((due, lane), count)| (due, lane, count)).collect())
 }
 
 /// Returns the number of a topic's triggers that wait for another attempt, or are in it.
 pub fn retry_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
-    Class::RETRIES.into_iter().map(|class| Ok(lane_counts(store, LaneId::new(topic, class))?.0)).sum()
+    Class::RETRIES.into_iter().map(|class| unfinished_in_lane(store, LaneId::new(topic, class))).sum()
 }
 
 /// Returns the number of a topic's triggers that have not ended, including dead letters.
 pub fn unfinished_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
-    Class::ALL.into_iter().map(|class| Ok(lane_counts(store, LaneId::new(topic, class))?.0)).sum()
+    Class::ALL.into_iter().map(|class| unfinished_in_lane(store, LaneId::new(topic, class))).sum()
 }
 
 pub fn dead_letter_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
-    Ok(lane_counts(store, LaneId::new(topic, Class::Dead))?.0)
+    unfinished_in_lane(store, LaneId::new(topic, Class::Dead))
+}
+
+/// Returns the number of a lane's triggers that have not ended.
+pub(super) fn unfinished_in_lane(store: &dyn Read, lane: LaneId) -> Result<u64, StoreError> {
+    lane_counts(store, lane).map(|(unfinished, _)| unfinished)
 }
 
 /// Returns a lane's counters: the triggers that have not ended, and the completions since the partition was created.
 pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
-    let counter = |key: [u8; 5]| -> Result<u64, StoreError> {
-        let value = store.get(&key)?.map_or(0, |value| decode_counter(&value));
-        Ok(u64::try_from(value).unwrap_or(0))
-    };
-    Ok((counter(keys::live(lane))?, counter(keys::done(lane))?))
+    let counter = |key: [u8; 5]| read_counter(store, &key).map(|value| u64::try_from(value).unwrap_or(0));
+    Ok((counter(keys::unfinished_counter(lane))?, counter(keys::completions_counter(lane))?))
 }
 
 /// Counts a topic's triggers by state. It scans the triggers that have fired and not ended.
@@ -156,28 +141,33 @@ pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, Sto
     for class in [Class::High, Class::Normal, Class::Low] {
         let lane = LaneId::new(topic, class);
         let marks = lane_marks(store, lane)?;
-        let (live, done) = lane_counts(store, lane)?;
-        let fired = if live == 0 { 0 } else { fired_and_open(store, lane, marks.floor, marks.fired_up_to(watermark))? };
+        let (unfinished, completions) = lane_counts(store, lane)?;
+        let fired = if unfinished == 0 {
+            0
+        } else {
+            count_fired_unfinished(store, lane, marks.floor, marks.fired_up_to(watermark))?
+        };
         counts.fired += fired;
-        counts.scheduled += live.saturating_sub(fired);
-        counts.completed_total += done;
+        counts.scheduled += unfinished.saturating_sub(fired);
+        counts.completed_total += completions;
     }
-    counts.blocked = lane_counts(store, LaneId::new(topic, Class::Blocked))?.0;
+    counts.blocked = unfinished_in_lane(store, LaneId::new(topic, Class::Blocked))?;
     counts.scheduled += counts.blocked;
     counts.retrying = retry_count(store, topic)?;
     counts.dead_lettered = dead_letter_count(store, topic)?;
     Ok(counts)
 }
 
-fn fired_and_open(store: &dyn Read, lane: LaneId, floor: Position, up_to: Position) -> Result<u64, StoreError> {
-    let (mut open, mut from) = (0, floor);
+fn count_fired_unfinished(store: &dyn Read, lane: LaneId, floor: Position, up_to: Position) -> Result<u64, StoreError> {
+    let mut count = 0;
+    let mut from = floor;
     while from <= up_to {
-        let rows = first_rows(store, lane, from, up_to.next(), ROWS_AT_ONCE)?;
-        open += completed(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
+        let rows = first_positions(store, lane, from, up_to.next(), ROWS_AT_ONCE)?;
+        count += completed_in_runs(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
         match rows.last() {
             Some(last) if rows.len() == ROWS_AT_ONCE => from = last.next(),
             _ => break,
         }
     }
-    Ok(open)
+    Ok(count)
 }

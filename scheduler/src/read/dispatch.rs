@@ -1,4 +1,7 @@
 //! Scans of lanes, for the dispatcher.
+//!
+//! A trigger that was completed in a run keeps its row until the lane's floor passes it. So a scan for work must also
+//! read the runs, and leave out the rows that they contain.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -7,14 +10,13 @@ use bytes::Bytes;
 use crate::dispatcher::{Row, Scanned, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
-use crate::read::sparse;
 use crate::record::{Run, Trigger, TriggerRef, corrupt, decode_trigger, trigger_id};
 use crate::reply::Fired;
-use crate::state::trigger_state::{self, FireRecords};
-use crate::store::{Read, StoreError};
+use crate::state::trigger_state::{self, FireRecordReader};
+use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::{Delay, HORIZON, Timestamp};
 
-use super::{lane as lane_marks, status, topics};
+use super::{lane as lane_marks, sparse, status, topics};
 
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,10 +57,11 @@ pub fn due_rows(
     bytes_max: usize,
 ) -> Result<DueRows, StoreError> {
     let copy = |_, value: &[u8]| Ok(Bytes::copy_from_slice(value));
-    let (found, scanned) = open_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
-    let mut fire_records = FireRecords::new(lane);
-    let rows = found.iter().map(|(position, value)| due_row(store, &mut fire_records, lane, *position, value));
-    let (last, next) = (scanned.last, scanned.last.filter(|_| scanned.more));
+    let (matches, scanned) = unfinished_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
+    let mut fire_records = FireRecordReader::new(lane);
+    let rows = matches.iter().map(|(position, value)| due_row(store, &mut fire_records, lane, *position, value));
+    let last = scanned.last;
+    let next = scanned.last.filter(|_| scanned.more);
     Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last, next })
 }
 
@@ -71,40 +74,42 @@ pub fn rows_to_deliver(
     bytes_max: usize,
     rows: &mut Vec<Row>,
 ) -> Result<Scanned, StoreError> {
-    let read = |position, value: &[u8]| {
-        let id = trigger_id(value)?;
-        let value = &value[2 + id.len()..];
-        let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
-        let progress = trigger.progress.as_deref();
-        let row = Row {
-            position,
-            id: id.into(),
-            shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
-            attempt: progress.map_or(0, |progress| progress.attempt) + 1,
-            max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
-            expired_leases: progress.map_or(0, |progress| progress.expired_leases),
-            snoozes: progress.map_or(0, |progress| progress.snoozes),
-            fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
-            skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
-            blocked: Delay::from_millis(trigger.blocked_ms),
-            has_links: trigger.has_links,
-            has_concurrency_key: trigger.has_concurrency_key,
-            value: Bytes::copy_from_slice(value),
-        };
-        Ok((row, progress.is_some()))
-    };
-    let (found, scanned) = open_rows(store, lane, range, rows_max, bytes_max, read)?;
-    let mut fire_records = FireRecords::new(lane);
-    rows.reserve(found.len());
-    for (position, (row, knows_firing)) in found {
-        let fired = if knows_firing { row.fired } else { fire_records.at(store, position)? };
+    let (matches, scanned) = unfinished_rows(store, lane, range, rows_max, bytes_max, dispatcher_row)?;
+    let mut fire_records = FireRecordReader::new(lane);
+    rows.reserve(matches.len());
+    for (position, (row, stores_firing)) in matches {
+        let fired = if stores_firing { row.fired } else { fire_records.firing_of(store, position)? };
         rows.push(Row { fired, ..row });
     }
     Ok(scanned)
 }
 
+/// Decodes a row for the dispatcher, and returns whether its `fired` is valid. Only a retry stores its first firing.
+fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), StoreError> {
+    let id = trigger_id(value)?;
+    let value = &value[2 + id.len()..];
+    let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
+    let progress = trigger.progress.as_deref();
+    let row = Row {
+        position,
+        id: id.into(),
+        shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
+        attempt: progress.map_or(0, |progress| progress.attempt) + 1,
+        max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
+        expired_leases: progress.map_or(0, |progress| progress.expired_leases),
+        snoozes: progress.map_or(0, |progress| progress.snoozes),
+        fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
+        skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
+        blocked: Delay::from_millis(trigger.blocked_ms),
+        has_links: trigger.has_links,
+        has_concurrency_key: trigger.has_concurrency_key,
+        value: Bytes::copy_from_slice(value),
+    };
+    Ok((row, progress.is_some()))
+}
+
 /// Converts the fired rows of a range with `read`, and returns those that have not ended.
-fn open_rows<T>(
+fn unfinished_rows<T>(
     store: &dyn Read,
     lane: LaneId,
     range: RangeInclusive<Position>,
@@ -115,28 +120,31 @@ fn open_rows<T>(
     let marks = lane_marks(store, lane)?;
     let from = marks.floor.max(*range.start());
     let up_to = marks.fired_up_to(status(store)?.watermark()).min(*range.end());
-    let (mut found, mut bytes, mut more, mut failed) = (Vec::new(), 0, false, None);
+    let mut matches = Vec::new();
+    let mut bytes = 0;
+    let mut more = false;
+    let mut first_error = None;
     scan_lane(store, lane, from, up_to, |position, value| {
-        more = !found.is_empty() && (found.len() >= rows_max || bytes + value.len() > bytes_max);
+        more = !matches.is_empty() && (matches.len() >= rows_max || bytes + value.len() > bytes_max);
         bytes += value.len();
         if !more {
-            failed = read(position, value).map(|row| found.push((position, row))).err();
+            first_error = read(position, value).map(|row| matches.push((position, row))).err();
         }
-        if more || failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        break_if(more || first_error.is_some())
     })?;
-    if let Some(error) = failed {
+    if let Some(error) = first_error {
         return Err(error);
     }
-    let positions: Vec<_> = found.iter().map(|&(position, _)| position).collect();
-    let mut completed = completed(store, lane, &positions)?.into_iter();
-    found.retain(|_| completed.next() == Some(false));
-    Ok((found, Scanned { last: positions.last().copied(), more }))
+    let positions: Vec<_> = matches.iter().map(|&(position, _)| position).collect();
+    let mut completed = completed_in_runs(store, lane, &positions)?.into_iter();
+    matches.retain(|_| completed.next() == Some(false));
+    Ok((matches, Scanned { last: positions.last().copied(), more }))
 }
 
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
 pub(super) fn due_row(
     store: &dyn Read,
-    fire_records: &mut FireRecords<'_>,
+    fire_records: &mut FireRecordReader<'_>,
     lane: LaneId,
     position: Position,
     value: &Bytes,
@@ -146,7 +154,7 @@ pub(super) fn due_row(
         Some(progress) => {
             (Timestamp::from_millis(progress.due), trigger_state::first_fired(progress), progress.attempt)
         }
-        None => (position.due, fire_records.at(store, position)?, 0),
+        None => (position.due, fire_records.firing_of(store, position)?, 0),
     };
     Ok(DueRow { lane, position, id, due, fired, attempt, trigger })
 }
@@ -172,8 +180,8 @@ pub fn due_positions(
     Ok(positions)
 }
 
-/// Returns the positions and ids of at most `max` rows of a lane, from `from` on, that are due before `end`. It is
-/// meant for rows that have not fired: others may have completed.
+/// Returns the positions and ids of at most `max` rows of a lane, from `from` on, that are due before `end`. It does
+/// not read runs, so a fired row in the result may have completed.
 pub fn ids_before(
     store: &dyn Read,
     lane: LaneId,
@@ -181,15 +189,15 @@ pub fn ids_before(
     end: Timestamp,
     max: usize,
 ) -> Result<Vec<(Position, String)>, StoreError> {
-    let mut found = Vec::new();
+    let mut matches = Vec::new();
     scan_lane(store, lane, from, Position::end_of(end), |position, value| {
-        if position.due >= end || found.len() >= max {
+        if position.due >= end || matches.len() >= max {
             return ControlFlow::Break(());
         }
-        found.push(trigger_id(value).map(|id| (position, id.to_owned())));
+        matches.push(trigger_id(value).map(|id| (position, id.to_owned())));
         ControlFlow::Continue(())
     })?;
-    found.into_iter().collect()
+    matches.into_iter().collect()
 }
 
 /// Returns the ids and generations of a namespace's triggers that begin with `prefix` and are due or wait for a retry.
@@ -200,18 +208,18 @@ pub fn pending_with_prefix(
     prefix: &str,
 ) -> Result<Vec<(String, Generation)>, StoreError> {
     let due = Position::end_of(status(store)?.watermark());
-    let mut found = Vec::new();
+    let mut matches = Vec::new();
     for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
         for class in Class::DELIVERED {
             let up_to = if class.is_retry() { Position::end_of(due.due.after(HORIZON)) } else { due };
             scan_lane(store, topic.lane(class), topic.lanes[class as usize].floor, up_to, |position, value| {
                 let id = trigger_id(value).ok().filter(|id| id.starts_with(prefix));
-                found.extend(id.map(|id| (id.to_owned(), position.generation)));
+                matches.extend(id.map(|id| (id.to_owned(), position.generation)));
                 ControlFlow::Continue(())
             })?;
         }
     }
-    Ok(found)
+    Ok(matches)
 }
 
 /// Returns the positions at or after `from` that were completed in runs, in order. It stops after `max` positions plus
@@ -224,14 +232,14 @@ pub fn ended_positions(
 ) -> Result<Vec<Position>, StoreError> {
     let mut positions = Vec::new();
     let mut last = None;
-    scan_runs(store, lane, from, &keys::lane_end(keys::RUN, lane), |due, scheduling, run| {
+    scan_runs(store, lane, from, &keys::lane_end(keys::RUN, lane), |due, scheduling_index, run| {
         // Keep runs with the same due time and scheduling entry together, so that continuing after the last position
         // misses nothing.
-        if positions.len() >= max && last != Some((due, scheduling)) {
+        if positions.len() >= max && last != Some((due, scheduling_index)) {
             return ControlFlow::Break(());
         }
-        last = Some((due, scheduling));
-        positions.extend(positions_of(due, scheduling, run).filter(|&position| position >= from));
+        last = Some((due, scheduling_index));
+        positions.extend(positions_of(due, scheduling_index, run).filter(|&position| position >= from));
         ControlFlow::Continue(())
     })?;
     positions.sort_unstable();
@@ -246,24 +254,24 @@ pub(crate) fn all_ended(
     to: Position,
     max: usize,
 ) -> Result<bool, StoreError> {
-    let Some(rows) = rows_between(store, lane, from, to, max)? else { return Ok(false) };
-    Ok(completed(store, lane, &rows)?.into_iter().all(|completed| completed))
+    let Some(rows) = positions_between(store, lane, from, to, max)? else { return Ok(false) };
+    Ok(completed_in_runs(store, lane, &rows)?.into_iter().all(|completed| completed))
 }
 
 /// Returns the positions of a lane with `from <= position < to`, in order, or `None` if there are more than `max`.
-pub(crate) fn rows_between(
+pub(crate) fn positions_between(
     store: &dyn Read,
     lane: LaneId,
     from: Position,
     to: Position,
     max: usize,
 ) -> Result<Option<Vec<Position>>, StoreError> {
-    let rows = first_rows(store, lane, from, to, max.saturating_add(1))?;
+    let rows = first_positions(store, lane, from, to, max.saturating_add(1))?;
     Ok((rows.len() <= max).then_some(rows))
 }
 
 /// Returns the first `max` positions of a lane with `from <= position < to`.
-pub(super) fn first_rows(
+pub(super) fn first_positions(
     store: &dyn Read,
     lane: LaneId,
     from: Position,
@@ -271,34 +279,38 @@ pub(super) fn first_rows(
     max: usize,
 ) -> Result<Vec<Position>, StoreError> {
     let mut rows = Vec::new();
-    store.scan(&keys::due(lane, from), &keys::due(lane, to), &mut |key, _| {
+    store.scan(&keys::trigger(lane, from), &keys::trigger(lane, to), &mut |key, _| {
         rows.extend(keys::position_of(key));
-        if rows.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        break_if(rows.len() >= max)
     })?;
     Ok(rows)
 }
 
 /// Returns for each of these sorted positions whether it was completed in a run. It reads only the runs that can
 /// contain them.
-pub(crate) fn completed(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<bool>, StoreError> {
+pub(crate) fn completed_in_runs(
+    store: &dyn Read,
+    lane: LaneId,
+    positions: &[Position],
+) -> Result<Vec<bool>, StoreError> {
     let mut completed = vec![false; positions.len()];
     if !lane.class().is_first_attempt() {
         return Ok(completed);
     }
     let origin = |position: &Position| (position.due, position.generation.index());
-    let (mut ranges, mut origins) = (Vec::new(), Vec::new());
-    let mut first = 0;
+    let mut ranges = Vec::new();
+    let mut origins = Vec::new();
+    let mut offset = 0;
     for positions in positions.chunk_by(|one, next| origin(one) == origin(next)) {
-        let (due, scheduling) = origin(&positions[0]);
-        ranges.push((keys::run(lane, due, scheduling, 0), keys::run(lane, due, scheduling, u64::MAX)));
-        origins.push((first, positions));
-        first += positions.len();
+        ranges.push(keys::run_range(lane, positions[0]));
+        origins.push((offset, positions));
+        offset += positions.len();
     }
-    sparse::visit(store, &ranges, |number, _, value| {
-        let (first, positions) = origins[number];
+    sparse::visit(store, &ranges, |range_index, _, value| {
+        let (offset, positions) = origins[range_index];
         for place in Run::decode(value)?.places() {
-            if let Ok(at) = positions.binary_search_by_key(&place, |position| position.generation.place().into()) {
-                completed[first + at] = true;
+            if let Ok(index) = positions.binary_search_by_key(&place, |position| position.generation.place().into()) {
+                completed[offset + index] = true;
             }
         }
         Ok(())
@@ -306,10 +318,10 @@ pub(crate) fn completed(store: &dyn Read, lane: LaneId, positions: &[Position]) 
     Ok(completed)
 }
 
-pub(super) fn positions_of(due: Timestamp, scheduling: u64, run: &Run) -> impl Iterator<Item = Position> {
+pub(super) fn positions_of(due: Timestamp, scheduling_index: u64, run: &Run) -> impl Iterator<Item = Position> {
     // A place above the limit is corrupt, and no generation can refer to it.
     let places = run.places().filter(|&place| (place as usize) < Generation::COMMANDS_PER_ENTRY_MAX);
-    places.map(move |place| Position { due, generation: Generation::new(scheduling, place as usize) })
+    places.map(move |place| Position { due, generation: Generation::new(scheduling_index, place as usize) })
 }
 
 fn scan_lane(
@@ -319,19 +331,9 @@ fn scan_lane(
     up_to: Position,
     mut visit: impl FnMut(Position, &[u8]) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
-    let mut failed = None;
-    store.scan(
-        &keys::due(lane, from),
-        &keys::due(lane, up_to.next()),
-        &mut |key, value| match keys::position_of(key) {
-            Some(position) => visit(position, value),
-            None => {
-                failed = Some(corrupt("trigger"));
-                ControlFlow::Break(())
-            }
-        },
-    )?;
-    failed.map_or(Ok(()), Err)
+    try_scan(store, &keys::trigger(lane, from), &keys::trigger(lane, up_to.next()), |key, value| {
+        Ok(visit(keys::position_of(key).ok_or_else(|| corrupt("trigger"))?, value))
+    })
 }
 
 /// Visits the runs that can contain `from` or a later position, up to the key `to`.
@@ -342,17 +344,8 @@ pub(super) fn scan_runs(
     to: &[u8],
     mut visit: impl FnMut(Timestamp, u64, &Run) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
-    let mut failed = None;
-    store.scan(&keys::run_from(lane, from), to, &mut |key, value| {
-        let run =
-            keys::run_fields(key).ok_or_else(|| corrupt("run")).and_then(|fields| Ok((fields, Run::decode(value)?)));
-        match run {
-            Ok(((due, scheduling, _), run)) => visit(due, scheduling, &run),
-            Err(error) => {
-                failed = Some(error);
-                ControlFlow::Break(())
-            }
-        }
-    })?;
-    failed.map_or(Ok(()), Err)
+    try_scan(store, &keys::run_from(lane, from), to, |key, value| {
+        let (due, scheduling_index, _) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+        Ok(visit(due, scheduling_index, &Run::decode(value)?))
+    })
 }

@@ -2,13 +2,12 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
-use crate::read::sparse;
 use crate::record::{IdRecord, Stage, corrupt};
-use crate::state::trigger_state::FireRecords;
+use crate::state::trigger_state::FireRecordReader;
 use crate::store::{Read, StoreError};
 
-use super::dispatch::{DueRow, completed, due_row};
-use super::{lane as lane_marks, status};
+use super::dispatch::{DueRow, completed_in_runs, due_row};
+use super::{lane as lane_marks, sparse, status};
 
 /// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;
@@ -25,18 +24,20 @@ pub fn held_rows(
     mut visit: impl FnMut(usize, &DueRow),
 ) -> Result<(), StoreError> {
     let watermark = status(store)?.watermark();
-    let places = places(store, namespace, held)?;
-    for of_lane in places.chunk_by(|(one, ..), (next, ..)| one == next) {
-        let lane = of_lane[0].0;
+    let locations = locate(store, namespace, held)?;
+    for lane_locations in locations.chunk_by(|(one, ..), (next, ..)| one == next) {
+        let lane = lane_locations[0].0;
         let marks = lane_marks(store, lane)?;
-        for places in of_lane.chunks(ROWS_MAX) {
-            let live = |position: &Position| *position >= marks.floor && marks.has_fired(*position, watermark);
-            let mut positions: Vec<Position> = places.iter().map(|&(_, position, _)| position).filter(live).collect();
+        for locations in lane_locations.chunks(ROWS_MAX) {
+            let is_deliverable =
+                |position: &Position| *position >= marks.floor && marks.has_fired(*position, watermark);
+            let mut positions: Vec<Position> =
+                locations.iter().map(|&(_, position, _)| position).filter(is_deliverable).collect();
             positions.dedup();
-            let rows = rows(store, lane, &positions)?;
-            for (_, position, number) in places {
-                if let Ok(at) = rows.binary_search_by_key(position, |row| row.position) {
-                    visit(*number, &rows[at]);
+            let rows = unfinished_rows(store, lane, &positions)?;
+            for (_, position, held_index) in locations {
+                if let Ok(row_index) = rows.binary_search_by_key(position, |row| row.position) {
+                    visit(*held_index, &rows[row_index]);
                 }
             }
         }
@@ -46,7 +47,7 @@ pub fn held_rows(
 
 /// Returns the lane, position and index in `held` of the triggers that still have this generation and wait for an
 /// attempt, sorted.
-fn places(
+fn locate(
     store: &dyn Read,
     namespace: &str,
     held: &[(&str, Generation)],
@@ -56,34 +57,35 @@ fn places(
         Some(values) => values,
         None => keys.iter().map(|key| store.get(key)).collect::<Result<_, _>>()?,
     };
-    let mut places = Vec::new();
-    for (number, (value, (_, generation))) in values.iter().zip(held).enumerate() {
+    let mut locations = Vec::new();
+    for (held_index, (value, (_, generation))) in values.iter().zip(held).enumerate() {
         let Some(value) = value else { continue };
         let record = IdRecord::decode(value)?;
         if matches!(record.stage, Stage::Live | Stage::Retry) && record.position.generation == *generation {
-            places.push((record.lane, record.position, number));
+            locations.push((record.lane, record.position, held_index));
         }
     }
-    places.sort_unstable();
-    Ok(places)
+    locations.sort_unstable();
+    Ok(locations)
 }
 
 /// Returns the rows at these sorted positions, except those that have ended.
-fn rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
-    let ended = completed(store, lane, positions)?;
-    let live: Vec<Position> = positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(at, _)| *at).collect();
-    let ranges: Vec<_> = live.iter().map(|at| (keys::due(lane, *at), keys::due(lane, at.next()))).collect();
-    let mut values = Vec::with_capacity(live.len());
-    sparse::visit(store, &ranges, |_, _, value| {
+fn unfinished_rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
+    let ended = completed_in_runs(store, lane, positions)?;
+    let unfinished: Vec<Position> =
+        positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(position, _)| *position).collect();
+    let mut values = Vec::with_capacity(unfinished.len());
+    sparse::visit_triggers(store, lane, unfinished.iter().copied(), |_, _, value| {
         values.push(bytes::Bytes::copy_from_slice(value));
         Ok(())
     })?;
     // An id row refers to each of these rows, so they must exist.
-    if values.len() != live.len() {
+    if values.len() != unfinished.len() {
         return Err(corrupt("trigger"));
     }
-    let mut fire_records = FireRecords::new(lane);
-    live.into_iter()
+    let mut fire_records = FireRecordReader::new(lane);
+    unfinished
+        .into_iter()
         .zip(values)
         .map(|(position, value)| due_row(store, &mut fire_records, lane, position, &value))
         .collect()

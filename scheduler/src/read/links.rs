@@ -2,13 +2,15 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::Class;
-use crate::record::links::{self, Dependent, Key, Parent, TriggerLinks};
-use crate::record::{IdRecord, Stage, corrupt, decode_links};
+use crate::record::links::{self, ConcurrencyKey, Dependent, Parent, TriggerLinks};
+use crate::record::{IdRecord, Stage, decode_links};
+use crate::state::trigger_state::encoded_row;
 use crate::store::{Read, StoreError};
 
 use super::view::TriggerView;
 
-/// The reasons why a trigger is blocked. All may be absent for a moment, while an entry has left its move to the next.
+/// The reasons why a trigger is blocked. All are empty if its last obstacle has ended, but the follow-up that unblocks
+/// it has not run yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obstacles {
     /// The ids of the dependencies that it waits for.
@@ -20,11 +22,11 @@ pub struct Obstacles {
 }
 
 /// Completes the view of a trigger that has links. For any other, it reads nothing.
-pub(super) fn describe(store: &dyn Read, mut view: TriggerView) -> Result<TriggerView, StoreError> {
+pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<TriggerView, StoreError> {
     let Some(links) = view.content.as_ref().and_then(|content| content.links.as_deref()) else { return Ok(view) };
     let namespace = &view.namespace;
     view.child_counts = match links.waits_for_children() {
-        true => parent(store, namespace, &view.id)?.map(|parent| parent.counts),
+        true => read_parent(store, namespace, &view.id)?.map(|parent| parent.counts),
         false => links.final_counts,
     };
     match view.lane.class() {
@@ -37,7 +39,7 @@ pub(super) fn describe(store: &dyn Read, mut view: TriggerView) -> Result<Trigge
 
 fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Obstacles, StoreError> {
     let awaited = links.dependencies.iter().filter(|dependency| dependency.is_awaited());
-    let key = if links.waits_for_triggers() { None } else { key(store, namespace, links)? };
+    let key = if links.waits_for_triggers() { None } else { read_concurrency_key(store, namespace, links)? };
     Ok(Obstacles {
         dependencies: awaited.map(|dependency| dependency.id.clone()).collect(),
         children: links.waits_for_children(),
@@ -47,11 +49,11 @@ fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<
 
 fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
     let is_strict = links.concurrency.as_ref().is_some_and(|concurrency| concurrency.strict);
-    if is_strict && key(store, namespace, links)?.is_some_and(|key| key.queued > 0) {
+    if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queued > 0) {
         return Ok(true);
     }
-    let waits = |parent: Parent| parent.wait_for_dead_letters && parent.has_child(links);
-    if !links.parent.is_empty() && parent(store, namespace, &links.parent)?.is_some_and(waits) {
+    let waits_for_this = |parent: Parent| parent.wait_for_dead_letters && parent.has_child(links);
+    if !links.parent.is_empty() && read_parent(store, namespace, &links.parent)?.is_some_and(waits_for_this) {
         return Ok(true);
     }
     for dependent in &links.dependents {
@@ -62,18 +64,29 @@ fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLin
     Ok(false)
 }
 
-fn waits_for(store: &dyn Read, namespace: &str, dependent: &Dependent, on: &str) -> Result<bool, StoreError> {
+fn waits_for(
+    store: &dyn Read,
+    namespace: &str,
+    dependent: &Dependent,
+    dependency_id: &str,
+) -> Result<bool, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
-    let (Stage::Blocked, lane, position) = IdRecord::decode_place(&value)? else { return Ok(false) };
-    let links = decode_links(&store.get(&keys::due(lane, position))?.ok_or_else(|| corrupt("trigger"))?)?;
-    Ok(links.is_some_and(|links| links.first_generation == dependent.first_generation && links.awaited(on).is_some()))
+    let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(false) };
+    let links = decode_links(&encoded_row(store, lane, position)?)?;
+    Ok(links.is_some_and(|links| {
+        links.first_generation == dependent.first_generation && links.awaited_index(dependency_id).is_some()
+    }))
 }
 
-fn parent(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
+fn read_parent(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
     links::get(store, &keys::children(IdHash::of(namespace, id)))
 }
 
-fn key(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Option<Key>, StoreError> {
+fn read_concurrency_key(
+    store: &dyn Read,
+    namespace: &str,
+    links: &TriggerLinks,
+) -> Result<Option<ConcurrencyKey>, StoreError> {
     let Some(concurrency) = &links.concurrency else { return Ok(None) };
     links::get(store, &keys::concurrency_key(IdHash::of(namespace, &concurrency.key)))
 }

@@ -10,8 +10,8 @@ use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-use super::links::describe;
-use super::scan::Scan;
+use super::links::add_link_state;
+use super::scan::LaneScan;
 use super::view::TriggerView;
 
 /// Number of rows scanned for one page. If few match, the page may be short.
@@ -76,7 +76,7 @@ impl Cursor {
     /// Encodes the cursor for clients.
     pub fn to_bytes(self) -> [u8; 20] {
         let mut bytes = [0; 20];
-        bytes.copy_from_slice(&keys::due(self.lane, self.position)[1..]);
+        bytes.copy_from_slice(&keys::trigger(self.lane, self.position)[1..]);
         bytes
     }
 
@@ -125,7 +125,7 @@ impl ListQuery {
 
     /// Returns whether a trigger meets the conditions. Namespace and topic are not checked.
     pub fn matches(&self, view: &TriggerView) -> bool {
-        let labelled = |label: &Label| match &view.content {
+        let has_label = |label: &Label| match &view.content {
             Some(content) => content.labels.contains(label),
             None => label.key == PARENT_LABEL && !label.value.is_empty() && label.value == view.former_parent,
         };
@@ -133,7 +133,7 @@ impl ListQuery {
         self.has_state(view.state)
             && self.due_from.is_none_or(|from| due >= from)
             && self.due_to.is_none_or(|to| due < to)
-            && self.labels.iter().all(labelled)
+            && self.labels.iter().all(has_label)
             && (!self.blocked || view.lane.class() == Class::Blocked)
             && self.dead_letters.as_ref().is_none_or(|filter| filter.matches(view))
     }
@@ -150,8 +150,8 @@ impl ListQuery {
     }
 }
 
-/// Returns the place of a lane in a list. The blocked lane of a topic comes first, so that a trigger that is unblocked
-/// between two pages is not missed.
+/// Returns the sort key of a lane in a list. The blocked lane of a topic comes first, so that a trigger that is
+/// unblocked between two pages is not missed.
 fn list_order(lane: LaneId) -> (TopicId, bool, Class) {
     (lane.topic(), lane.class() != Class::Blocked, lane.class())
 }
@@ -159,24 +159,27 @@ fn list_order(lane: LaneId) -> (TopicId, bool, Class) {
 /// Lists triggers by topic, lane and position. Ended triggers are included while they are retained.
 pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Result<Page, StoreError> {
     let topics = Topics::load(store)?;
-    let mut scans = Scan::all(store, &topics, query)?;
+    let mut scans = LaneScan::all(store, &topics, query)?;
     scans.retain(|scan| after.is_none_or(|cursor| list_order(scan.lane) >= list_order(cursor.lane)));
     scans.sort_by_key(|scan| list_order(scan.lane));
-    let (mut items, mut rows, mut bytes) = (Vec::new(), 0, 0);
+    let mut items = Vec::new();
+    let mut rows_read = 0;
+    let mut bytes = 0;
     for mut scan in scans {
         let lane = scan.lane;
         // No trigger is at `Position::MIN`, so a cursor there skips none.
-        let mut done = after.filter(|cursor| cursor.lane == lane).map_or(Position::MIN, |cursor| cursor.position);
-        scan.from = scan.from.max(done.next());
+        let mut read_up_to = after.filter(|cursor| cursor.lane == lane).map_or(Position::MIN, |cursor| cursor.position);
+        scan.from = scan.from.max(read_up_to.next());
         loop {
             // Every page reads at least one chunk, so that a list always advances.
-            if rows >= ROWS_MAX || rows > 0 && store.is_out_of_time() {
-                return Ok(Page { items, next: Some(Cursor { lane, position: done }) });
+            if rows_read >= ROWS_MAX || rows_read > 0 && store.is_out_of_time() {
+                return Ok(Page { items, next: Some(Cursor { lane, position: read_up_to }) });
             }
             let chunk = scan.read(store, query.limit)?;
-            rows += chunk.rows;
+            rows_read += chunk.rows;
             for view in chunk.views {
-                let (position, view) = (view.position, describe(store, view)?);
+                let position = view.position;
+                let view = add_link_state(store, view)?;
                 bytes += view.weight();
                 items.push(view);
                 if query.is_full(&items, bytes) {
@@ -184,7 +187,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                 }
             }
             let Some(end) = chunk.end else { break };
-            done = end;
+            read_up_to = end;
         }
     }
     Ok(Page { items, next: None })

@@ -1,7 +1,5 @@
 //! Waiting triggers that were scheduled for a local time.
 
-use std::ops::ControlFlow;
-
 use bytes::Bytes;
 
 use crate::command::LocalTime;
@@ -9,7 +7,7 @@ use crate::keys;
 use crate::lane::{Class, Generation, Position};
 use crate::record::{corrupt, decode_trigger};
 use crate::state::topics::Topics;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::Timestamp;
 
 use super::{Cursor, status};
@@ -32,36 +30,39 @@ pub fn local_triggers(
     after: Option<Cursor>,
     rows_max: usize,
 ) -> Result<(Vec<LocalTrigger>, Option<Cursor>), StoreError> {
-    let (topics, watermark) = (Topics::load(store)?, status(store)?.watermark());
-    let (mut found, mut rows, mut end) = (Vec::new(), 0, Ok(None));
+    let topics = Topics::load(store)?;
+    let watermark = status(store)?.watermark();
+    let mut triggers = Vec::new();
+    let mut rows_read = 0;
+    let mut cursor = None;
     for topic in topics.iter() {
         for class in Class::ALL.into_iter().filter(|class| class.is_first_attempt() || *class == Class::Blocked) {
-            let (lane, marks) = (topic.lane(class), topic.lanes[class as usize]);
-            let fired = if class == Class::Blocked { Position::MIN } else { marks.fired_up_to(watermark) };
-            let last = match after {
+            let lane = topic.lane(class);
+            let marks = topic.lanes[class as usize];
+            let last_fired = if class == Class::Blocked { Position::MIN } else { marks.fired_up_to(watermark) };
+            let start_after = match after {
                 Some(cursor) if lane < cursor.lane => continue,
-                Some(cursor) if lane == cursor.lane => cursor.position.max(fired),
-                _ => fired,
+                Some(cursor) if lane == cursor.lane => cursor.position.max(last_fired),
+                _ => last_fired,
             };
-            let mut take = |key: &[u8], value: &[u8]| {
+            let from = keys::trigger(lane, start_after.next());
+            try_scan(store, &from, &keys::lane_end(keys::DUE, lane), |key, value| {
                 let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
                 let (id, trigger) = decode_trigger(&Bytes::copy_from_slice(value))?;
                 let resolved = trigger.requested_due(position.due).unwrap_or(position.due);
                 if let Some(local) = trigger.local {
-                    let (namespace, generation) = (topic.namespace.clone(), position.generation);
-                    found.push(LocalTrigger { namespace, id, generation, resolved, local });
+                    let namespace = topic.namespace.clone();
+                    let generation = position.generation;
+                    triggers.push(LocalTrigger { namespace, id, generation, resolved, local });
                 }
-                rows += 1;
-                Ok::<_, StoreError>((rows >= rows_max).then_some(Cursor { lane, position }))
-            };
-            store.scan(&keys::due(lane, last.next()), &keys::lane_end(keys::DUE, lane), &mut |key, value| {
-                end = take(key, value);
-                if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                rows_read += 1;
+                cursor = (rows_read >= rows_max).then_some(Cursor { lane, position });
+                Ok(break_if(cursor.is_some()))
             })?;
-            if let Some(cursor) = end.clone()? {
-                return Ok((found, Some(cursor)));
+            if cursor.is_some() {
+                return Ok((triggers, cursor));
             }
         }
     }
-    Ok((found, None))
+    Ok((triggers, None))
 }

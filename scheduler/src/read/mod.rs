@@ -25,10 +25,11 @@ use sha2::{Digest, Sha256};
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::record::retention;
-use crate::record::{Lane, Meta, Topic, decode_deleted_version, decode_topic_number, run_visible_until};
+use crate::record::{
+    LaneMarks, Meta, Topic, decode_deleted_version, decode_topic_number, retention, run_visible_until,
+};
 use crate::state::topics::Topics;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if, first_row, try_scan};
 use crate::time::Timestamp;
 
 pub use by_time::{TimePage, list_by_time};
@@ -40,7 +41,7 @@ pub use counts::{
 pub use dispatch::{
     DueRow, DueRows, due_positions, due_rows, ended_positions, ids_before, pending_with_prefix, rows_to_deliver,
 };
-pub(crate) use dispatch::{all_ended, completed, rows_between};
+pub(crate) use dispatch::{all_ended, completed_in_runs, positions_between};
 pub use held::held_rows;
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
@@ -97,37 +98,33 @@ pub(crate) fn deleted_version(store: &dyn Read) -> Result<u64, StoreError> {
 
 /// Returns whether a topic has no waiting triggers and no ended triggers that are still retained.
 pub fn is_topic_empty(store: &dyn Read, id: TopicId, now: Timestamp) -> Result<bool, StoreError> {
-    let (first, last) = (LaneId::new(id, Class::High), LaneId::new(id, Class::LAST));
-    let any = |from: &[u8], tag| any_between(store, from, &keys::lane_end(tag, last));
-    if any(&keys::due(first, Position::MIN), keys::DUE)? || any(&keys::history(first, Position::MIN), keys::HISTORY)? {
+    let first_lane = LaneId::new(id, Class::High);
+    let last_lane = LaneId::new(id, Class::LAST);
+    let has_rows = |from: &[u8], tag| has_key_between(store, from, &keys::lane_end(tag, last_lane));
+    if has_rows(&keys::trigger(first_lane, Position::MIN), keys::DUE)?
+        || has_rows(&keys::history(first_lane, Position::MIN), keys::HISTORY)?
+    {
         return Ok(false);
     }
     // The last run of a lane is not swept until the floor passes it, so check its retention.
-    let mut known = Ok(false);
-    let (from, to) = (keys::run_from(first, Position::MIN), keys::lane_end(keys::RUN, last));
-    store.scan(&from, &to, &mut |_, value| {
-        known = run_visible_until(value).map(|until| until > now);
-        match known {
-            Ok(false) => ControlFlow::Continue(()),
-            _ => ControlFlow::Break(()),
-        }
+    let mut has_visible_run = false;
+    let from = keys::run_from(first_lane, Position::MIN);
+    let to = keys::lane_end(keys::RUN, last_lane);
+    try_scan(store, &from, &to, |_, value| {
+        has_visible_run = run_visible_until(value)? > now;
+        Ok(break_if(has_visible_run))
     })?;
-    Ok(!known?)
+    Ok(!has_visible_run)
 }
 
 /// Returns the marks of a lane, or the initial marks if none are stored.
-pub fn lane(store: &dyn Read, lane: LaneId) -> Result<Lane, StoreError> {
-    store.get(&keys::lane(lane))?.map_or_else(|| Ok(Lane::default()), |value| Lane::decode(&value))
+pub fn lane(store: &dyn Read, lane: LaneId) -> Result<LaneMarks, StoreError> {
+    store.get(&keys::lane(lane))?.map_or_else(|| Ok(LaneMarks::default()), |value| LaneMarks::decode(&value))
 }
 
 /// Returns whether any key has `from <= key < to`.
-pub(crate) fn any_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Result<bool, StoreError> {
-    let mut any = false;
-    store.scan(from, to, &mut |_, _| {
-        any = true;
-        ControlFlow::Break(())
-    })?;
-    Ok(any)
+pub(crate) fn has_key_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Result<bool, StoreError> {
+    Ok(first_row(store, from, to, |_, _| Ok(()))?.is_some())
 }
 
 /// Hashes all rows except those that a compaction may drop. The result is equal on all replicas at the same index.

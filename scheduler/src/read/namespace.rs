@@ -8,12 +8,12 @@ use crate::store::{Read, StoreError};
 
 /// Returns the namespaces that have stored settings, sorted by name.
 pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
-    let mut found = Vec::new();
+    let mut settings = Vec::new();
     store.scan(&[keys::NAMESPACE], &[keys::NAMESPACE + 1], &mut |_, value| {
-        found.push(Namespace::from_value(value));
+        settings.push(Namespace::from_value(value));
         ControlFlow::Continue(())
     })?;
-    found.into_iter().collect()
+    settings.into_iter().collect()
 }
 
 /// Returns the settings of a namespace. Their version is 0 if none are stored.
@@ -28,9 +28,9 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
 pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
     if pauses_with_namespace(topic) {
         for name in [name, EVERY_NAMESPACE] {
-            let found = namespace(store, name)?;
-            if found.pause.is_some() {
-                return Ok(Some(found));
+            let settings = namespace(store, name)?;
+            if settings.pause.is_some() {
+                return Ok(Some(settings));
             }
         }
     }

@@ -2,10 +2,12 @@
 
 use std::ops::ControlFlow;
 
+use crate::keys;
+use crate::lane::{LaneId, Position};
 use crate::store::{Read, StoreError};
 
 /// Number of rows to skip by iterating before a new seek is cheaper.
-const STEPS_MAX: usize = 16;
+const SKIPPED_ROWS_MAX: usize = 16;
 
 /// Visits the rows in each range (`from <= key < to`), with the index of the range. The ranges must be ascending and
 /// disjoint.
@@ -18,33 +20,45 @@ pub(crate) fn visit<const N: usize>(
     mut visit: impl FnMut(usize, &[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let Some((_, end)) = ranges.last() else { return Ok(()) };
-    let mut at = 0;
-    let mut failed = None;
-    while at < ranges.len() && failed.is_none() {
-        let mut steps = 0;
-        let mut exhausted = true;
-        store.scan(&ranges[at].0, end, &mut |key, value| {
-            while at < ranges.len() && key >= &ranges[at].1[..] {
-                at += 1;
+    let mut range_index = 0;
+    let mut first_error = None;
+    while range_index < ranges.len() && first_error.is_none() {
+        let mut rows_skipped = 0;
+        let mut reached_end = true;
+        store.scan(&ranges[range_index].0, end, &mut |key, value| {
+            while range_index < ranges.len() && key >= &ranges[range_index].1[..] {
+                range_index += 1;
             }
-            let Some((from, _)) = ranges.get(at) else { return ControlFlow::Break(()) };
+            let Some((from, _)) = ranges.get(range_index) else { return ControlFlow::Break(()) };
             if key >= &from[..] {
-                steps = 0;
-                failed = visit(at, key, value).err();
+                rows_skipped = 0;
+                first_error = visit(range_index, key, value).err();
             } else {
-                steps += 1;
+                rows_skipped += 1;
             }
-            if failed.is_some() || steps > STEPS_MAX {
-                exhausted = false;
+            if first_error.is_some() || rows_skipped > SKIPPED_ROWS_MAX {
+                reached_end = false;
                 return ControlFlow::Break(());
             }
             ControlFlow::Continue(())
         })?;
-        if exhausted {
+        if reached_end {
             break;
         }
     }
-    failed.map_or(Ok(()), Err)
+    first_error.map_or(Ok(()), Err)
+}
+
+/// Visits the trigger rows at these ascending positions of a lane, each with the index of its position.
+pub(crate) fn visit_triggers(
+    store: &dyn Read,
+    lane: LaneId,
+    positions: impl Iterator<Item = Position>,
+    visit_row: impl FnMut(usize, &[u8], &[u8]) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    let ranges: Vec<_> =
+        positions.map(|position| (keys::trigger(lane, position), keys::trigger(lane, position.next()))).collect();
+    visit(store, &ranges, visit_row)
 }
 
 #[cfg(test)]

@@ -1,18 +1,17 @@
 //! Counts the triggers that match a filter: from counters where the filter allows it, and else by a bounded scan.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use crate::keys;
-use crate::lane::LaneId;
+use crate::lane::{LaneId, Position};
 use crate::overlay::decode_counter;
 use crate::reply::Outcome;
 use crate::state::topics::Topics;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if};
 use crate::time::{Delay, Timestamp};
 
 use super::list::ListQuery;
-use super::scan::{CHUNK, Scan, start_of};
+use super::scan::{CHUNK_ROWS, LaneScan};
 use super::status;
 use super::view::TriggerView;
 
@@ -38,46 +37,63 @@ pub fn total(
     let topics = Topics::load(store)?;
     let has_range = query.due_from.is_some() || query.due_to.is_some();
     let needs_rows =
-        !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|it| *it != Default::default());
-    let (scheduled, fired) = (query.has_state(Outcome::Scheduled), query.has_state(Outcome::Fired));
+        !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|filter| *filter != Default::default());
+    let wants_scheduled = query.has_state(Outcome::Scheduled);
+    let wants_fired = query.has_state(Outcome::Fired);
     // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links.
     let earliest =
         status(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
-    let first = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
-    let end = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));
-    let (mut sum, mut scans, mut counted) = (Total::default(), Vec::new(), BTreeSet::new());
-    for mut scan in Scan::all(store, &topics, query)? {
-        let mut rest = scan;
-        if scan.live > 0 && !needs_rows && !has_range {
-            let (live, not_due) = (std::mem::take(&mut rest.live), not_due(scan.lane));
+    let first_minute = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
+    let end_minute = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));
+    let mut sum = Total::default();
+    let mut scans = Vec::new();
+    let mut counter_lanes = BTreeSet::new();
+    for mut scan in LaneScan::all(store, &topics, query)? {
+        let mut remaining_scan = scan;
+        if scan.unfinished_count > 0 && !needs_rows && !has_range {
+            // The filter is only on states, so the lane's counter and the wheel give the count of unfinished triggers.
+            let unfinished_count = std::mem::take(&mut remaining_scan.unfinished_count);
+            let not_due = not_due(scan.lane);
             sum.count += match scan.marks().released {
-                _ if !scan.lane.class().is_first_attempt() || scheduled && fired => live,
-                None if scheduled => not_due,
-                None => live.saturating_sub(not_due),
-                // The triggers of a held lane may be due without having fired. Few have fired, so these are read.
+                _ if !scan.lane.class().is_first_attempt() || wants_scheduled && wants_fired => unfinished_count,
+                None if wants_scheduled => not_due,
+                None => unfinished_count.saturating_sub(not_due),
+                // In a paused or rate-limited lane, a due trigger may not have fired, and the wheel cannot tell. Few
+                // have fired, so those are read.
                 Some(_) => {
                     let query = ListQuery { states: vec![Outcome::Fired], ..query.clone() };
-                    let open = visit_all(store, vec![scan.with(&query)], rows_max, drop)?;
-                    sum.at_least |= open.at_least;
-                    rows_max = rows_max.saturating_sub(open.count as usize);
-                    match open.at_least {
-                        _ if fired => open.count,
+                    let fired_total = visit_all(store, vec![scan.unfinished_matching(&query)], rows_max, drop)?;
+                    sum.at_least |= fired_total.at_least;
+                    rows_max = rows_max.saturating_sub(fired_total.count as usize);
+                    match fired_total.at_least {
+                        _ if wants_fired => fired_total.count,
                         true => not_due,
-                        false => live.saturating_sub(open.count),
+                        false => unfinished_count.saturating_sub(fired_total.count),
                     }
                 }
             };
-        } else if scan.live > 0 && !needs_rows && scan.is_in_due_order() && scheduled && first < end {
-            counted.insert(scan.lane);
-            (rest.live, scan.ended) = (0, false);
-            let (mut early, mut late) = (scan, scan);
-            (early.to, late.from) = (start_of(first), start_of(end));
-            scans.extend([early, late]);
+        } else if scan.unfinished_count > 0
+            && !needs_rows
+            && scan.is_in_due_order()
+            && wants_scheduled
+            && first_minute < end_minute
+        {
+            // Minute counters cover the whole minutes of the range. Only its two edges are scanned.
+            counter_lanes.insert(scan.lane);
+            remaining_scan.unfinished_count = 0;
+            scan.includes_ended = false;
+            let mut leading_edge = scan;
+            let mut trailing_edge = scan;
+            leading_edge.to = Position::start_of(first_minute);
+            trailing_edge.from = Position::start_of(end_minute);
+            scans.extend([leading_edge, trailing_edge]);
         }
-        scans.extend(Some(rest).filter(|rest| rest.live > 0 || rest.ended));
+        if remaining_scan.unfinished_count > 0 || remaining_scan.includes_ended {
+            scans.push(remaining_scan);
+        }
     }
     for part in [
-        sum_minutes(store, &counted, (first, end), rows_max.saturating_mul(COUNTERS_PER_ROW))?,
+        sum_minutes(store, &counter_lanes, (first_minute, end_minute), rows_max.saturating_mul(COUNTERS_PER_ROW))?,
         visit_all(store, scans, rows_max, drop)?,
     ] {
         sum = Total { count: sum.count + part.count, at_least: sum.at_least || part.at_least };
@@ -96,13 +112,14 @@ fn sum_minutes(
     if lanes.is_empty() {
         return Ok(sum);
     }
-    store.scan(&keys::count(from, LaneId::default()), &keys::count(to, LaneId::default()), &mut |key, value| {
+    let first_key = keys::minute_counter(from, LaneId::default());
+    store.scan(&first_key, &keys::minute_counter(to, LaneId::default()), &mut |key, value| {
         sum.at_least = rows_max == 0;
-        if keys::count_fields(key).is_some_and(|(_, lane)| lanes.contains(&lane)) {
+        if keys::minute_counter_fields(key).is_some_and(|(_, lane)| lanes.contains(&lane)) {
             sum.count += u64::try_from(decode_counter(value)).unwrap_or(0);
         }
         rows_max = rows_max.saturating_sub(1);
-        if sum.at_least { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        break_if(sum.at_least)
     })?;
     Ok(sum)
 }
@@ -114,21 +131,22 @@ pub fn visit_matches(
     rows_max: usize,
     visit: impl FnMut(TriggerView),
 ) -> Result<Total, StoreError> {
-    visit_all(store, Scan::all(store, &Topics::load(store)?, query)?, rows_max, visit)
+    visit_all(store, LaneScan::all(store, &Topics::load(store)?, query)?, rows_max, visit)
 }
 
-/// The lanes take turns, so that a large one does not hide the others.
+/// Reads the scans in turns, so that a large lane does not use up `rows_max` before the others are read.
 fn visit_all(
     store: &dyn Read,
-    mut scans: Vec<Scan<'_>>,
+    mut scans: Vec<LaneScan<'_>>,
     rows_max: usize,
     mut visit: impl FnMut(TriggerView),
 ) -> Result<Total, StoreError> {
-    let (mut count, mut rows) = (0, 0);
+    let mut count = 0;
+    let mut rows = 0;
     while !scans.is_empty() && rows < rows_max && !store.is_out_of_time() {
-        let share = (rows_max / scans.len()).min(CHUNK / 4);
+        let rows_per_lane = (rows_max / scans.len()).min(CHUNK_ROWS / 4);
         for scan in &mut scans {
-            let chunk = scan.read(store, share)?;
+            let chunk = scan.read(store, rows_per_lane)?;
             // An empty lane must not use up the limit.
             rows += chunk.rows - 1 + usize::from(chunk.end.is_some());
             count += chunk.views.len() as u64;

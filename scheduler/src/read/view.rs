@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::keys::{self, IdHash};
+use crate::keys::IdHash;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::record::{History, IdRecord, Trigger, corrupt};
 use crate::reply::{ChildCounts, Outcome, Receipt, Reply};
@@ -66,14 +66,21 @@ impl TriggerView {
     /// Returns its approximate size in a message, in bytes.
     pub fn weight(&self) -> usize {
         let content = self.content.as_ref();
-        let labels = |label: &crate::command::Label| label.key.len() + label.value.len();
-        let own = content.map_or(0, |own| own.payload.len() + own.labels.iter().map(labels).sum::<usize>());
+        let label_bytes = |label: &crate::command::Label| label.key.len() + label.value.len();
+        let content_bytes =
+            content.map_or(0, |trigger| trigger.payload.len() + trigger.labels.iter().map(label_bytes).sum::<usize>());
         // A message has the id of a dependency up to three times.
-        let links = content.and_then(|own| own.links.as_deref()).map_or(0, |links| {
+        let link_bytes = content.and_then(|trigger| trigger.links.as_deref()).map_or(0, |links| {
             links.encoded_len() + links.dependencies.iter().map(|dependency| 2 * dependency.id.len()).sum::<usize>()
         });
         let holders = self.blocked.iter().flat_map(|blocked| &blocked.key_holders).map(|id| id.len() + 4);
-        own + links + holders.sum::<usize>() + self.output.len() + self.id.len() + self.last_error.len() + 256
+        content_bytes
+            + link_bytes
+            + holders.sum::<usize>()
+            + self.output.len()
+            + self.id.len()
+            + self.last_error.len()
+            + 256
     }
 
     /// Adds the content of its history row.
@@ -101,12 +108,11 @@ pub fn get_at(
     id: &str,
     present: Timestamp,
 ) -> Result<Option<TriggerView>, StoreError> {
-    let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
-    let record = IdRecord::decode(&value)?;
+    let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
     let partition =
         PartitionState { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, cache: None };
     let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
-    if matches!(state, TriggerState::Completed(_) | TriggerState::Ended)
+    if state.has_ended()
         && present > partition.watermark
         && trigger_state::state_of(store, PartitionState { watermark: present, ..partition }, &record)?.is_none()
     {
@@ -118,10 +124,9 @@ pub fn get_at(
 
 /// Returns the fingerprint of the request that created an id, and the reply to a duplicate of that request.
 pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
-    let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
-    let record = IdRecord::decode(&value)?;
+    let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
     let receipt = trigger_state::first_receipt(&record);
-    Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.tail.local })))
+    Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.extras.local })))
 }
 
 /// Returns whether a trigger is visible at `present`, and was created by or remembers a request with this fingerprint.
@@ -132,11 +137,11 @@ pub fn has_fingerprint(
     fingerprint: u64,
     present: Timestamp,
 ) -> Result<bool, StoreError> {
-    let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(false) };
-    let record = IdRecord::decode(&value)?;
-    let mut later = record.tail.requests.iter().chain(record.tail.replacement.as_deref());
-    let known = record.fingerprint == fingerprint || later.any(|request| request.fingerprint == fingerprint);
-    Ok(known && get_at(store, namespace, id, present)?.is_some())
+    let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(false) };
+    let mut later_requests = record.extras.requests.iter().chain(record.extras.replacement.as_deref());
+    let is_known =
+        record.fingerprint == fingerprint || later_requests.any(|request| request.fingerprint == fingerprint);
+    Ok(is_known && get_at(store, namespace, id, present)?.is_some())
 }
 
 /// Returns the view of a trigger whose state is known.
@@ -147,9 +152,8 @@ pub(super) fn view(
     record: &IdRecord,
     state: &TriggerState,
 ) -> Result<TriggerView, StoreError> {
-    let waits =
-        matches!(state, TriggerState::Scheduled | TriggerState::Fired(_) | TriggerState::Retrying | TriggerState::Dead);
-    let content = if waits { Some(trigger_state::row(store, record.lane, record.position)?.1) } else { None };
+    let content =
+        if state.has_ended() { None } else { Some(trigger_state::row(store, record.lane, record.position)?.1) };
     let receipt = match (state, &content) {
         (TriggerState::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
         (TriggerState::Retrying, Some(trigger)) => {
@@ -160,15 +164,15 @@ pub(super) fn view(
         }
         _ => trigger_state::receipt(store, record, state)?,
     };
-    let view = assemble(topic, id, record.lane, record.position, record.created, content, receipt)?;
+    let view = assemble_view(topic, id, record.lane, record.position, record.created, content, receipt)?;
     match state {
         TriggerState::Ended => Ok(view.with_history(trigger_state::history(store, record)?)),
-        _ => links::describe(store, view),
+        _ => links::add_link_state(store, view),
     }
 }
 
-/// Builds a view from rows that were already read. [`links::describe`] adds what needs further rows.
-pub(super) fn assemble(
+/// Builds a view from rows that were already read. [`links::add_link_state`] adds what needs further rows.
+pub(super) fn assemble_view(
     topic: &crate::record::Topic,
     id: &str,
     lane: LaneId,
@@ -179,7 +183,7 @@ pub(super) fn assemble(
 ) -> Result<TriggerView, StoreError> {
     let progress = content.as_ref().and_then(|trigger| trigger.progress.as_ref());
     let class = match (progress, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
-        (Some(progress), _) => Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?,
+        (Some(progress), _) => Class::from_priority(progress.class).ok_or_else(|| corrupt("trigger"))?,
         (None, Some(links)) if lane.class() == Class::Blocked => links.first_class()?,
         (None, _) => lane.class(),
     };

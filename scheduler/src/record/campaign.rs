@@ -3,13 +3,11 @@
 //!
 //! The key has the names of the namespace and the topic, because a row may outlive the topic's number.
 
-use prost::Message;
-
 use crate::command::Label;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, corrupt, strip_format};
+use super::{decode_message, encode_message};
 
 /// The key of the label that names a campaign.
 pub const LABEL: &str = "campaign";
@@ -55,13 +53,11 @@ impl Campaign {
     }
 
     pub fn to_value(&self) -> Vec<u8> {
-        let mut value = vec![FORMAT];
-        self.encode_raw(&mut value);
-        value
+        encode_message(self)
     }
 
     pub fn from_value(value: &[u8]) -> Result<Campaign, StoreError> {
-        Campaign::decode(strip_format("campaign", value)?).map_err(|_| corrupt("campaign"))
+        decode_message("campaign", value)
     }
 }
 

@@ -13,19 +13,21 @@ const UNITS: [char; 7] = ['년', '월', '일', '시', '분', '초', '원'];
 /// times and long numbers. Codes such as `HTTP 503` remain. It is never empty, because an empty filter matches
 /// everything.
 pub fn error_group(error: &str) -> String {
-    let (mut group, mut chars, mut rest) = (String::new(), 0, error.trim_start());
-    while let Some(first) = rest.chars().next().filter(|_| chars < CHARS_MAX) {
+    let mut group = String::new();
+    let mut char_count = 0;
+    let mut rest = error.trim_start();
+    while let Some(first) = rest.chars().next().filter(|_| char_count < CHARS_MAX) {
         let length = if first.is_ascii_alphanumeric() { word_length(rest.as_bytes()) } else { first.len_utf8() };
         let (word, after) = rest.split_at(length);
-        let shown = if first.is_whitespace() || first.is_control() {
+        let replacement = if first.is_whitespace() || first.is_control() {
             if group.is_empty() || group.ends_with(' ') { "" } else { " " }
-        } else if first.is_ascii_alphanumeric() && varies(&group, word, after) {
+        } else if first.is_ascii_alphanumeric() && is_variable(&group, word, after) {
             "*"
         } else {
-            &word[..if first.is_ascii() { length.min(CHARS_MAX - chars) } else { length }]
+            &word[..if first.is_ascii() { length.min(CHARS_MAX - char_count) } else { length }]
         };
-        group.push_str(shown);
-        chars += if first.is_ascii() { shown.len() } else { shown.len().min(1) };
+        group.push_str(replacement);
+        char_count += if first.is_ascii() { replacement.len() } else { replacement.len().min(1) };
         rest = after;
     }
     group.truncate(group.trim_end().len());
@@ -34,29 +36,32 @@ pub fn error_group(error: &str) -> String {
 
 /// Returns the length of the first word: ASCII letters and digits, and the punctuation within ids, times and numbers.
 fn word_length(text: &[u8]) -> usize {
-    let is_inside = |at: usize| match (text[at - 1], text[at], text.get(at + 1)) {
+    let continues_word = |index: usize| match (text[index - 1], text[index], text.get(index + 1)) {
         (_, b'-' | b'_' | b'.' | b'@' | b'+', Some(next)) => next.is_ascii_alphanumeric(),
         (before, b':' | b',', Some(next)) => before.is_ascii_digit() && next.is_ascii_digit(),
         (_, byte, _) => byte.is_ascii_alphanumeric(),
     };
-    (1..text.len()).find(|at| !is_inside(*at)).unwrap_or(text.len())
+    (1..text.len()).find(|index| !continues_word(*index)).unwrap_or(text.len())
 }
 
 /// Returns whether a word probably differs between two occurrences of one error.
-fn varies(before: &str, word: &str, after: &str) -> bool {
-    let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
-    if word.contains('@') || digits(word) == 0 {
+fn is_variable(before: &str, word: &str, after: &str) -> bool {
+    let count_digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
+    if word.contains('@') || count_digits(word) == 0 {
         return word.contains('@');
     }
     let prefix = word.trim_end_matches(|c: char| c.is_ascii_digit());
-    let is_code_word = |text| ends_in(text, &CODE_WORDS);
-    if digits(prefix) == 0 && digits(word) <= 5 && (is_code_word(prefix) || is_code_word(before) && is_code(prefix)) {
+    let is_code_word = |text| ends_with_word(text, &CODE_WORDS);
+    if count_digits(prefix) == 0
+        && count_digits(word) <= 5
+        && (is_code_word(prefix) || is_code_word(before) && is_code_prefix(prefix))
+    {
         return false;
     }
     if prefix.is_empty() {
         return word.len() > 3
             || before.ends_with(['#', '/'])
-            || ends_in(before, &ID_WORDS)
+            || ends_with_word(before, &ID_WORDS)
             || after.starts_with(UNITS);
     }
     // A name such as `Http2Exception` or `PAYMENT_3DS_FAILED` has at most one short number in each part.
@@ -64,22 +69,22 @@ fn varies(before: &str, word: &str, after: &str) -> bool {
         let numbers = part.split(|c: char| c.is_ascii_alphabetic()).filter(|number| !number.is_empty()).count();
         let unit = part.trim_start_matches(|c: char| c.is_ascii_digit());
         let is_quantity = unit.len() < part.len() && unit != "xx" && unit.bytes().all(|byte| byte.is_ascii_lowercase());
-        numbers > 1 || digits(part) > 3 || is_quantity
+        numbers > 1 || count_digits(part) > 3 || is_quantity
     })
 }
 
 /// Returns whether this text may precede the number of a code, as in `E1001` and `ORA-00942`.
-fn is_code(prefix: &str) -> bool {
+fn is_code_prefix(prefix: &str) -> bool {
     prefix.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-' || byte == b'_')
 }
 
 /// Returns whether the last word of a text is one of `words`, or a compound such as `orderId` that ends in one.
-fn ends_in(text: &str, words: &[&str]) -> bool {
+fn ends_with_word(text: &str, words: &[&str]) -> bool {
     let text = text.trim_end_matches([' ', ':', '=', '"', '\'', '(', '[', '-', '_']).as_bytes();
     words.iter().any(|word| {
         let Some(start) = text.len().checked_sub(word.len()) else { return false };
-        let begins = start == 0 || !text[start - 1].is_ascii_alphabetic() || !text[start].is_ascii_lowercase();
-        begins && text[start..].eq_ignore_ascii_case(word.as_bytes())
+        let begins_word = start == 0 || !text[start - 1].is_ascii_alphabetic() || !text[start].is_ascii_lowercase();
+        begins_word && text[start..].eq_ignore_ascii_case(word.as_bytes())
     })
 }
 

@@ -1,14 +1,15 @@
-//! The longer leases that a topic had earlier.
+//! The lease durations that a topic had before an operator shortened them.
 
 use crate::time::{Delay, Timestamp};
 
-/// The number of leases that are kept apart. Beyond it, the two oldest are merged into the longer one.
+/// The most durations that are stored. Beyond it, the two oldest are merged into the longer one.
 const LEASES_MAX: usize = 8;
 
-/// The leases that a topic had before they were lowered. Since feature level 4.
+/// The earlier, longer values of a topic's lease duration. Since feature level 4.
 ///
-/// An executor renews at the pace of the lease in its delivery, and a new leader does not know that lease. Work is
-/// delivered only after it is due, so its due time shows which leases it may have had.
+/// An executor renews its lease at the pace of the duration that it got with the delivery. A new leader does not know
+/// that duration, and must not expire the lease too early. Work is delivered only after it is due, so its due time
+/// shows which durations it may have got.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FormerLeases(
     /// From the oldest, which is the longest, to the newest.

@@ -4,11 +4,12 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::command::LocalTime;
-use crate::lane::{Class, Generation, LaneId, Position};
-use crate::store::StoreError;
+use crate::keys::{self, IdHash};
+use crate::lane::{Class, LaneId, Position};
+use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-use super::{FORMAT, Fields, StoredReceipt, corrupt};
+use super::{FORMAT, FieldReader, StoredReceipt, corrupt};
 
 /// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,15 +40,15 @@ pub struct IdRecord {
     pub created: Timestamp,
     /// When an ended trigger stops being visible. [`Timestamp::MIN`] for other triggers.
     pub visible_until: Timestamp,
-    pub tail: Tail,
+    pub extras: IdExtras,
 }
 
 /// The optional fields of an id's row. They are empty for most ids.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Tail {
+pub struct IdExtras {
     /// The first version, if the trigger has since been moved, replaced or retried.
     #[prost(message, optional, tag = "1")]
-    pub origin: Option<Origin>,
+    pub first_version: Option<FirstVersion>,
     /// The local time of the first version, if it had one.
     #[prost(message, optional, tag = "2")]
     pub local: Option<LocalTime>,
@@ -56,13 +57,14 @@ pub struct Tail {
     pub ended: Option<StoredReceipt>,
     /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
-    pub requests: Vec<Remembered>,
-    /// The latest time in any request id that was evicted from `requests`, plus one.
+    pub requests: Vec<PastRequest>,
+    /// The latest time in any request id that was evicted from `requests`, plus one. An older request that is not in
+    /// `requests` may still be a duplicate.
     #[prost(uint64, tag = "5")]
     pub forgotten_before_ms: u64,
     /// The newest replacement, if its content differs from the first. Since feature level 2.
     #[prost(message, optional, boxed, tag = "6")]
-    pub replacement: Option<Box<Remembered>>,
+    pub replacement: Option<Box<PastRequest>>,
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
     #[prost(bool, tag = "7")]
     pub restarted: bool,
@@ -70,7 +72,7 @@ pub struct Tail {
 
 /// The first version of a trigger.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Origin {
+pub struct FirstVersion {
     #[prost(uint64, tag = "1")]
     pub generation: u64,
     /// In milliseconds.
@@ -80,7 +82,7 @@ pub struct Origin {
 
 /// A request and its reply.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Remembered {
+pub struct PastRequest {
     /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
@@ -98,12 +100,12 @@ pub struct Remembered {
     /// When the request was applied, in milliseconds. 0 means the time in its receipt. The two differ for a trigger
     /// that was kept, whose receipt is older.
     #[prost(uint64, tag = "6")]
-    pub asked_ms: u64,
+    pub applied_ms: u64,
 }
 
 impl IdRecord {
     pub fn encode(&self) -> Vec<u8> {
-        let mut value = Vec::with_capacity(46 + self.tail.encoded_len());
+        let mut value = Vec::with_capacity(46 + self.extras.encoded_len());
         value.extend_from_slice(&[FORMAT, self.stage as u8]);
         value.extend_from_slice(&self.lane.number().to_be_bytes());
         value.extend_from_slice(&self.position.due.as_millis().to_be_bytes());
@@ -111,13 +113,13 @@ impl IdRecord {
         value.extend_from_slice(&self.fingerprint.to_be_bytes());
         value.extend_from_slice(&self.created.as_millis().to_be_bytes());
         value.extend_from_slice(&self.visible_until.as_millis().to_be_bytes());
-        self.tail.encode_raw(&mut value);
+        self.extras.encode_raw(&mut value);
         value
     }
 
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
-        let mut fields = Fields::new("id", value)?;
-        let (stage, lane, position) = Self::place(&mut fields)?;
+        let mut fields = FieldReader::new("id", value)?;
+        let (stage, lane, position) = Self::read_location(&mut fields)?;
         Ok(IdRecord {
             stage,
             lane,
@@ -125,16 +127,21 @@ impl IdRecord {
             fingerprint: fields.u64()?,
             created: Timestamp::from_millis(fields.u64()?),
             visible_until: Timestamp::from_millis(fields.u64()?),
-            tail: Tail::decode(fields.rest).map_err(|_| corrupt("id"))?,
+            extras: IdExtras::decode(fields.rest).map_err(|_| corrupt("id"))?,
         })
     }
 
-    /// Decodes only the stage, lane and position. For filters that scan every row.
-    pub fn decode_place(value: &[u8]) -> Result<(Stage, LaneId, Position), StoreError> {
-        Self::place(&mut Fields::new("id", value)?)
+    /// Reads the row of an id, even if its trigger is past its retention.
+    pub(crate) fn load(store: &dyn Read, hash: IdHash) -> Result<Option<Self>, StoreError> {
+        store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)).transpose()
     }
 
-    fn place(fields: &mut Fields<'_>) -> Result<(Stage, LaneId, Position), StoreError> {
+    /// Decodes only the stage, lane and position. For filters that scan every row.
+    pub fn decode_location(value: &[u8]) -> Result<(Stage, LaneId, Position), StoreError> {
+        Self::read_location(&mut FieldReader::new("id", value)?)
+    }
+
+    fn read_location(fields: &mut FieldReader<'_>) -> Result<(Stage, LaneId, Position), StoreError> {
         let stage = match fields.u8()? {
             0 => Stage::Live,
             1 => Stage::Retry,
@@ -144,16 +151,15 @@ impl IdRecord {
             _ => return Err(corrupt("id")),
         };
         let lane = LaneId::from_number(fields.u32()?).ok_or_else(|| corrupt("id"))?;
-        let expected = match stage {
+        let is_lane_valid = match stage {
             Stage::Live | Stage::Ended => lane.class().is_first_attempt(),
             Stage::Retry => lane.class().is_retry(),
             Stage::Dead => lane.class() == Class::Dead,
             Stage::Blocked => lane.class() == Class::Blocked,
         };
-        if !expected {
+        if !is_lane_valid {
             return Err(corrupt("id"));
         }
-        let due = Timestamp::from_millis(fields.u64()?);
-        Ok((stage, lane, Position { due, generation: Generation::from_number(fields.u64()?) }))
+        Ok((stage, lane, fields.position()?))
     }
 }

@@ -3,18 +3,19 @@
 //! A trigger is named by its id and its **first generation**, which stays the same until it ends. So a later trigger
 //! with the same id is never mistaken for it. Each row has a namespace and an id, from which a restore derives its
 //! partition.
+//!
+//! In this file, a **key** is a concurrency key. A trigger's **place** orders it among the triggers of its key.
 
 use bytes::Bytes;
 use prost::Message;
 
 use crate::command::{Children, Concurrency};
-use crate::lane::{Class, Generation, Position};
+use crate::lane::{Class, Position};
 use crate::reply::{ChildCounts, Outcome};
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
 
-use super::receipt::{numbered_outcome, outcome_number};
-use super::{FORMAT, corrupt, strip_format};
+use super::receipt::{outcome_from_number, outcome_number};
+use super::{corrupt, decode_message, encode_message};
 
 /// The label that the server adds to a child, with the id of its parent.
 pub const PARENT_LABEL: &str = "parent";
@@ -32,7 +33,7 @@ pub struct TriggerLinks {
     pub dependencies: Vec<Dependency>,
     #[prost(bool, tag = "4")]
     pub ignore_failed_dependencies: bool,
-    /// The triggers that have waited for it. Some may have ended or gone on since.
+    /// The triggers that have waited for it. Some may have ended or been unblocked since.
     #[prost(message, repeated, tag = "5")]
     pub dependents: Vec<Dependent>,
     /// The id of its parent, or empty.
@@ -74,18 +75,18 @@ impl TriggerLinks {
     }
 
     /// Returns the index of the dependency with this id, if it still waits for it.
-    pub fn awaited(&self, id: &str) -> Option<usize> {
+    pub fn awaited_index(&self, id: &str) -> Option<usize> {
         self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_awaited())
     }
 
     /// Returns its place in the order of its key.
     pub fn place(&self) -> Position {
-        place(self.key_due, self.first_generation)
+        Position::from_numbers(self.key_due, self.first_generation)
     }
 
     /// Returns the class of its first attempt.
     pub fn first_class(&self) -> Result<Class, StoreError> {
-        Class::first_attempt(self.class).ok_or_else(|| corrupt("trigger"))
+        Class::from_priority(self.class).ok_or_else(|| corrupt("trigger"))
     }
 }
 
@@ -97,7 +98,7 @@ pub struct Dependency {
     /// The stored number of its [`Outcome`]. 0 while the dependent waits for it.
     #[prost(uint32, tag = "2")]
     pub outcome_number: u32,
-    /// Sealed as in the history row of the dependency.
+    /// Copied from the history row of the dependency, so it may be encrypted.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
     /// The output did not fit into the dependent.
@@ -120,7 +121,7 @@ impl Dependency {
 
     /// Returns its outcome, or `None` while the dependent waits for it.
     pub fn outcome(&self) -> Option<Outcome> {
-        numbered_outcome(self.outcome_number).filter(|_| !self.is_awaited())
+        outcome_from_number(self.outcome_number).filter(|_| !self.is_awaited())
     }
 }
 
@@ -160,7 +161,7 @@ impl Parent {
 
 /// The row of a concurrency key. It is deleted when no trigger holds a slot or waits for one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Key {
+pub struct ConcurrencyKey {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -172,18 +173,18 @@ pub struct Key {
     pub limit_generation: u64,
     /// In order of their places. After the limit was lowered, they may exceed it, but only if all have fired.
     #[prost(message, repeated, tag = "5")]
-    pub holders: Vec<Member>,
+    pub holders: Vec<KeyMember>,
     /// The number of its [`Queued`] rows.
     #[prost(uint64, tag = "6")]
     pub queued: u64,
     /// The first of them. Scans start after it, so that they do not pass the rows that were deleted.
     #[prost(message, optional, tag = "7")]
-    pub head: Option<Member>,
+    pub head: Option<KeyMember>,
 }
 
 /// A trigger that holds a slot of a key, or waits for one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Member {
+pub struct KeyMember {
     #[prost(string, tag = "1")]
     pub id: String,
     /// As [`TriggerLinks::key_due`].
@@ -196,9 +197,9 @@ pub struct Member {
     pub has_fired: bool,
 }
 
-impl Member {
+impl KeyMember {
     pub fn place(&self) -> Position {
-        place(self.due, self.first_generation)
+        Position::from_numbers(self.due, self.first_generation)
     }
 }
 
@@ -208,7 +209,7 @@ pub struct Queued {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(message, required, tag = "2")]
-    pub member: Member,
+    pub member: KeyMember,
 }
 
 /// Moves of other triggers that a command has made necessary.
@@ -216,15 +217,16 @@ pub struct Queued {
 pub struct FollowUp {
     #[prost(string, tag = "1")]
     pub namespace: String,
-    #[prost(oneof = "Moves", tags = "2, 3, 4")]
-    pub moves: Option<Moves>,
+    #[prost(oneof = "FollowUpMoves", tags = "2, 3, 4")]
+    pub moves: Option<FollowUpMoves>,
 }
 
+/// The work of a [`FollowUp`].
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum Moves {
+pub enum FollowUpMoves {
     /// Passes the result of a dependency to its dependents.
     #[prost(message, tag = "2")]
-    Dependents(Box<Ending>),
+    Dependents(Box<DependencyEnding>),
     /// Makes the counts of the parent with this id final, if it is closed and has no pending child.
     #[prost(string, tag = "3")]
     Parent(String),
@@ -235,34 +237,27 @@ pub enum Moves {
 
 /// The result of a dependency, and the triggers that receive it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Ending {
+pub struct DependencyEnding {
     #[prost(message, required, tag = "1")]
     pub dependency: Dependency,
     /// The dependency is a dead letter, so it may still be requeued.
     #[prost(bool, tag = "2")]
-    pub may_return: bool,
+    pub may_be_requeued: bool,
     #[prost(message, repeated, tag = "3")]
     pub dependents: Vec<Dependent>,
 }
 
-fn place(due: u64, first_generation: u64) -> Position {
-    Position { due: Timestamp::from_millis(due), generation: Generation::from_number(first_generation) }
-}
-
-/// Encodes a [`Parent`], [`Key`], [`Queued`] or [`FollowUp`] row.
+/// Encodes a [`Parent`], [`ConcurrencyKey`], [`Queued`] or [`FollowUp`] row.
 pub fn encode(row: &impl Message) -> Vec<u8> {
-    let mut value = Vec::with_capacity(1 + row.encoded_len());
-    value.push(FORMAT);
-    row.encode_raw(&mut value);
-    value
+    encode_message(row)
 }
 
 /// Decodes a row that [`encode`] has written.
 pub fn decode<T: Message + Default>(value: &[u8]) -> Result<T, StoreError> {
-    T::decode(strip_format("link", value)?).map_err(|_| corrupt("link"))
+    decode_message("link", value)
 }
 
-/// Reads such a row, if it exists.
+/// Reads and decodes the row with this key, if it exists.
 pub fn get<T: Message + Default>(store: &dyn Read, key: &[u8]) -> Result<Option<T>, StoreError> {
     store.get(key)?.map(|value| decode(&value)).transpose()
 }

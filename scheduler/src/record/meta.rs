@@ -1,13 +1,11 @@
 //! The partition's metadata, and the values of fire records, releases and erasures.
 
-use prost::Message;
-
-use crate::lane::{Generation, Position};
+use crate::lane::Position;
 use crate::reply::Fired;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, Fields, corrupt, strip_format};
+use super::{FORMAT, FieldReader, decode_message, encode_message, encode_u64};
 
 /// The partition's metadata.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -26,10 +24,10 @@ pub struct Meta {
     pub epoch: u64,
     /// The sweep in progress, if any.
     #[prost(message, optional, tag = "5")]
-    pub sweep: Option<Sweep>,
+    pub sweep: Option<SweepProgress>,
     /// Where the pruning of fire records continues. 0 means at the oldest record.
     #[prost(uint64, tag = "6")]
-    pub thinned_ms: u64,
+    pub prune_from_ms: u64,
     /// The stored follow-ups have every sequence number from this one to before `follow_ups_end`. Both are 0 if there
     /// are none. Since feature level 4.
     #[prost(uint64, tag = "7")]
@@ -40,7 +38,7 @@ pub struct Meta {
 
 /// The progress of a sweep. It spans several entries, so it is part of the replicated state.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Sweep {
+pub struct SweepProgress {
     /// The number of the next lane to sweep.
     #[prost(uint32, tag = "1")]
     pub lane: u32,
@@ -61,34 +59,30 @@ impl Meta {
     }
 
     pub fn to_value(&self) -> Vec<u8> {
-        let mut value = vec![FORMAT];
-        self.encode_raw(&mut value);
-        value
+        encode_message(self)
     }
 
     pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
-        Message::decode(strip_format("meta", value)?).map_err(|_| corrupt("meta"))
+        decode_message("meta", value)
     }
 }
 
 /// Encodes a fire record: the index of the entry that advanced the watermark.
 pub(crate) fn encode_fired(index: u64) -> Vec<u8> {
-    let mut value = vec![FORMAT];
-    value.extend_from_slice(&index.to_be_bytes());
-    value
+    encode_u64(index)
 }
 
 pub(crate) fn decode_fired(value: &[u8]) -> Result<u64, StoreError> {
-    Fields::new("fired", value)?.u64()
+    FieldReader::new("fired", value)?.u64()
 }
 
 /// Encodes the time of an erasure.
 pub(crate) fn encode_erased(time: Timestamp) -> Vec<u8> {
-    [&[FORMAT][..], &time.as_millis().to_be_bytes()].concat()
+    encode_u64(time.as_millis())
 }
 
 pub(crate) fn decode_erased(value: &[u8]) -> Result<Timestamp, StoreError> {
-    Fields::new("erased", value)?.u64().map(Timestamp::from_millis)
+    FieldReader::new("erased", value)?.u64().map(Timestamp::from_millis)
 }
 
 /// Encodes a release: its exclusive lower position, and the entry that fired it.
@@ -101,8 +95,7 @@ pub(crate) fn encode_release(lower: Position, fired: Fired) -> Vec<u8> {
 }
 
 pub(crate) fn decode_release(value: &[u8]) -> Result<(Position, Fired), StoreError> {
-    let mut fields = Fields::new("release", value)?;
-    let due = Timestamp::from_millis(fields.u64()?);
-    let lower = Position { due, generation: Generation::from_number(fields.u64()?) };
+    let mut fields = FieldReader::new("release", value)?;
+    let lower = fields.position()?;
     Ok((lower, Fired { time: Timestamp::from_millis(fields.u64()?), index: fields.u64()? }))
 }

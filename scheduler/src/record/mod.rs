@@ -19,21 +19,24 @@ mod trigger_ref;
 
 pub use error_group::error_group;
 pub use former_leases::FormerLeases;
-pub use id::{IdRecord, Origin, Remembered, Stage, Tail};
-pub use meta::{Meta, Sweep};
+pub use id::{FirstVersion, IdExtras, IdRecord, PastRequest, Stage};
+pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{decode_erased, decode_fired, decode_release, encode_erased, encode_fired, encode_release};
 pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, pauses_with_namespace};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
-pub use topic::{Lane, Topic, default_settings, is_built_in};
+pub use topic::{LaneMarks, Topic, default_settings, is_built_in};
 pub(crate) use topic::{decode_deleted_version, decode_topic_number, encode_deleted_version, encode_topic_number};
 pub use trigger::{History, Progress, Trigger};
 pub(crate) use trigger::{
-    begin_trigger, decode_history, decode_links, decode_trigger, encode_history, encode_trigger, trigger_id,
+    decode_history, decode_links, decode_trigger, encode_history, encode_row_prefix, encode_trigger, trigger_id,
 };
 pub(crate) use trigger_ref::{TriggerRef, decode_campaign};
 
+use prost::Message;
+
+use crate::lane::Position;
 use crate::store::StoreError;
 
 /// The only format so far.
@@ -52,15 +55,34 @@ fn strip_format<'a>(row: &'static str, value: &'a [u8]) -> Result<&'a [u8], Stor
     }
 }
 
+/// Encodes the format byte and a message.
+fn encode_message(row: &impl Message) -> Vec<u8> {
+    let mut value = Vec::with_capacity(1 + row.encoded_len());
+    value.push(FORMAT);
+    row.encode_raw(&mut value);
+    value
+}
+
+/// Decodes the result of [`encode_message`]. `row` names the kind of row in the error.
+fn decode_message<T: Message + Default>(row: &'static str, value: &[u8]) -> Result<T, StoreError> {
+    T::decode(strip_format(row, value)?).map_err(|_| corrupt(row))
+}
+
+/// Encodes the format byte and one number.
+fn encode_u64(number: u64) -> Vec<u8> {
+    [&[FORMAT][..], &number.to_be_bytes()].concat()
+}
+
 /// Reads fixed fields one after another.
-struct Fields<'a> {
+struct FieldReader<'a> {
+    /// The kind of row, for errors.
     row: &'static str,
     rest: &'a [u8],
 }
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     fn new(row: &'static str, value: &'a [u8]) -> Result<Self, StoreError> {
-        Ok(Fields { row, rest: strip_format(row, value)? })
+        Ok(FieldReader { row, rest: strip_format(row, value)? })
     }
 
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], StoreError> {
@@ -82,6 +104,10 @@ impl<'a> Fields<'a> {
         let field = self.bytes(8)?;
         Ok(u64::from_be_bytes(field.try_into().map_err(|_| corrupt(self.row))?))
     }
+
+    fn position(&mut self) -> Result<Position, StoreError> {
+        Ok(Position::from_numbers(self.u64()?, self.u64()?))
+    }
 }
 
 #[cfg(test)]
@@ -92,7 +118,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Fails if `Fields::bytes` splits without a bounds check.
+        /// Fails if `FieldReader::bytes` splits without a bounds check.
         #[test]
         fn any_bytes_are_read_or_rejected(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), plausible in any::<bool>()) {
             if plausible && !bytes.is_empty() {
@@ -102,7 +128,7 @@ mod tests {
             let _ = IdRecord::decode(&bytes);
             let _ = Meta::from_value(&bytes);
             let _ = Run::decode(&bytes);
-            let _ = Lane::decode(&bytes);
+            let _ = LaneMarks::decode(&bytes);
             let _ = Topic::decode(crate::lane::TopicId(1), &bytes);
             let _ = decode_trigger(&bytes);
             let _ = (trigger_id(&bytes), decode_campaign(&bytes), campaign::Campaign::from_value(&bytes));

@@ -1,10 +1,9 @@
 //! Settings of namespaces.
 
-use prost::Message;
-
-use super::{FORMAT, corrupt, strip_format};
 use crate::command::{SetNamespace, SetPause};
 use crate::store::StoreError;
+
+use super::{decode_message, encode_message};
 
 /// The name that stands for all namespaces.
 pub const EVERY_NAMESPACE: &str = "*";
@@ -19,7 +18,8 @@ pub type Namespace = SetNamespace;
 impl Namespace {
     /// Returns the pause or resume that the row contains.
     pub fn stamped_pause(&self) -> SetPause {
-        let (namespace, pause) = (self.namespace.clone(), self.pause.clone());
+        let namespace = self.namespace.clone();
+        let pause = self.pause.clone();
         SetPause { namespace, topic: String::new(), stamp: self.pause_stamp, pause }
     }
 
@@ -27,19 +27,18 @@ impl Namespace {
     pub fn update_pause(&mut self, command: &SetPause) -> bool {
         let is_newer = command.stamp > self.pause_stamp;
         if is_newer {
-            (self.pause, self.pause_stamp) = (command.pause.clone(), command.stamp);
+            self.pause = command.pause.clone();
+            self.pause_stamp = command.stamp;
         }
         is_newer
     }
 
     pub fn to_value(&self) -> Vec<u8> {
-        let mut value = vec![FORMAT];
-        self.encode_raw(&mut value);
-        value
+        encode_message(self)
     }
 
     pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
-        Namespace::decode(strip_format("namespace", value)?).map_err(|_| corrupt("namespace"))
+        decode_message("namespace", value)
     }
 }
 

@@ -65,7 +65,7 @@ pub(super) fn outcome_number(outcome: Outcome) -> u32 {
     }
 }
 
-pub(super) fn numbered_outcome(number: u32) -> Option<Outcome> {
+pub(super) fn outcome_from_number(number: u32) -> Option<Outcome> {
     OUTCOMES.get(usize::try_from(number).ok()?).copied()
 }
 
@@ -94,7 +94,7 @@ impl StoredReceipt {
             due: Timestamp::from_millis(self.due),
             fired: (self.fired_index > 0)
                 .then_some(Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }),
-            outcome: numbered_outcome(self.outcome).ok_or_else(|| corrupt("receipt"))?,
+            outcome: outcome_from_number(self.outcome).ok_or_else(|| corrupt("receipt"))?,
             decided: Timestamp::from_millis(self.decided),
             executor: self.executor.clone(),
             attempt: self.attempt,

@@ -6,12 +6,12 @@
 //! there.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{LaneId, Position};
-use crate::record::{IdRecord, Lane, Stage, corrupt};
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, scan_table};
+
+use super::{IdRecord, LaneMarks, Stage, corrupt};
 
 /// The `forgotten` marks of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,15 +23,12 @@ pub struct Marks {
 /// store.
 pub fn marks(flushed: &dyn Read) -> Result<Marks, StoreError> {
     let mut marks = Marks::default();
-    let mut failed = None;
-    flushed.scan(&[keys::LANE], &[keys::LANE + 1], &mut |key, value| {
-        match (keys::lane_of(key), Lane::decode(value)) {
-            (Some(lane), Ok(row)) => drop(marks.forgotten.insert(lane, row.forgotten)),
-            (_, row) => failed = Some(row.err().unwrap_or_else(|| corrupt("lane"))),
-        }
-        if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    scan_table(flushed, keys::LANE, |key, value| {
+        let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
+        marks.forgotten.insert(lane, LaneMarks::decode(value)?.forgotten);
+        Ok(())
     })?;
-    failed.map_or(Ok(marks), Err)
+    Ok(marks)
 }
 
 impl Marks {
@@ -40,7 +37,7 @@ impl Marks {
         if key.first() != Some(&keys::ID) {
             return false;
         }
-        match IdRecord::decode_place(value) {
+        match IdRecord::decode_location(value) {
             Ok((Stage::Live, lane, position)) => {
                 self.forgotten.get(&lane).is_some_and(|&forgotten| position < forgotten)
             }

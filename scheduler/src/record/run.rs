@@ -1,4 +1,7 @@
-//! Runs: the stored form of merged successes. A run holds triggers that one entry created and one entry completed.
+//! Runs: the stored form of merged successes. `machine/run.rs` explains why they exist.
+//!
+//! A run holds triggers of one lane and due time that one entry scheduled and one entry completed. Its key has those
+//! four facts. So each success, an **item**, needs only its **place** in the scheduling entry to name its generation.
 
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -9,7 +12,7 @@ use crate::reply::Fired;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, Fields, corrupt};
+use super::{FORMAT, FieldReader, corrupt};
 
 /// Successes at one (lane, due, scheduling index), reported by one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +25,7 @@ pub struct Run {
     pub groups: Vec<RunGroup>,
 }
 
-/// Successes that one entry fired.
+/// The items of a run that one entry fired. `places`, `ids` and `counter_deltas` have one element for each.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RunGroup {
     /// Time of the entry that fired them, in milliseconds.
@@ -53,7 +56,7 @@ pub struct RunGroup {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Groups {
+struct EncodedGroups {
     #[prost(message, repeated, tag = "1")]
     groups: Vec<RunGroup>,
 }
@@ -76,17 +79,11 @@ impl Run {
     }
 
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
-        let mut fields = Fields::new("run", value)?;
+        let mut fields = FieldReader::new("run", value)?;
         let visible_until = Timestamp::from_millis(fields.u64()?);
         let decided = Timestamp::from_millis(fields.u64()?);
-        let groups = Groups::decode(fields.rest).map_err(|_| corrupt("run"))?.groups;
-        let whole = |group: &RunGroup| {
-            let items = group.places.len();
-            items == group.ids.len()
-                && items == group.counter_deltas.len()
-                && group.executors.len() == group.executor_counts.len()
-        };
-        if !groups.iter().all(whole) {
+        let groups = EncodedGroups::decode(fields.rest).map_err(|_| corrupt("run"))?.groups;
+        if !groups.iter().all(RunGroup::has_matching_lengths) {
             return Err(corrupt("run"));
         }
         Ok(Run { visible_until, decided, groups })
@@ -107,6 +104,12 @@ impl Run {
 }
 
 impl RunGroup {
+    fn has_matching_lengths(&self) -> bool {
+        self.places.len() == self.ids.len()
+            && self.places.len() == self.counter_deltas.len()
+            && self.executors.len() == self.executor_counts.len()
+    }
+
     /// Returns the entry that fired them.
     pub fn fired(&self) -> Fired {
         Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }
@@ -114,10 +117,10 @@ impl RunGroup {
 
     /// Returns the executor of the item at this index, or an empty string if the row has none.
     pub fn executor(&self, item: usize) -> &str {
-        let mut before = 0;
+        let mut items_covered = 0;
         for (executor, &count) in self.executors.iter().zip(&self.executor_counts) {
-            before += u64::from(count);
-            if (item as u64) < before {
+            items_covered += u64::from(count);
+            if (item as u64) < items_covered {
                 return executor;
             }
         }
@@ -131,7 +134,7 @@ impl RunGroup {
         Token { epoch: self.epoch, term: self.term, counter }
     }
 
-    /// Adds an item.
+    /// Adds an item. `counter` is from its token, and `counter_before` from that of the previous item, or 0.
     pub fn push(&mut self, generation: Generation, id: &str, executor: &str, counter: u64, counter_before: u64) {
         self.places.push(generation.place().into());
         self.ids.push(id.to_owned());
@@ -148,5 +151,5 @@ impl RunGroup {
 
 /// Returns when a run stops being visible, without decoding the rest.
 pub(crate) fn run_visible_until(value: &[u8]) -> Result<Timestamp, StoreError> {
-    Ok(Timestamp::from_millis(Fields::new("run", value)?.u64()?))
+    Ok(Timestamp::from_millis(FieldReader::new("run", value)?.u64()?))
 }

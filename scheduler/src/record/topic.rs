@@ -1,15 +1,13 @@
 //! Topics and the marks of their lanes.
 
-use prost::Message;
-
 use crate::command::{RetryPolicy, Share, TopicSettings};
-use crate::lane::{Class, Generation, LaneId, Position, TopicId};
+use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::planted;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
 use super::former_leases::{FormerLease, FormerLeases};
-use super::{ALERT_TOPIC, FORMAT, Fields, corrupt, strip_format};
+use super::{ALERT_TOPIC, FORMAT, FieldReader, corrupt, decode_message, encode_message, encode_u64};
 
 /// A topic of this partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,12 +31,12 @@ pub struct Topic {
     pub share: Option<Box<Share>>,
     pub former_leases: FormerLeases,
     /// Indexed by class.
-    pub lanes: [Lane; Class::COUNT],
+    pub lanes: [LaneMarks; Class::COUNT],
 }
 
-/// The marks of a lane.
+/// The marks of a lane. [`crate::lane`] has a picture.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lane {
+pub struct LaneMarks {
     /// Every trigger before this position has ended, and its row is deleted.
     pub floor: Position,
     /// Every trigger before this position is past its retention. Never after the floor.
@@ -149,14 +147,12 @@ impl Topic {
             share: self.share.clone(),
             former_leases: self.former_leases.0.clone(),
         };
-        let mut value = vec![FORMAT];
-        row.encode_raw(&mut value);
-        value
+        encode_message(&row)
     }
 
     /// Decodes a topic. Its lanes get the initial marks.
     pub fn decode(id: TopicId, value: &[u8]) -> Result<Self, StoreError> {
-        let row = TopicRow::decode(strip_format("topic", value)?).map_err(|_| corrupt("topic"))?;
+        let row: TopicRow = decode_message("topic", value)?;
         Ok(Topic {
             id,
             namespace: row.namespace,
@@ -177,7 +173,7 @@ impl Topic {
     }
 }
 
-impl Lane {
+impl LaneMarks {
     /// Returns whether a row at this position has fired at this watermark.
     pub fn has_fired(&self, position: Position, watermark: Timestamp) -> bool {
         position.due <= planted::due_by(watermark) && self.released.is_none_or(|released| position <= released)
@@ -199,14 +195,11 @@ impl Lane {
     }
 
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
-        let mut fields = Fields::new("lane", value)?;
-        let mut position = || -> Result<Position, StoreError> {
-            let due = Timestamp::from_millis(fields.u64()?);
-            Ok(Position { due, generation: Generation::from_number(fields.u64()?) })
-        };
-        let (floor, forgotten) = (position()?, position()?);
-        let released = if value.len() > 33 { Some(position()?) } else { None };
-        Ok(Lane { floor, forgotten, released })
+        let mut fields = FieldReader::new("lane", value)?;
+        let floor = fields.position()?;
+        let forgotten = fields.position()?;
+        let released = if fields.rest.is_empty() { None } else { Some(fields.position()?) };
+        Ok(LaneMarks { floor, forgotten, released })
     }
 }
 
@@ -218,15 +211,15 @@ pub(crate) fn encode_topic_number(topic: TopicId) -> Vec<u8> {
 }
 
 pub(crate) fn encode_deleted_version(version: u64) -> Vec<u8> {
-    [&[FORMAT][..], &version.to_be_bytes()].concat()
+    encode_u64(version)
 }
 
 pub(crate) fn decode_deleted_version(value: &[u8]) -> Result<u64, StoreError> {
-    Fields::new("deleted version", value)?.u64()
+    FieldReader::new("deleted version", value)?.u64()
 }
 
 pub(crate) fn decode_topic_number(value: &[u8]) -> Result<TopicId, StoreError> {
-    let number = Fields::new("topic name", value)?.u32()?;
+    let number = FieldReader::new("topic name", value)?.u32()?;
     if number >= 1 << 28 {
         return Err(corrupt("topic name"));
     }

@@ -11,7 +11,7 @@ use crate::store::StoreError;
 use crate::time::Timestamp;
 
 use super::links::TriggerLinks;
-use super::{FORMAT, Fields, campaign, corrupt};
+use super::{FORMAT, FieldReader, campaign, corrupt};
 
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -49,13 +49,14 @@ pub struct Trigger {
     /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
     #[prost(string, tag = "11")]
     pub traceparent: String,
-    /// The generation before the first requeue, which stays in the idempotency key; else 0. Since feature level 3.
+    /// The generation for the idempotency key, or 0 for the current one. A requeue sets it, so that the key stays the
+    /// same. Since feature level 3.
     #[prost(uint64, tag = "12")]
     pub key_generation: u64,
     /// Set if it has links, or if a trigger has depended on it. Since feature level 4.
     #[prost(message, optional, boxed, tag = "13")]
     pub links: Option<Box<TriggerLinks>>,
-    /// How far its links have moved this generation past its own due time. Since feature level 4.
+    /// The time by which waiting for its links has delayed this generation. Since feature level 4.
     #[prost(uint64, tag = "14")]
     pub blocked_ms: u64,
     /// Whether the campaign that its labels name counts it. Since feature level 4.
@@ -63,17 +64,18 @@ pub struct Trigger {
     pub in_campaign: bool,
 }
 
-/// The part of a [`Trigger`] that an ending needs.
+/// A [`Trigger`] of which only the links are decoded.
 #[derive(prost::Message)]
 struct OnlyLinks {
     #[prost(message, optional, boxed, tag = "13")]
     links: Option<Box<TriggerLinks>>,
 }
 
-/// The content of a history row. As in a trigger's row, the id precedes it. Since feature level 4.
+/// The content of a history row, which remains after a trigger has ended individually. As in a trigger's row, the id
+/// precedes it. Since feature level 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct History {
-    /// The output of a completed trigger. It may be sealed.
+    /// The output of a completed trigger. It may be encrypted.
     #[prost(bytes = "bytes", tag = "1")]
     pub output: Bytes,
     /// The cause, if a dependency has cancelled the trigger.
@@ -95,8 +97,8 @@ impl Trigger {
 
     /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
     pub fn requested_due(&self, due: Timestamp) -> Option<Timestamp> {
-        let before_links = (self.blocked_ms > 0).then(|| due.as_millis().saturating_sub(self.blocked_ms));
-        self.requested_due_plus_one.checked_sub(1).or(before_links).map(Timestamp::from_millis)
+        let due_before_blocking = (self.blocked_ms > 0).then(|| due.as_millis().saturating_sub(self.blocked_ms));
+        self.requested_due_plus_one.checked_sub(1).or(due_before_blocking).map(Timestamp::from_millis)
     }
 
     /// Returns the key by which receivers detect a duplicate of this work.
@@ -157,22 +159,22 @@ pub struct Progress {
 ///
 /// Panics if the id has more than 255 bytes. Commands are validated earlier.
 pub(crate) fn encode_trigger(id: &str, trigger: &Trigger) -> Vec<u8> {
-    let mut value = begin_trigger(id, trigger.encoded_len());
+    let mut value = encode_row_prefix(id, trigger.encoded_len());
     trigger.encode_raw(&mut value);
     value
 }
 
-/// Encodes the format byte and the id, and reserves space for `more` bytes.
-pub(crate) fn begin_trigger(id: &str, more: usize) -> Vec<u8> {
+/// Encodes the format byte and the id, and reserves space for `content_bytes` bytes.
+pub(crate) fn encode_row_prefix(id: &str, content_bytes: usize) -> Vec<u8> {
     let length = u8::try_from(id.len()).unwrap_or_else(|_| panic!("id of {} bytes", id.len()));
-    let mut value = Vec::with_capacity(2 + id.len() + more);
+    let mut value = Vec::with_capacity(2 + id.len() + content_bytes);
     value.extend_from_slice(&[FORMAT, length]);
     value.extend_from_slice(id.as_bytes());
     value
 }
 
 pub(crate) fn encode_history(id: &str, history: &History) -> Vec<u8> {
-    let mut value = begin_trigger(id, history.encoded_len());
+    let mut value = encode_row_prefix(id, history.encoded_len());
     history.encode_raw(&mut value);
     value
 }
@@ -188,7 +190,7 @@ pub(crate) fn decode_links(value: &[u8]) -> Result<Option<Box<TriggerLinks>>, St
 
 /// Decodes only the id.
 pub(crate) fn trigger_id(value: &[u8]) -> Result<&str, StoreError> {
-    let mut fields = Fields::new("trigger", value)?;
+    let mut fields = FieldReader::new("trigger", value)?;
     let length = fields.u8()?.into();
     std::str::from_utf8(fields.bytes(length)?).map_err(|_| corrupt("trigger"))
 }

@@ -1,4 +1,6 @@
 //! Reads the row of a trigger without copying it, for the work that is done for every delivery.
+//!
+//! The numbers in the patterns are the protobuf tags of `Trigger`, and within it of `Label` and `TriggerLinks`.
 
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
@@ -25,19 +27,20 @@ impl<'a> TriggerRef<'a> {
     pub fn parse(mut rest: &'a [u8]) -> Option<Self> {
         let mut trigger = TriggerRef::default();
         while !rest.is_empty() {
-            match field(&mut rest)? {
-                (1, Value::Bytes(bytes)) => trigger.shard_key = std::str::from_utf8(bytes).ok()?,
-                (3, Value::Bytes(label)) => check_label(label)?,
-                (4, Value::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
-                (5, Value::Number(number)) => trigger.skip_when_later_ms = number,
-                (10, Value::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
-                (11, Value::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
-                (13, Value::Bytes(mut links)) => {
+            match next_field(&mut rest)? {
+                (1, FieldValue::Bytes(bytes)) => trigger.shard_key = std::str::from_utf8(bytes).ok()?,
+                (3, FieldValue::Bytes(label)) => check_label(label)?,
+                (4, FieldValue::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
+                (5, FieldValue::Number(number)) => trigger.skip_when_later_ms = number,
+                (10, FieldValue::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
+                (11, FieldValue::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
+                (13, FieldValue::Bytes(mut links)) => {
                     trigger.has_links = true;
-                    trigger.has_concurrency_key = std::iter::from_fn(|| field(&mut links)).any(|(tag, _)| tag == 9);
+                    trigger.has_concurrency_key =
+                        std::iter::from_fn(|| next_field(&mut links)).any(|(tag, _)| tag == 9);
                 }
-                (14, Value::Number(number)) => trigger.blocked_ms = number,
-                (2 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (15.., _) => {}
+                (14, FieldValue::Number(number)) => trigger.blocked_ms = number,
+                (2 | 6, FieldValue::Bytes(_)) | (7..=9 | 12, FieldValue::Number(_)) | (15.., _) => {}
                 _ => return None,
             }
         }
@@ -47,48 +50,49 @@ impl<'a> TriggerRef<'a> {
 
 /// Returns the campaign that counts the trigger in a row, like [`Trigger::campaign`](super::Trigger::campaign).
 pub(crate) fn decode_campaign(row: &[u8]) -> Result<Option<&str>, StoreError> {
-    campaign_of(&row[2 + trigger_id(row)?.len()..]).ok_or_else(|| corrupt("trigger"))
+    parse_campaign(&row[2 + trigger_id(row)?.len()..]).ok_or_else(|| corrupt("trigger"))
 }
 
-/// Returns `None` if the fields are damaged.
-fn campaign_of(mut rest: &[u8]) -> Option<Option<&str>> {
-    let (mut name, mut is_counted) = (None, false);
+/// Returns `None` if the fields are damaged, and `Some(None)` if no campaign counts the trigger.
+fn parse_campaign(mut rest: &[u8]) -> Option<Option<&str>> {
+    let mut name = None;
+    let mut is_counted = false;
     while !rest.is_empty() {
-        match field(&mut rest)? {
-            (3, Value::Bytes(mut label)) => {
-                if let Some((1, Value::Bytes(key))) = field(&mut label)
+        match next_field(&mut rest)? {
+            (3, FieldValue::Bytes(mut label)) => {
+                if let Some((1, FieldValue::Bytes(key))) = next_field(&mut label)
                     && key == campaign::LABEL.as_bytes()
-                    && let Some((2, Value::Bytes(value))) = field(&mut label)
+                    && let Some((2, FieldValue::Bytes(value))) = next_field(&mut label)
                 {
                     name = Some(value);
                 }
             }
-            (15, Value::Number(number)) => is_counted = number != 0,
+            (15, FieldValue::Number(number)) => is_counted = number != 0,
             _ => {}
         }
     }
     if is_counted { std::str::from_utf8(name?).ok().map(Some) } else { Some(None) }
 }
 
-enum Value<'a> {
+enum FieldValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
 /// Takes the next field.
-fn field<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
+fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, FieldValue<'a>)> {
     let (number, wire_type) = decode_key(rest).ok()?;
     let value = decode_varint(rest).ok()?;
     match wire_type {
-        WireType::Varint => Some((number, Value::Number(value))),
-        WireType::LengthDelimited => Some((number, Value::Bytes(rest.split_off(..usize::try_from(value).ok()?)?))),
+        WireType::Varint => Some((number, FieldValue::Number(value))),
+        WireType::LengthDelimited => Some((number, FieldValue::Bytes(rest.split_off(..usize::try_from(value).ok()?)?))),
         _ => None,
     }
 }
 
 fn check_label(mut rest: &[u8]) -> Option<()> {
     while !rest.is_empty() {
-        let (1 | 2, Value::Bytes(text)) = field(&mut rest)? else { return None };
+        let (1 | 2, FieldValue::Bytes(text)) = next_field(&mut rest)? else { return None };
         std::str::from_utf8(text).ok()?;
     }
     Some(())
@@ -125,7 +129,7 @@ mod tests {
 
     fn check(found: &TriggerRef<'_>, trigger: &Trigger) {
         assert_eq!((found.shard_key, found.skip_when_later_ms), (&*trigger.shard_key, trigger.skip_when_later_ms));
-        assert_eq!(found.has_concurrency_key, trigger.links.as_ref().is_some_and(|it| it.concurrency.is_some()));
+        assert_eq!(found.has_concurrency_key, trigger.links.as_ref().is_some_and(|links| links.concurrency.is_some()));
         assert_eq!((found.has_links, found.blocked_ms), (trigger.links.is_some(), trigger.blocked_ms));
     }
 

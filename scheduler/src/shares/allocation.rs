@@ -1,4 +1,7 @@
-//! Divides one limit among the partitions.
+//! Divides one limit among the partitions. The [parent module](super) defines granted, owned, wanted and starved.
+//!
+//! It first computes a **target** for each partition, which ignores what is still in use. A decrease to the target is
+//! granted at once, but an increase only as far as the amount is free.
 
 use std::cmp::Reverse;
 
@@ -21,15 +24,16 @@ pub(super) struct Claim {
 
 /// Returns the new grant of each partition. Increases use only the amount that no partition owns.
 ///
-/// If the limit is too small for all that want it, or if a starved partition `is_overdue`, partitions take turns.
+/// Partitions take turns if the limit is too small to give one unit to each that wants it. They also do if
+/// `is_overdue`, which means that a starved partition has waited too long.
 pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32> {
     let mut targets = fair_shares(total, claims);
-    distribute_rest(total, claims, &mut targets);
-    let mut free = rest(total, claims.iter().map(|claim| claim.owned));
-    let starved = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
+    distribute_spare(total, claims, &mut targets);
+    let mut free = remaining(total, claims.iter().map(|claim| claim.owned));
+    let starved_count = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
     let is_scarce = claims.iter().filter(|claim| claim.wanted > 0).count() > total as usize;
-    if starved > free as usize && (is_scarce || is_overdue) {
-        // Every holder offers one, because it is unknown whose work will end first.
+    if starved_count > free as usize && (is_scarce || is_overdue) {
+        // It is unknown whose work will end first, so every holder whose turn is over gives up one unit.
         for (target, claim) in targets.iter_mut().zip(claims) {
             if claim.owned > 0 && claim.is_turn_over {
                 *target = (*target).min(claim.owned - 1);
@@ -39,11 +43,11 @@ pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32>
     // After a limit was lowered, running jobs may exceed it. Then no partition may reuse even its own slots.
     let is_exceeded = claims.iter().map(|claim| u64::from(claim.owned)).sum::<u64>() > u64::from(total);
     let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
-    for place in sorted(claims, |_, claim| (waiting_order(claim), claim.wanted <= claim.granted, claim.granted)) {
-        let claim = &claims[place];
+    for index in indexes_by(claims, |_, claim| (waiting_order(claim), claim.wanted <= claim.granted, claim.granted)) {
+        let claim = &claims[index];
         if !claim.is_fixed {
-            grants[place] = targets[place].min(if is_exceeded { claim.granted } else { claim.owned + free });
-            free -= grants[place].saturating_sub(claim.owned);
+            grants[index] = targets[index].min(if is_exceeded { claim.granted } else { claim.owned + free });
+            free -= grants[index].saturating_sub(claim.owned);
         }
     }
     grants
@@ -51,47 +55,50 @@ pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32>
 
 /// Returns the max-min fair shares: each partition gets what it wants, up to a level that is the same for all.
 fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
-    let up_to = |level: u32| claims.iter().map(move |claim| claim.wanted.min(level));
-    let (mut level, mut above) = (0, u64::from(total) + 1);
-    while u64::from(level) + 1 < above {
-        let middle = u64::from(level).midpoint(above) as u32;
-        if up_to(middle).map(u64::from).sum::<u64>() <= u64::from(total) {
+    let shares_at = |level: u32| claims.iter().map(move |claim| claim.wanted.min(level));
+    // Binary search for the highest level at which the shares fit into the total.
+    let mut level = 0;
+    let mut too_high = u64::from(total) + 1;
+    while u64::from(level) + 1 < too_high {
+        let middle = u64::from(level).midpoint(too_high) as u32;
+        if shares_at(middle).map(u64::from).sum::<u64>() <= u64::from(total) {
             level = middle;
         } else {
-            above = u64::from(middle);
+            too_high = u64::from(middle);
         }
     }
-    let mut shares: Vec<u32> = up_to(level).collect();
+    let mut shares: Vec<u32> = shares_at(level).collect();
     // The remainder stays where it is, or else goes to the partitions that have waited longest.
-    let order = sorted(claims, |_, claim| (claim.granted <= level, waiting_order(claim)));
-    let remainder = rest(total, up_to(level)) as usize;
-    for place in order.into_iter().filter(|&place| claims[place].wanted > level).take(remainder) {
-        shares[place] += 1;
+    let order = indexes_by(claims, |_, claim| (claim.granted <= level, waiting_order(claim)));
+    let remainder = remaining(total, shares_at(level)) as usize;
+    for index in order.into_iter().filter(|&index| claims[index].wanted > level).take(remainder) {
+        shares[index] += 1;
     }
     shares
 }
 
 /// Adds the amount that no partition wants to the targets, so that few shares have to move now or later.
-fn distribute_rest(total: u32, claims: &[Claim], targets: &mut [u32]) {
+fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
     let count = claims.len().max(1) as u32;
-    let mut left = rest(total, targets.iter().copied());
+    let mut spare = remaining(total, targets.iter().copied());
     // A borrower gets more than it needs, so that it does not have to ask again at once.
-    let headroom = left / count;
+    let headroom = spare / count;
     for (target, claim) in targets.iter_mut().zip(claims) {
         if *target > claim.granted {
             *target += headroom;
-            left -= headroom;
+            spare -= headroom;
         }
     }
     // The others keep their surplus, except those with the largest.
-    for place in sorted(claims, |place, claim| claim.granted.saturating_sub(targets[place])) {
-        let kept = claims[place].granted.saturating_sub(targets[place]).min(left);
-        targets[place] += kept;
-        left -= kept;
+    for index in indexes_by(claims, |index, claim| claim.granted.saturating_sub(targets[index])) {
+        let kept_surplus = claims[index].granted.saturating_sub(targets[index]).min(spare);
+        targets[index] += kept_surplus;
+        spare -= kept_surplus;
     }
-    let order = sorted(claims, |place, claim| (targets[place], Reverse(claim.owned)));
-    for (rank, place) in (0..).zip(order) {
-        targets[place] += left / count + u32::from(rank < left % count);
+    // Whatever is still left is spread evenly, the smallest targets first.
+    let order = indexes_by(claims, |index, claim| (targets[index], Reverse(claim.owned)));
+    for (rank, index) in (0..).zip(order) {
+        targets[index] += spare / count + u32::from(rank < spare % count);
     }
 }
 
@@ -99,15 +106,15 @@ fn waiting_order(claim: &Claim) -> Uptime {
     claim.starved_since.unwrap_or(Uptime::MAX)
 }
 
-fn rest(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
+fn remaining(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
     parts.fold(total, u32::saturating_sub)
 }
 
 /// Returns the indexes of the claims in the order of a key.
-fn sorted<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..claims.len()).collect();
-    places.sort_by_key(|&place| key(place, &claims[place]));
-    places
+fn indexes_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
+    let mut indexes: Vec<usize> = (0..claims.len()).collect();
+    indexes.sort_by_key(|&index| key(index, &claims[index]));
+    indexes
 }
 
 #[cfg(test)]
@@ -116,8 +123,8 @@ mod tests {
 
     /// Returns claims from their granted, owned and wanted amounts. Later ones have been starved for longer.
     fn claims<const N: usize>(amounts: [(u32, u32, u32); N]) -> Vec<Claim> {
-        let claim = |(place, (granted, owned, wanted)): (usize, (u32, u32, u32))| {
-            let starved_since = (owned == 0 && wanted > 0).then(|| Uptime::from_millis((N - place) as u64));
+        let claim = |(index, (granted, owned, wanted)): (usize, (u32, u32, u32))| {
+            let starved_since = (owned == 0 && wanted > 0).then(|| Uptime::from_millis((N - index) as u64));
             Claim { granted, owned, wanted, starved_since, ..Claim::default() }
         };
         amounts.into_iter().enumerate().map(claim).collect()

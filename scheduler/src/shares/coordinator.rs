@@ -1,16 +1,20 @@
-//! Decides which partition gets which share, from the reports of all partitions.
+//! Decides which partition gets which share, from the reports of all partitions. The [parent module](super) defines the
+//! terms.
 
 use std::collections::BTreeMap;
 
-use super::allocation::{Claim, divide};
-use super::{Assignment, Grants, Report, State, Usage};
 use crate::command::AssignmentId;
 use crate::time::{Delay, Uptime};
 
-/// How long a partition keeps a share that others wait for. A move takes a few commits, so this is much longer.
-const TURN: Delay = Delay::from_millis(100);
-/// How long it keeps such a share without delivering, and how long a partition without a share waits for one lender.
-const PATIENCE: Delay = Delay::from_secs(1);
+use super::allocation::{Claim, divide};
+use super::{Assignment, Grants, Report, State, Usage};
+
+/// How long a partition that delivers keeps a share for which others wait. It is much longer than a move of the share,
+/// which takes a few commits.
+const TURN_LENGTH: Delay = Delay::from_millis(100);
+/// How long a partition that does not deliver keeps such a share. A partition that has been starved for this long also
+/// makes all holders take turns.
+const WAIT_MAX: Delay = Delay::from_secs(1);
 
 /// The indexes of the two limits.
 const SLOTS: usize = 0;
@@ -23,29 +27,29 @@ const RATE: usize = 1;
 #[derive(Debug)]
 pub struct Coordinator {
     /// The id of its latest assignment.
-    last: AssignmentId,
+    last_id: AssignmentId,
     partitions: u32,
     /// By namespace and name.
-    topics: BTreeMap<(String, String), Division>,
+    topics: BTreeMap<(String, String), TopicDivision>,
 }
 
 /// The division of the limits in one version of a topic's settings.
 #[derive(Debug)]
-struct Division {
+struct TopicDivision {
     version: u64,
     /// By partition.
-    partitions: Vec<Partition>,
+    partitions: Vec<PartitionView>,
     /// The assignment that all partitions must commit before any gets more.
     fence: Option<AssignmentId>,
     /// When to plan next.
-    wake: Option<Uptime>,
+    plan_at: Option<Uptime>,
 }
 
 /// The coordinator's knowledge of one partition.
 #[derive(Clone, Debug, Default)]
-struct Partition {
+struct PartitionView {
     /// The term and sequence number of its latest report.
-    reported: (u64, u64),
+    last_report: (u64, u64),
     state: Option<State>,
     /// Its latest assignment, until a report confirms it.
     unconfirmed: Option<(AssignmentId, Option<Grants>)>,
@@ -57,34 +61,34 @@ struct Partition {
 impl Coordinator {
     /// Creates the coordinator for a term of partition 0. A term must have only one.
     pub fn new(term: u64, partitions: u32) -> Self {
-        Coordinator { last: AssignmentId { term, sequence: 0 }, partitions, topics: BTreeMap::new() }
+        Coordinator { last_id: AssignmentId { term, sequence: 0 }, partitions, topics: BTreeMap::new() }
     }
 
     pub fn term(&self) -> u64 {
-        self.last.term
+        self.last_id.term
     }
 
     /// Records a report, unless a later one is known.
     pub fn receive(&mut self, now: Uptime, report: Report) {
         let Report { namespace, topic, partition, term, sequence, state } = report;
         let partitions = self.partitions as usize;
-        let new = || Division {
+        let new_division = || TopicDivision {
             version: state.version,
-            partitions: vec![Partition::default(); partitions],
+            partitions: vec![PartitionView::default(); partitions],
             fence: None,
-            wake: None,
+            plan_at: None,
         };
-        let division = self.topics.entry((namespace, topic)).or_insert_with(new);
+        let division = self.topics.entry((namespace, topic)).or_insert_with(new_division);
         if state.version > division.version {
-            *division = new();
+            *division = new_division();
         }
         if state.version == division.version
-            && let Some(known) = division.partitions.get_mut(partition as usize)
-            && (term, sequence) > known.reported
+            && let Some(view) = division.partitions.get_mut(partition as usize)
+            && (term, sequence) > view.last_report
         {
-            known.reported = (term, sequence);
-            known.update(now, state);
-            division.wake = Some(now);
+            view.last_report = (term, sequence);
+            view.update(now, state);
+            division.plan_at = Some(now);
         }
     }
 
@@ -92,9 +96,9 @@ impl Coordinator {
     pub fn plan(&mut self, now: Uptime) -> Vec<Assignment> {
         let mut assignments = Vec::new();
         for (name, division) in &mut self.topics {
-            if division.wake.take_if(|wake| *wake <= now).is_some() {
-                let id = AssignmentId { sequence: self.last.sequence + 1, ..self.last };
-                self.last = id;
+            if division.plan_at.take_if(|plan_at| *plan_at <= now).is_some() {
+                let id = AssignmentId { sequence: self.last_id.sequence + 1, ..self.last_id };
+                self.last_id = id;
                 division.plan(now, id);
                 assignments.extend(division.unconfirmed(name).filter(|assignment| assignment.id == id));
             }
@@ -109,20 +113,20 @@ impl Coordinator {
 
     /// Returns when to plan even without a report.
     pub fn next_wake(&self) -> Option<Uptime> {
-        self.topics.values().filter_map(|division| division.wake).min()
+        self.topics.values().filter_map(|division| division.plan_at).min()
     }
 }
 
-impl Division {
+impl TopicDivision {
     /// Gives an assignment with this id to each partition whose share must change.
     fn plan(&mut self, now: Uptime, id: AssignmentId) {
-        let Some(states) = self.partitions.iter().map(|known| known.state).collect::<Option<Vec<State>>>() else {
+        let Some(states) = self.partitions.iter().map(|view| view.state).collect::<Option<Vec<State>>>() else {
             return;
         };
         let Some(fence) = self.fence else {
             if [SLOTS, RATE].into_iter().any(|limit| needs_assignments(&states, limit)) {
                 self.fence = Some(id);
-                self.partitions.iter_mut().for_each(|known| known.unconfirmed = Some((id, None)));
+                self.partitions.iter_mut().for_each(|view| view.unconfirmed = Some((id, None)));
             }
             return;
         };
@@ -130,64 +134,72 @@ impl Division {
             return;
         }
         let [slots, rate] = [SLOTS, RATE].map(|limit| self.divide_limit(now, &states, limit));
-        for (place, (known, state)) in self.partitions.iter_mut().zip(&states).enumerate() {
-            let grants = Grants { slots: slots[place], rate: rate[place] };
+        for (index, (view, state)) in self.partitions.iter_mut().zip(&states).enumerate() {
+            let grants = Grants { slots: slots[index], rate: rate[index] };
             let current = Grants { slots: state.slots.part.granted, rate: state.rate.part.granted };
-            if known.unconfirmed.is_none() && grants != current {
-                known.unconfirmed = Some((id, Some(grants)));
+            if view.unconfirmed.is_none() && grants != current {
+                view.unconfirmed = Some((id, Some(grants)));
             }
         }
-        let waits = || self.partitions.iter().flat_map(|known| known.starved_since).flatten();
-        if waits().next().is_some() {
+        let starvation_starts = || self.partitions.iter().flat_map(|view| view.starved_since).flatten();
+        if starvation_starts().next().is_some() {
             let turns = self.partitions.iter().zip(&states).filter(|(_, state)| owns_any(state));
-            let turns = turns.flat_map(|(known, _)| [TURN, PATIENCE].map(|delay| known.turn_began.after(delay)));
-            let overdue = waits().min().map(|since| since.after(PATIENCE));
-            self.wake = turns.chain(overdue).filter(|at| *at > now).min();
+            let turns = turns.flat_map(|(view, _)| [TURN_LENGTH, WAIT_MAX].map(|delay| view.turn_began.after(delay)));
+            let overdue_at = starvation_starts().min().map(|since| since.after(WAIT_MAX));
+            self.plan_at = turns.chain(overdue_at).filter(|time| *time > now).min();
         }
     }
 
     /// Returns each partition's new grant of one limit.
     fn divide_limit(&self, now: Uptime, states: &[State], limit: usize) -> Vec<u32> {
         let partitions = || self.partitions.iter().zip(states);
-        // Without executors, shares that are not used would go round forever.
-        let is_awaited = partitions().any(|(known, state)| known.starved_since[limit].is_some() && state.has_executor);
-        let claim = |(known, state): (&Partition, &State)| {
-            let Usage { part, wanted, .. } = usage(state, limit);
-            let assigned = known.unconfirmed.and_then(|(_, grants)| grants);
-            let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
-            let owned = part.owned.max(granted);
-            let held_for = now.since(known.turn_began);
-            // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
-            let could_deliver = limit == RATE || known.starved_since[RATE].is_none();
-            let is_unused = is_awaited && could_deliver && held_for >= PATIENCE;
-            Claim {
-                granted,
-                owned,
-                wanted,
-                starved_since: known.starved_since[limit].filter(|_| owned == 0),
-                is_turn_over: known.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= TURN)),
-                is_fixed: known.unconfirmed.is_some(),
-            }
-        };
-        let claims: Vec<Claim> = partitions().map(claim).collect();
-        let is_overdue = claims.iter().filter_map(|claim| claim.starved_since).any(|at| now.since(at) >= PATIENCE);
+        // An unused share moves only to a partition that has an executor. Otherwise it would circulate forever.
+        let is_awaited = partitions().any(|(view, state)| view.starved_since[limit].is_some() && state.has_executor);
+        let claims: Vec<Claim> = partitions().map(|(view, state)| view.claim(now, state, limit, is_awaited)).collect();
+        let is_overdue = claims.iter().filter_map(|claim| claim.starved_since).any(|time| now.since(time) >= WAIT_MAX);
         divide(total(states, limit), &claims, is_overdue)
     }
 
     fn unconfirmed(&self, (namespace, topic): &(String, String)) -> impl Iterator<Item = Assignment> {
-        self.partitions.iter().zip(0..).filter_map(move |(known, partition)| {
-            let (id, grants) = known.unconfirmed?;
-            let (namespace, topic) = (namespace.clone(), topic.clone());
-            Some(Assignment { namespace, topic, partition, version: self.version, id, grants })
+        self.partitions.iter().zip(0..).filter_map(move |(view, partition)| {
+            let (id, grants) = view.unconfirmed?;
+            Some(Assignment {
+                namespace: namespace.clone(),
+                topic: topic.clone(),
+                partition,
+                version: self.version,
+                id,
+                grants,
+            })
         })
     }
 }
 
-impl Partition {
+impl PartitionView {
+    /// Returns its claim to one limit. `is_awaited` means that a partition with an executor is starved of that limit.
+    fn claim(&self, now: Uptime, state: &State, limit: usize, is_awaited: bool) -> Claim {
+        let Usage { part, wanted, .. } = usage(state, limit);
+        let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
+        let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
+        let owned = part.owned.max(granted);
+        let held_for = now.since(self.turn_began);
+        // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
+        let could_deliver = limit == RATE || self.starved_since[RATE].is_none();
+        let is_unused = is_awaited && could_deliver && held_for >= WAIT_MAX;
+        Claim {
+            granted,
+            owned,
+            wanted,
+            starved_since: self.starved_since[limit].filter(|_| owned == 0),
+            is_turn_over: self.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= TURN_LENGTH)),
+            is_fixed: self.unconfirmed.is_some(),
+        }
+    }
+
     fn update(&mut self, now: Uptime, state: State) {
         for limit in [SLOTS, RATE] {
             let Usage { part, wanted, .. } = usage(&state, limit);
-            if part.granted > 0 && self.state.is_none_or(|before| usage(&before, limit).part.granted == 0) {
+            if part.granted > 0 && self.state.is_none_or(|old_state| usage(&old_state, limit).part.granted == 0) {
                 self.turn_began = now;
             }
             let since = &mut self.starved_since[limit];

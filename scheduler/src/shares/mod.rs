@@ -1,5 +1,23 @@
 //! Makes the concurrency limit and the rate limit of a topic hold for all partitions together.
 //!
+//! Partitions deliver independently, and a fixed, even division would waste the part of every idle partition. So the
+//! parts move to where the work is. For each limit, a partition has three amounts:
+//!
+//! - **granted**: what it may use for new deliveries;
+//! - **owned**: what no other partition may use. After a decrease, it exceeds the grant until running work has ended;
+//! - **wanted**: what its running and waiting work could use. A partition that wants some and owns none is **starved**.
+//!
+//! A concurrency limit is counted in **slots**, one for each delivery. Here two of four slots move:
+//!
+//! ```text
+//!                                  lender           borrower
+//!                                  granted  owned   granted  owned
+//! the borrower reports work           4       4        0       0
+//! the lender commits a decrease       2       4        0       0
+//! two of its jobs end                 2       2        0       0
+//! the borrower gets the free slots    2       2        2       2
+//! ```
+//!
 //! Each partition stores its [`Share`](crate::command::Share) of the limits in its own log, and its dispatcher stays
 //! within it. The dispatcher sends a [`Report`] when its share or its demand changes. The [`Coordinator`], which runs
 //! on the leader of partition 0, moves shares with [`Assignment`]s. Messages may be lost, repeated and reordered.
@@ -11,7 +29,7 @@
 //!   lender has committed its decrease before the borrower's increase is assigned.
 //! - The coordinator stores nothing. What no partition owns is free, so no crash can lose a share.
 //! - A partition ignores an assignment that is older than its last one, or meant for another version of the settings. A
-//!   new coordinator grants nothing until every partition has committed one of its assignments.
+//!   new coordinator grants nothing until every partition has committed its **fence**, an assignment without grants.
 //! - No assignment is sent while the limits are fully granted and no partition wants more than it has.
 
 mod allocation;
@@ -21,9 +39,10 @@ pub use coordinator::Coordinator;
 
 use crate::command::{AssignmentId, Part};
 
-/// Returns the number of units into which a rate limit is divided. A unit refills one token of a bucket, in at most
-/// 100 ms unless the limit is below 10 per second. So the buckets of all partitions together allow no larger burst than
-/// a single bucket would.
+/// Returns the number of units into which a rate limit is divided, so that partitions can share it.
+///
+/// Each partition has a token bucket with one token for each of its units. A unit refills its token in at most 100 ms,
+/// unless the limit is below 10 per second. So all buckets together allow no larger burst than a single one would.
 pub fn rate_units(rate_per_second: u32) -> u32 {
     if rate_per_second == 0 { 0 } else { (rate_per_second / 10).max(1) }
 }

@@ -1,17 +1,20 @@
-//! Divides the counts of campaigns. Unfinished triggers are counted again for each child. The ended ones have no labels,
-//! so their counts go to the child whose part of the campaign is likely to end last.
+//! Divides the counts of campaigns among the children, which are the partitions that replace the one that is split.
+//!
+//! Unfinished triggers are counted again for each child. Ended triggers have lost their labels, so they cannot be.
+//! Their counts all go to the child whose part of the campaign is likely to end last, and is thus retained longest.
 
 use std::collections::BTreeMap;
 
-use super::{FIRST_CHILD, Split};
 use crate::keys;
 use crate::record::campaign::Campaign;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
+use super::{FIRST_CHILD, Split};
+
 /// A child's unfinished triggers of one campaign.
 #[derive(Clone, Copy, Default)]
-struct Part {
+struct CampaignPart {
     waiting: u64,
     dead: u64,
     last_due: Timestamp,
@@ -19,29 +22,33 @@ struct Part {
 
 /// The parts of the unfinished campaigns, by key and child.
 #[derive(Default)]
-pub(super) struct Campaigns(BTreeMap<Vec<u8>, BTreeMap<usize, Part>>);
+pub(super) struct CampaignDivider(BTreeMap<Vec<u8>, BTreeMap<usize, CampaignPart>>);
 
-impl Campaigns {
+impl CampaignDivider {
     /// Adds a trigger to a child's part, or removes it.
-    pub fn count(&mut self, key: Vec<u8>, child: usize, is_dead: bool, due: Timestamp, change: i64) {
+    pub fn count(&mut self, key: Vec<u8>, child: usize, is_dead: bool, due: Timestamp, delta: i64) {
         let part = self.0.entry(key).or_default().entry(child).or_default();
         let count = if is_dead { &mut part.dead } else { &mut part.waiting };
-        *count = count.saturating_add_signed(change);
+        *count = count.saturating_add_signed(delta);
         part.last_due = part.last_due.max(due);
     }
 
     /// Writes the rows. Call it after all triggers are counted.
     pub fn divide(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.each_row(keys::CAMPAIGN, |split, key, value| {
-            let whole = Campaign::from_value(value)?;
+            let parent_counts = Campaign::from_value(value)?;
             let mut parts = self.0.remove(key).unwrap_or_default();
             parts.retain(|_, part| part.waiting + part.dead > 0);
-            let last = parts.iter().max_by_key(|(_, part)| (part.dead > 0, part.last_due)).map(|(child, _)| *child);
-            let Some(last) = last else { return split.put(FIRST_CHILD, key, value) };
-            parts.into_iter().try_for_each(|(child, Part { waiting, dead, .. })| {
-                let rest =
-                    if child == last { whole } else { Campaign { created: whole.created, ..Campaign::default() } };
-                split.put(child, key, &Campaign { waiting, dead, ..rest }.to_value())
+            let last_child =
+                parts.iter().max_by_key(|(_, part)| (part.dead > 0, part.last_due)).map(|(child, _)| *child);
+            let Some(last_child) = last_child else { return split.put(FIRST_CHILD, key, value) };
+            parts.into_iter().try_for_each(|(child, CampaignPart { waiting, dead, .. })| {
+                let ended_counts = if child == last_child {
+                    parent_counts
+                } else {
+                    Campaign { created: parent_counts.created, ..Campaign::default() }
+                };
+                split.put(child, key, &Campaign { waiting, dead, ..ended_counts }.to_value())
             })
         })
     }

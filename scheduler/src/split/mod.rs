@@ -5,7 +5,8 @@
 //! number of unfinished campaigns. The result depends only on the parent's visible rows, so every replica of the parent
 //! gives the same children.
 //!
-//! Every table needs a rule. A row without one fails the split, and so does a row whose owner belongs to no child.
+//! A **slot** is a hash slot here: each child serves some of the parent's. Every table needs a rule. A row without one
+//! fails the split, and so does a row whose owner belongs to no child.
 
 mod campaigns;
 mod links;
@@ -18,9 +19,9 @@ use crate::command::TopicSettings;
 use crate::keys;
 use crate::overlay::decode_counter;
 use crate::record::Topic;
-use crate::store::{Change, Read, StoreError};
+use crate::store::{Change, Read, StoreError, try_scan};
 
-use triggers::Triggers;
+use triggers::TriggerDivider;
 
 /// The child that has the parent's partition number.
 const FIRST_CHILD: usize = 0;
@@ -57,25 +58,25 @@ pub fn partition(
     children: &mut dyn Children,
     domain_table: impl Fn(&mut Split<'_>, u8) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let mut triggers = Triggers::of(parent)?;
-    let mut split = Split { parent, children, sums: BTreeMap::new() };
+    let mut triggers = TriggerDivider::new(parent)?;
+    let mut split = Split { parent, children, pending_sums: BTreeMap::new() };
     for tag in keys::META..keys::DOMAIN_FIRST {
         match rule(tag) {
-            Some(Rule::Copied) => split.copy_to_all(tag)?,
-            Some(Rule::Topics) => split.share_topics(triggers.topics())?,
-            Some(Rule::Triggers) => triggers.divide_rows(&mut split)?,
-            Some(Rule::Runs) => triggers.divide_runs(&mut split)?,
-            Some(Rule::History) => triggers.divide_history(&mut split)?,
-            Some(Rule::Expiries) => triggers.divide_expiries(&mut split)?,
-            Some(Rule::Ids) => triggers.count_ids(&mut split)?,
-            Some(Rule::Parents) => split.divide_parents()?,
-            Some(Rule::Keys) => split.divide_keys()?,
-            Some(Rule::Queues) => split.divide_queues()?,
-            Some(Rule::FollowUps) => split.divide_follow_ups()?,
-            Some(Rule::Campaigns) => triggers.campaigns.divide(&mut split)?,
-            Some(Rule::FirstChild) => split.leave_with_parent(tag)?,
-            Some(Rule::Recounted) => {}
-            Some(Rule::Completions) => {
+            Some(TableRule::Copied) => split.copy_to_all(tag)?,
+            Some(TableRule::Topics) => split.share_topics(triggers.topics())?,
+            Some(TableRule::Triggers) => triggers.divide_rows(&mut split)?,
+            Some(TableRule::Runs) => triggers.divide_runs(&mut split)?,
+            Some(TableRule::History) => triggers.divide_history(&mut split)?,
+            Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
+            Some(TableRule::Ids) => triggers.count_ids(&mut split)?,
+            Some(TableRule::Parents) => split.divide_parents()?,
+            Some(TableRule::Keys) => split.divide_keys()?,
+            Some(TableRule::Queues) => split.divide_queues()?,
+            Some(TableRule::FollowUps) => split.divide_follow_ups()?,
+            Some(TableRule::Campaigns) => triggers.campaigns.divide(&mut split)?,
+            Some(TableRule::FirstChild) => split.leave_with_parent(tag)?,
+            Some(TableRule::Recounted) => {}
+            Some(TableRule::Completions) => {
                 split.each_row(tag, |split, key, value| split.add(FIRST_CHILD, key, decode_counter(value)))?;
             }
             None => split.require_empty(tag)?,
@@ -89,7 +90,7 @@ pub fn partition(
 }
 
 /// How a table of the scheduler is divided.
-enum Rule {
+enum TableRule {
     /// Every child gets every row.
     Copied,
     /// Every child gets every topic under the same number, with its own share of the limits.
@@ -122,25 +123,25 @@ enum Rule {
     Completions,
 }
 
-fn rule(tag: u8) -> Option<Rule> {
+fn rule(tag: u8) -> Option<TableRule> {
     Some(match tag {
         // Marks, fire records and releases describe ranges of positions, so they hold for any subset of the triggers.
-        keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRED | keys::REL | keys::NAMESPACE => Rule::Copied,
-        keys::DELETED_VERSION | keys::ERASED => Rule::Copied,
-        keys::TOPIC => Rule::Topics,
-        keys::DUE => Rule::Triggers,
-        keys::RUN => Rule::Runs,
-        keys::HISTORY => Rule::History,
-        keys::ENDED => Rule::Expiries,
-        keys::ID => Rule::Ids,
-        keys::CHILDREN => Rule::Parents,
-        keys::KEY => Rule::Keys,
-        keys::KEY_QUEUE => Rule::Queues,
-        keys::FOLLOW_UP => Rule::FollowUps,
-        keys::CAMPAIGN => Rule::Campaigns,
-        keys::CAMPAIGN_ENDED => Rule::FirstChild,
-        keys::COUNT | keys::LIVE | keys::LINKED | keys::IN_CAMPAIGNS => Rule::Recounted,
-        keys::DONE => Rule::Completions,
+        keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRED | keys::RELEASE | keys::NAMESPACE => TableRule::Copied,
+        keys::DELETED_VERSION | keys::ERASED => TableRule::Copied,
+        keys::TOPIC => TableRule::Topics,
+        keys::DUE => TableRule::Triggers,
+        keys::RUN => TableRule::Runs,
+        keys::HISTORY => TableRule::History,
+        keys::ENDED => TableRule::Expiries,
+        keys::ID => TableRule::Ids,
+        keys::CHILDREN => TableRule::Parents,
+        keys::KEY => TableRule::Keys,
+        keys::KEY_QUEUE => TableRule::Queues,
+        keys::FOLLOW_UP => TableRule::FollowUps,
+        keys::CAMPAIGN => TableRule::Campaigns,
+        keys::CAMPAIGN_EXPIRY => TableRule::FirstChild,
+        keys::MINUTE_COUNT | keys::UNFINISHED | keys::LINKED | keys::IN_CAMPAIGNS => TableRule::Recounted,
+        keys::COMPLETIONS => TableRule::Completions,
         _ => return None,
     })
 }
@@ -150,7 +151,7 @@ pub struct Split<'a> {
     parent: &'a dyn Read,
     children: &'a mut dyn Children,
     /// Additions that are not written yet, by child and key.
-    sums: BTreeMap<(usize, Vec<u8>), i64>,
+    pending_sums: BTreeMap<(usize, Vec<u8>), i64>,
 }
 
 impl Split<'_> {
@@ -160,13 +161,11 @@ impl Split<'_> {
         tag: u8,
         mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let (parent, mut result) = (self.parent, Ok(()));
         let end = tag.checked_add(1).map_or_else(|| vec![u8::MAX; 64], |next| vec![next]);
-        parent.scan(&[tag], &end, &mut |key, value| {
-            result = visit(self, key, value).map_err(|error| StoreError(format!("row {key:02x?}: {}", error.0)));
-            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        result
+        try_scan(self.parent, &[tag], &end, |key, value| {
+            visit(self, key, value).map_err(|error| StoreError(format!("row {key:02x?}: {}", error.0)))?;
+            Ok(ControlFlow::Continue(()))
+        })
     }
 
     /// Returns the child that serves this owner.
@@ -181,8 +180,8 @@ impl Split<'_> {
 
     /// Adds to a counter of a child.
     pub fn add(&mut self, child: usize, key: &[u8], delta: i64) -> Result<(), StoreError> {
-        *self.sums.entry((child, key.to_vec())).or_default() += delta;
-        if self.sums.len() < SUMS_MAX { Ok(()) } else { self.write_sums() }
+        *self.pending_sums.entry((child, key.to_vec())).or_default() += delta;
+        if self.pending_sums.len() < SUMS_MAX { Ok(()) } else { self.write_sums() }
     }
 
     /// Gives every child all rows of a table.
@@ -204,16 +203,16 @@ impl Split<'_> {
     fn share_topics(&mut self, topics: &[Topic]) -> Result<(), StoreError> {
         for topic in topics {
             for child in 0..self.children.count() {
-                let shared = Topic { settings: self.children.share(child, &topic.settings), ..topic.clone() };
-                self.put(child, &keys::topic(topic.id), &shared.encode())?;
+                let child_topic = Topic { settings: self.children.share(child, &topic.settings), ..topic.clone() };
+                self.put(child, &keys::topic(topic.id), &child_topic.encode())?;
             }
         }
         Ok(())
     }
 
     fn write_sums(&mut self) -> Result<(), StoreError> {
-        let mut sums = std::mem::take(&mut self.sums).into_iter();
-        sums.try_for_each(|((child, key), delta)| self.children.write(child, Change::Add { key: &key, delta }))
+        let mut pending_sums = std::mem::take(&mut self.pending_sums).into_iter();
+        pending_sums.try_for_each(|((child, key), delta)| self.children.write(child, Change::Add { key: &key, delta }))
     }
 }
 

@@ -1,26 +1,27 @@
 //! An in-memory copy of the topics and lane marks, derived only from their rows.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{LaneId, TopicId};
-use crate::record::{Lane, Topic, corrupt};
-use crate::store::{Read, StoreError};
+use crate::record::{LaneMarks, Topic, corrupt};
+use crate::store::{Read, StoreError, break_if};
 
 /// The topics of a partition with the marks of their lanes.
 #[derive(Clone, Debug, Default)]
 pub struct Topics {
-    list: Vec<Topic>,
+    by_number: Vec<Topic>,
+    /// By namespace, and then by name.
     names: BTreeMap<String, BTreeMap<String, TopicId>>,
     /// The number of topics that are not deleted, for each namespace that has one.
     used: BTreeMap<String, usize>,
     used_total: usize,
-    undo: Vec<Undo>,
+    undo: Vec<UndoStep>,
 }
 
+/// A change that a rollback must undo, with the topic as it was before.
 #[derive(Clone, Debug)]
-enum Undo {
+enum UndoStep {
     Created,
     Changed(Box<Topic>),
     Replaced(Box<Topic>),
@@ -29,9 +30,9 @@ enum Undo {
 impl Topics {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let mut topics = Topics::default();
-        let mut failed = None;
+        let mut last_error = None;
         store.scan(&[keys::TOPIC], &[keys::TOPIC + 1], &mut |key, value| {
-            let number = topics.list.len() as u32;
+            let number = topics.by_number.len() as u32;
             let topic = if key == keys::topic(TopicId(number)) {
                 Topic::decode(TopicId(number), value)
             } else {
@@ -39,27 +40,28 @@ impl Topics {
             };
             match topic {
                 Ok(topic) => topics.insert(topic),
-                Err(error) => failed = Some(error),
+                Err(error) => last_error = Some(error),
             }
-            if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            break_if(last_error.is_some())
         })?;
         store.scan(&[keys::LANE], &[keys::LANE + 1], &mut |key, value| {
-            let place = keys::lane_of(key).and_then(|lane| Some((topics.list.get_mut(lane.topic().0 as usize)?, lane)));
-            match (place, Lane::decode(value)) {
+            let topic_and_lane =
+                keys::lane_of(key).and_then(|lane| Some((topics.by_number.get_mut(lane.topic().0 as usize)?, lane)));
+            match (topic_and_lane, LaneMarks::decode(value)) {
                 (Some((topic, lane)), Ok(marks)) => topic.lanes[lane.class() as usize] = marks,
-                (_, marks) => failed = Some(marks.err().unwrap_or_else(|| corrupt("lane"))),
+                (_, marks) => last_error = Some(marks.err().unwrap_or_else(|| corrupt("lane"))),
             }
-            if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            break_if(last_error.is_some())
         })?;
-        failed.map_or(Ok(topics), Err)
+        last_error.map_or(Ok(topics), Err)
     }
 
     fn insert(&mut self, topic: Topic) {
-        self.name(&topic);
-        self.list.push(topic);
+        self.add_to_indexes(&topic);
+        self.by_number.push(topic);
     }
 
-    fn name(&mut self, topic: &Topic) {
+    fn add_to_indexes(&mut self, topic: &Topic) {
         self.names.entry(topic.namespace.clone()).or_default().insert(topic.name.clone(), topic.id);
         if !topic.deleted {
             *self.used.entry(topic.namespace.clone()).or_default() += 1;
@@ -67,7 +69,7 @@ impl Topics {
         }
     }
 
-    fn unname(&mut self, topic: &Topic) {
+    fn remove_from_indexes(&mut self, topic: &Topic) {
         if let Some(names) = self.names.get_mut(&topic.namespace) {
             names.remove(&topic.name);
             if names.is_empty() {
@@ -85,19 +87,19 @@ impl Topics {
 
     /// Puts a topic in the place of the one that has its number, and returns that one.
     fn swap(&mut self, topic: Topic) -> Topic {
-        let old = std::mem::replace(&mut self.list[topic.id.0 as usize], topic.clone());
-        self.unname(&old);
-        self.name(&topic);
+        let old = std::mem::replace(&mut self.by_number[topic.id.0 as usize], topic.clone());
+        self.remove_from_indexes(&old);
+        self.add_to_indexes(&topic);
         old
     }
 
     /// Returns the number of topics, including deleted ones. It is also the next unused topic number.
     pub fn len(&self) -> usize {
-        self.list.len()
+        self.by_number.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.by_number.is_empty()
     }
 
     /// Returns the number of topics that are not deleted.
@@ -116,17 +118,17 @@ impl Topics {
     }
 
     /// Returns the number of topics in a namespace, including deleted ones.
-    pub fn len_of(&self, namespace: &str) -> usize {
+    pub fn len_in_namespace(&self, namespace: &str) -> usize {
         self.names.get(namespace).map_or(0, BTreeMap::len)
     }
 
     /// Returns the topics in order of their numbers.
     pub fn iter(&self) -> impl Iterator<Item = &Topic> {
-        self.list.iter()
+        self.by_number.iter()
     }
 
     pub fn topic(&self, topic: TopicId) -> Option<&Topic> {
-        self.list.get(topic.0 as usize)
+        self.by_number.get(topic.0 as usize)
     }
 
     pub fn find(&self, namespace: &str, name: &str) -> Option<&Topic> {
@@ -134,30 +136,30 @@ impl Topics {
     }
 
     /// Returns the marks of a lane, or the initial marks if its topic does not exist.
-    pub fn lane(&self, lane: LaneId) -> Lane {
-        self.topic(lane.topic()).map_or_else(Lane::default, |topic| topic.lanes[lane.class() as usize])
+    pub fn lane(&self, lane: LaneId) -> LaneMarks {
+        self.topic(lane.topic()).map_or_else(LaneMarks::default, |topic| topic.lanes[lane.class() as usize])
     }
 
     pub(crate) fn create(&mut self, topic: Topic) {
-        self.undo.push(Undo::Created);
+        self.undo.push(UndoStep::Created);
         self.insert(topic);
     }
 
     /// Replaces the topic that has the same number, which must exist.
     pub(crate) fn replace(&mut self, topic: Topic) {
         let old = self.swap(topic);
-        self.undo.push(Undo::Replaced(Box::new(old)));
+        self.undo.push(UndoStep::Replaced(Box::new(old)));
     }
 
     /// Changes a topic, which must exist. A change of its name or of `deleted` needs [`replace`](Self::replace).
     pub(crate) fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
-        let topic = &mut self.list[topic.0 as usize];
-        self.undo.push(Undo::Changed(Box::new(topic.clone())));
+        let topic = &mut self.by_number[topic.0 as usize];
+        self.undo.push(UndoStep::Changed(Box::new(topic.clone())));
         change(topic);
     }
 
-    /// Discards the undo log.
-    pub(crate) fn settle(&mut self) {
+    /// Makes all changes final, by discarding the undo log.
+    pub(crate) fn commit(&mut self) {
         self.undo.clear();
     }
 
@@ -168,15 +170,15 @@ impl Topics {
     pub(crate) fn rollback(&mut self, savepoint: usize) {
         for undo in self.undo.split_off(savepoint).into_iter().rev() {
             match undo {
-                Undo::Created => {
-                    if let Some(topic) = self.list.pop() {
-                        self.unname(&topic);
+                UndoStep::Created => {
+                    if let Some(topic) = self.by_number.pop() {
+                        self.remove_from_indexes(&topic);
                     }
                 }
-                Undo::Replaced(topic) => drop(self.swap(*topic)),
-                Undo::Changed(topic) => {
+                UndoStep::Replaced(topic) => drop(self.swap(*topic)),
+                UndoStep::Changed(topic) => {
                     let number = topic.id.0 as usize;
-                    self.list[number] = *topic;
+                    self.by_number[number] = *topic;
                 }
             }
         }
@@ -189,8 +191,10 @@ mod tests {
     use crate::record::default_settings;
 
     fn topic(number: u32, namespace: &str, name: &str) -> Topic {
-        let (settings, lanes) = (default_settings(), Default::default());
-        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let settings = default_settings();
+        let lanes = Default::default();
+        let namespace = namespace.to_owned();
+        let name = name.to_owned();
         Topic {
             id: TopicId(number),
             namespace,
@@ -212,7 +216,7 @@ mod tests {
         let mut topics = Topics::default();
         topics.create(topic(0, "a", "mail"));
         topics.create(topic(1, "a", "push"));
-        topics.settle();
+        topics.commit();
         let savepoint = topics.savepoint();
         topics.replace(topic(0, "b", "mail"));
         topics.change(TopicId(0), |topic| topic.version = 7);
@@ -220,10 +224,13 @@ mod tests {
         topics.replace(Topic { deleted: true, ..topic(1, "a", "push") });
         assert_eq!((topics.used(), topics.used_by("a"), topics.namespaces()), (2, 1, 2));
         let number = |topics: &Topics, namespace| topics.find(namespace, "mail").map(|topic| topic.id.0);
-        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_of("a")), (Some(2), Some(0), 2));
+        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("a")), (Some(2), Some(0), 2));
         topics.rollback(savepoint);
-        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_of("b")), (Some(0), None, 0));
+        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("b")), (Some(0), None, 0));
         assert_eq!((topics.len(), topics.topic(TopicId(0)).map(|topic| topic.version)), (2, Some(0)));
-        assert_eq!((topics.used(), topics.used_by("a"), topics.len_of("a"), topics.namespaces()), (2, 2, 2, 1));
+        assert_eq!(
+            (topics.used(), topics.used_by("a"), topics.len_in_namespace("a"), topics.namespaces()),
+            (2, 2, 2, 1)
+        );
     }
 }

@@ -1,38 +1,56 @@
 //! Derives the state of a trigger from its rows and the watermark. All commands and queries use this module.
+//!
+//! Neither firing nor a completion in a run changes a trigger's own rows. So for a trigger in a first-attempt lane, the
+//! state follows from its position, the [marks of the lane](crate::lane), and the runs.
 
-use std::ops::ControlFlow;
+use bytes::Bytes;
 
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
-    History, IdRecord, Lane, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_history, decode_release,
+    History, IdRecord, LaneMarks, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_history, decode_release,
     decode_trigger,
 };
 use crate::reply::{Fired, Outcome, Receipt};
-use crate::state::cache::Cache;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if, first_row, try_scan};
 use crate::time::{Delay, Timestamp};
+
+use super::cache::ApplyCache;
 
 /// The partition state that is needed besides the trigger's own rows.
 #[derive(Clone, Copy)]
 pub(crate) struct PartitionState<'a> {
     pub watermark: Timestamp,
     /// The marks of the trigger's lane.
-    pub lane: Lane,
+    pub lane: LaneMarks,
     /// Available only during apply.
-    pub cache: Option<&'a Cache>,
+    pub cache: Option<&'a ApplyCache>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum TriggerState {
     /// Not due yet, blocked by its links, or held back by a pause or a rate limit.
     Scheduled,
+    /// Fired by this entry, and its first attempt has no outcome yet.
     Fired(Fired),
     /// Completed in a run.
     Completed(Receipt),
     Retrying,
+    /// A dead letter that can still be requeued.
     Dead,
+    /// Ended individually: cancelled, aborted, dropped, or completed outside a run.
     Ended,
+}
+
+impl TriggerState {
+    /// Returns whether the state is final. That of a dead letter is not, because it can be requeued.
+    pub fn has_ended(&self) -> bool {
+        matches!(self, TriggerState::Completed(_) | TriggerState::Ended)
+    }
+
+    pub fn has_ended_or_is_dead(&self) -> bool {
+        self.has_ended() || matches!(self, TriggerState::Dead)
+    }
 }
 
 /// Returns the state of an id's trigger, or `None` if it is past its retention.
@@ -44,7 +62,7 @@ pub(crate) fn state_of(
     record: &IdRecord,
 ) -> Result<Option<TriggerState>, StoreError> {
     match record.stage {
-        Stage::Live => live_state(store, partition, record.lane, record.position),
+        Stage::Live => first_attempt_state(store, partition, record.lane, record.position),
         Stage::Blocked => Ok(Some(TriggerState::Scheduled)),
         Stage::Retry => Ok(Some(TriggerState::Retrying)),
         Stage::Dead => Ok(Some(TriggerState::Dead)),
@@ -52,7 +70,7 @@ pub(crate) fn state_of(
     }
 }
 
-fn live_state(
+fn first_attempt_state(
     store: &dyn Read,
     partition: PartitionState<'_>,
     lane: LaneId,
@@ -64,11 +82,11 @@ fn live_state(
     if position < partition.lane.forgotten {
         return Ok(None);
     }
-    let has_runs = partition.cache.is_none_or(|cache| !cache.without_runs(lane));
-    if has_runs && let Some((completing, run)) = find_run(store, lane, position)? {
+    let has_runs = partition.cache.is_none_or(|cache| cache.may_have_runs(lane));
+    if has_runs && let Some((completing_index, run)) = find_run(store, lane, position)? {
         let visible = run.visible_until > partition.watermark;
         return if visible {
-            Ok(Some(TriggerState::Completed(run_receipt(position, completing, &run)?)))
+            Ok(Some(TriggerState::Completed(run_receipt(position, completing_index, &run)?)))
         } else {
             Ok(None)
         };
@@ -76,32 +94,33 @@ fn live_state(
     if position < partition.lane.floor {
         return Ok(None);
     }
-    Ok(Some(TriggerState::Fired(FireRecords { cache: partition.cache, ..FireRecords::new(lane) }.at(store, position)?)))
+    Ok(Some(TriggerState::Fired(
+        FireRecordReader { cache: partition.cache, ..FireRecordReader::new(lane) }.firing_of(store, position)?,
+    )))
 }
 
 /// Returns the run that contains this position, with the index of the entry that completed it.
 pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
     let index = position.generation.index();
-    let mut found = Ok(None);
-    let (from, to) = (keys::run(lane, position.due, index, 0), keys::run(lane, position.due, index + 1, 0));
-    store.scan(&from, &to, &mut |key, value| {
-        let run = keys::run_fields(key)
-            .ok_or_else(|| corrupt("run"))
-            .and_then(|(_, _, completing)| Ok((completing, Run::decode(value)?)));
-        match run {
-            Ok((_, run)) if run.find(position.generation.place()).is_none() => return ControlFlow::Continue(()),
-            run => found = run.map(Some),
+    let mut matching_run = None;
+    let from = keys::run(lane, position.due, index, 0);
+    let to = keys::run(lane, position.due, index + 1, 0);
+    try_scan(store, &from, &to, |key, value| {
+        let (_, _, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+        let run = Run::decode(value)?;
+        if run.find(position.generation.place()).is_some() {
+            matching_run = Some((completing_index, run));
         }
-        ControlFlow::Break(())
+        Ok(break_if(matching_run.is_some()))
     })?;
-    found
+    Ok(matching_run)
 }
 
 /// Returns the receipt of a trigger that was completed in a run.
-pub(crate) fn run_receipt(position: Position, completing: u64, run: &Run) -> Result<Receipt, StoreError> {
+pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) -> Result<Receipt, StoreError> {
     let (group, item) = run.find(position.generation.place()).ok_or_else(|| corrupt("run"))?;
     Ok(Receipt {
-        log_index: completing,
+        log_index: completing_index,
         generation: position.generation,
         due: position.due,
         fired: Some(group.fired()),
@@ -115,7 +134,12 @@ pub(crate) fn run_receipt(position: Position, completing: u64, run: &Run) -> Res
 
 /// Reads the trigger row that an id row refers to. A missing row means corruption.
 pub(crate) fn row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
-    decode_trigger(&store.get(&keys::due(lane, position))?.ok_or_else(|| corrupt("trigger"))?)
+    decode_trigger(&encoded_row(store, lane, position)?)
+}
+
+/// Like [`row`], without decoding it.
+pub(crate) fn encoded_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<Bytes, StoreError> {
+    store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt("trigger"))
 }
 
 /// Reads the history row of a trigger that ended individually.
@@ -127,11 +151,8 @@ pub(crate) fn history(store: &dyn Read, record: &IdRecord) -> Result<History, St
 
 /// Returns the receipt of the id's first Schedule.
 pub(crate) fn first_receipt(record: &IdRecord) -> Receipt {
-    let (generation, due) = match record.tail.origin {
-        Some(origin) => (crate::lane::Generation::from_number(origin.generation), Timestamp::from_millis(origin.due)),
-        None => (record.position.generation, record.position.due),
-    };
-    scheduled(Position { due, generation }, record.created)
+    let first_position = record.extras.first_version.map(|first| Position::from_numbers(first.due, first.generation));
+    base_receipt(first_position.unwrap_or(record.position), record.created)
 }
 
 /// Returns the receipt for a trigger's current state.
@@ -139,7 +160,7 @@ pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, state: &TriggerState)
     match state {
         TriggerState::Completed(receipt) => Ok(receipt.clone()),
         TriggerState::Fired(fired) => Ok(fired_receipt(record.position, *fired)),
-        TriggerState::Ended => record.tail.ended.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
+        TriggerState::Ended => record.extras.ended.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
         TriggerState::Scheduled => {
             let (_, trigger) = row(store, record.lane, record.position)?;
             Ok(scheduled_receipt(record.position, &trigger))
@@ -152,7 +173,7 @@ pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, state: &TriggerState)
     }
 }
 
-fn scheduled(position: Position, decided: Timestamp) -> Receipt {
+fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
     Receipt {
         log_index: position.generation.index(),
         generation: position.generation,
@@ -169,12 +190,17 @@ fn scheduled(position: Position, decided: Timestamp) -> Receipt {
 /// Returns the receipt of a generation that has not fired, which is also that of the command that created it.
 pub(crate) fn scheduled_receipt(position: Position, trigger: &Trigger) -> Receipt {
     let decided = trigger.moved_plus_one.checked_sub(1).unwrap_or(trigger.created);
-    scheduled(position, Timestamp::from_millis(decided))
+    base_receipt(position, Timestamp::from_millis(decided))
 }
 
 /// Returns the receipt of a generation that has fired and has no outcome yet.
 pub(crate) fn fired_receipt(position: Position, fired: Fired) -> Receipt {
-    Receipt { log_index: fired.index, fired: Some(fired), outcome: Outcome::Fired, ..scheduled(position, fired.time) }
+    Receipt {
+        log_index: fired.index,
+        fired: Some(fired),
+        outcome: Outcome::Fired,
+        ..base_receipt(position, fired.time)
+    }
 }
 
 /// Returns the receipt of a generation whose last attempt failed.
@@ -204,41 +230,42 @@ pub(crate) fn progress(trigger: &Trigger) -> Result<&Progress, StoreError> {
 
 /// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
 /// the store.
-pub(crate) struct FireRecords<'a> {
+pub(crate) struct FireRecordReader<'a> {
     lane: LaneId,
-    cache: Option<&'a Cache>,
+    cache: Option<&'a ApplyCache>,
     /// The position of the last lookup, and the first release at or after it.
-    release: Option<(Position, Option<Release>)>,
+    release: Option<(Position, Option<ReleasedRange>)>,
     /// The time of the last lookup, and the first fire record at or after it.
-    entry: Option<(Timestamp, Fired)>,
+    last_fire_record: Option<(Timestamp, Fired)>,
 }
 
+/// The positions of a paused or rate-limited lane that one entry fired: after `lower`, up to and including `upper`.
 #[derive(Clone, Copy)]
-struct Release {
+struct ReleasedRange {
     lower: Position,
     upper: Position,
     fired: Fired,
 }
 
-impl FireRecords<'_> {
+impl FireRecordReader<'_> {
     pub fn new(lane: LaneId) -> Self {
-        FireRecords { lane, cache: None, release: None, entry: None }
+        FireRecordReader { lane, cache: None, release: None, last_fire_record: None }
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
-    pub fn at(&mut self, store: &dyn Read, position: Position) -> Result<Fired, StoreError> {
+    pub fn firing_of(&mut self, store: &dyn Read, position: Position) -> Result<Fired, StoreError> {
         if let Some(release) = self.release_at(store, position)?
             && release.lower < position
         {
             return Ok(release.fired);
         }
-        let fired = self.entry_at(store, position.due)?;
+        let fired = self.fire_record_at(store, position.due)?;
         // Several entries can have the same time. A row created by a later one of them was fired by that entry.
         Ok(Fired { time: fired.time, index: fired.index.max(position.generation.index()) })
     }
 
-    fn release_at(&mut self, store: &dyn Read, position: Position) -> Result<Option<Release>, StoreError> {
-        if self.cache.is_some_and(|cache| cache.without_releases(self.lane)) {
+    fn release_at(&mut self, store: &dyn Read, position: Position) -> Result<Option<ReleasedRange>, StoreError> {
+        if self.cache.is_some_and(|cache| !cache.may_have_releases(self.lane)) {
             return Ok(None);
         }
         if let Some((from, release)) = self.release
@@ -247,40 +274,33 @@ impl FireRecords<'_> {
         {
             return Ok(release);
         }
-        let mut found = Ok(None);
-        let (from, to) = (keys::released(self.lane, position), keys::lane_end(keys::REL, self.lane));
-        store.scan(&from, &to, &mut |key, value| {
-            found = keys::position_of(key).ok_or_else(|| corrupt("release")).and_then(|upper| {
-                let (lower, fired) = decode_release(value)?;
-                Ok(Some(Release { lower, upper, fired }))
-            });
-            ControlFlow::Break(())
+        let from = keys::release(self.lane, position);
+        let to = keys::lane_end(keys::RELEASE, self.lane);
+        let release = first_row(store, &from, &to, |key, value| {
+            let upper = keys::position_of(key).ok_or_else(|| corrupt("release"))?;
+            let (lower, fired) = decode_release(value)?;
+            Ok(ReleasedRange { lower, upper, fired })
         })?;
-        let release = found?;
         self.release = Some((position, release));
         Ok(release)
     }
 
-    fn entry_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<Fired, StoreError> {
+    fn fire_record_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<Fired, StoreError> {
         if let Some(fired) = self.cache.and_then(|cache| cache.fired(due)) {
             return Ok(fired);
         }
-        if let Some((from, fired)) = self.entry
+        if let Some((from, fired)) = self.last_fire_record
             && from <= due
             && due <= fired.time
         {
             return Ok(fired);
         }
-        let mut found = Err(corrupt("fired"));
-        store.scan(&keys::fired(due), &[keys::FIRED + 1], &mut |key, value| {
-            found = keys::fired_time(key).ok_or_else(|| corrupt("fired")).and_then(|time| {
-                let index = decode_fired(value)?;
-                Ok(Fired { time, index })
-            });
-            ControlFlow::Break(())
+        let record = first_row(store, &keys::fire_record(due), &[keys::FIRED + 1], |key, value| {
+            let time = keys::fire_record_time(key).ok_or_else(|| corrupt("fired"))?;
+            Ok(Fired { time, index: decode_fired(value)? })
         })?;
-        let fired = found?;
-        self.entry = Some((due, fired));
+        let fired = record.ok_or_else(|| corrupt("fired"))?;
+        self.last_fire_record = Some((due, fired));
         Ok(fired)
     }
 }

@@ -1,91 +1,136 @@
 //! Checks the counters against the rows that they count.
 
-use super::{Check, describe, is_counted};
 use crate::keys;
-use crate::lane::{Class, LaneId, Position};
-use crate::overlay::decode_counter;
+use crate::lane::{Class, LaneId, Position, TopicId};
+use crate::overlay::{decode_counter, read_counter};
 use crate::read;
 use crate::store::StoreError;
 
-impl Check<'_> {
-    pub(super) fn counters(&mut self) -> Result<(), StoreError> {
-        self.minutes()?;
-        for tag in [keys::LIVE, keys::DONE] {
-            self.table(tag, |check, key, value| {
-                let known = check.lane_in(key).is_some();
-                if known && (key.len() != 5 || value.len() != 8) {
-                    check.report(key, format!("is malformed: its value has {} bytes", value.len()), describe::HALTS);
+use super::{LaneTally, Verifier, describe, has_minute_counters};
+
+impl Verifier<'_> {
+    pub(super) fn check_counters(&mut self) -> Result<(), StoreError> {
+        self.check_minute_counters()?;
+        for tag in [keys::UNFINISHED, keys::COMPLETIONS] {
+            self.each_row(tag, |verifier, key, value| {
+                let is_known_lane = verifier.known_lane_of(key).is_some();
+                if is_known_lane && (key.len() != 5 || value.len() != 8) {
+                    verifier.report(
+                        key,
+                        format!("is malformed: its value has {} bytes", value.len()),
+                        describe::REPLICA_HALTS,
+                    );
                 }
                 Ok(())
             })?;
         }
         for topic in self.topics.clone().into_iter().flatten() {
             for class in Class::ALL {
-                self.lane_counters(LaneId::new(topic.id, class))?;
+                self.check_lane_counters(LaneId::new(topic.id, class))?;
             }
         }
         Ok(())
     }
 
-    fn lane_counters(&mut self, lane: LaneId) -> Result<(), StoreError> {
+    /// Compares a table with one counter for each topic to the sum of `count_in_lane` over the topic's lanes.
+    /// `predicate` describes the counted triggers in a report.
+    pub(super) fn check_topic_counters(
+        &mut self,
+        tag: u8,
+        counter_key: fn(TopicId) -> [u8; 5],
+        count_in_lane: fn(&LaneTally) -> u64,
+        predicate: &str,
+        consequence: &'static str,
+    ) -> Result<(), StoreError> {
+        self.each_row(tag, |verifier, key, value| {
+            let topic = keys::counted_topic(key).and_then(|topic| verifier.topics.get(topic.0 as usize));
+            if topic.is_none() || value.len() != 8 {
+                verifier.report(key, "is malformed, or belongs to an unknown topic", describe::REPLICA_HALTS);
+            }
+            Ok(())
+        })?;
+        for topic in self.topics.iter().flatten().map(|topic| topic.id).collect::<Vec<_>>() {
+            let rows: u64 =
+                Class::ALL.into_iter().map(|class| count_in_lane(self.tally(LaneId::new(topic, class)))).sum();
+            let key = counter_key(topic);
+            let count = read_counter(self.store, &key)?;
+            if count != rows as i64 {
+                self.report(&key, format!("is {count}, but {rows} triggers {predicate}"), consequence);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_lane_counters(&mut self, lane: LaneId) -> Result<(), StoreError> {
         let tally = *self.tally(lane);
-        let key = keys::live(lane);
-        let live = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
+        let key = keys::unfinished_counter(lane);
+        let live = read_counter(self.store, &key)?;
         let waiting = tally.rows as i64 - tally.completed as i64;
         if live != waiting {
-            let wrong = format!(
+            let message = format!(
                 "is {live} but should be {waiting}: the lane has {} rows, of which {} are completed",
                 tally.rows, tally.completed
             );
-            self.report(&key, wrong, describe::MISCOUNT);
+            self.report(&key, message, describe::COUNTS_WRONG);
         }
         // Old completions leave no row, so only a lower bound can be checked.
-        let key = keys::done(lane);
-        let done = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
-        let known = (tally.items + tally.completed_individually) as i64;
-        if done < known {
-            self.report(&key, format!("is {done}, but {known} completions are still stored"), describe::MISCOUNT);
+        let key = keys::completions_counter(lane);
+        let done = read_counter(self.store, &key)?;
+        let stored_completions = (tally.items + tally.completed_individually) as i64;
+        if done < stored_completions {
+            self.report(
+                &key,
+                format!("is {done}, but {stored_completions} completions are still stored"),
+                describe::COUNTS_WRONG,
+            );
         }
         Ok(())
     }
 
     /// Checks the minute counters, and finds those without rows. Minutes with rows were compared during the scan of
     /// triggers.
-    fn minutes(&mut self) -> Result<(), StoreError> {
-        let now = keys::minute_of(self.watermark());
-        self.table(keys::COUNT, |check, key, value| {
-            check.summary.minutes += 1;
-            let Some((minute, lane)) = keys::count_fields(key).filter(|_| key.len() == 13) else {
-                check.report(key, "has a malformed key", describe::HALTS);
-                return Ok(());
+    fn check_minute_counters(&mut self) -> Result<(), StoreError> {
+        let current_minute = keys::minute_of(self.watermark());
+        self.each_row(keys::MINUTE_COUNT, |verifier, key, value| {
+            verifier.summary.minutes += 1;
+            let Some((minute, lane)) = keys::minute_counter_fields(key).filter(|_| key.len() == 13) else {
+                return verifier.skip_malformed_key(key);
             };
             if value.len() != 8 {
-                check.report(key, format!("is malformed: its value has {} bytes", value.len()), describe::HALTS);
+                verifier.report(
+                    key,
+                    format!("is malformed: its value has {} bytes", value.len()),
+                    describe::REPLICA_HALTS,
+                );
             }
-            if check.topic(lane).is_none() || !is_counted(lane) || keys::minute_of(minute) != minute {
-                check.report(
+            if verifier.topic(lane).is_none() || !has_minute_counters(lane) || keys::minute_of(minute) != minute {
+                verifier.report(
                     key,
                     "belongs to an unknown topic or a dead lane, or does not start at a whole minute",
-                    describe::MISCOUNT,
+                    describe::COUNTS_WRONG,
                 );
                 return Ok(());
             }
-            if minute < now {
-                check.report(
+            if minute < current_minute {
+                verifier.report(
                     key,
-                    format!("is older than the watermark's minute, which starts at {now}"),
-                    describe::MISCOUNT,
+                    format!("is older than the watermark's minute, which starts at {current_minute}"),
+                    describe::COUNTS_WRONG,
                 );
                 return Ok(());
             }
             let count = decode_counter(value);
             if count < 0 {
-                check.report(key, format!("is negative: {count}"), describe::MISCOUNT);
-            } else if count > 0 && minute > now {
-                let at = |due| keys::due(lane, Position { due, ..Position::MIN });
+                verifier.report(key, format!("is negative: {count}"), describe::COUNTS_WRONG);
+            } else if count > 0 && minute > current_minute {
+                let key_at = |due| keys::trigger(lane, Position::start_of(due));
                 let end = minute.after(crate::time::Delay::from_millis(60_000));
-                if !read::any_between(check.store, &at(minute), &at(end))? {
-                    check.report(key, format!("is {count}, but no trigger is due in that minute"), describe::MISCOUNT);
+                if !read::has_key_between(verifier.store, &key_at(minute), &key_at(end))? {
+                    verifier.report(
+                        key,
+                        format!("is {count}, but no trigger is due in that minute"),
+                        describe::COUNTS_WRONG,
+                    );
                 }
             }
             Ok(())

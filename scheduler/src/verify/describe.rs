@@ -6,21 +6,21 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::record::Topic;
 
-pub const HALTS: &str = "a replica halts when it reads this row";
-pub const UNREACHABLE: &str =
+pub const REPLICA_HALTS: &str = "a replica halts when it reads this row";
+pub const ROW_UNREACHABLE: &str =
     "nothing refers to this row: it wastes space, and shows that rows were lost or come from another version";
-pub const DIVERGES: &str = "this replica may reply or decide differently from the others";
-pub const LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
-pub const ORPHAN: &str = "as leader, this replica would deliver a trigger that cannot be found by its id";
-pub const MISCOUNT: &str = "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
-pub const PROGRESS: &str = "a campaign's progress is wrong, or is not deleted on time; delivery is not affected";
-pub const STUCK: &str = "a trigger may stay blocked forever on this replica";
-pub const EARLY: &str = "a trigger may fire on this replica before its links allow it";
-pub const MISLISTED: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
+pub const REPLICA_DIVERGES: &str = "this replica may reply or decide differently from the others";
+pub const TRIGGER_LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
+pub const TRIGGER_ORPHANED: &str = "as leader, this replica would deliver a trigger that cannot be found by its id";
+pub const COUNTS_WRONG: &str = "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
+pub const CAMPAIGN_WRONG: &str = "a campaign's progress is wrong, or is not deleted on time; delivery is not affected";
+pub const STAYS_BLOCKED: &str = "a trigger may stay blocked forever on this replica";
+pub const FIRES_EARLY: &str = "a trigger may fire on this replica before its links allow it";
+pub const LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes a key.
-pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
-    let place = || match (keys::lane_of(key), keys::position_of(key)) {
+pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
+    let lane_and_position = || match (keys::lane_of(key), keys::position_of(key)) {
         (Some(lane), Some(position)) => format!(" of {}, {}", self::lane(lane, topics), self::position(position)),
         _ => " with a malformed key".to_owned(),
     };
@@ -39,7 +39,7 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
             None => "settings of a topic with a malformed key".to_owned(),
         },
         Some(&keys::LANE) => format!("marks{}", lane()),
-        Some(&keys::DUE) => format!("trigger{}", place()),
+        Some(&keys::DUE) => format!("trigger{}", lane_and_position()),
         Some(&keys::ID) => format!("id with the hash {}", hex(&key[1..])),
         Some(&keys::RUN) => match (keys::lane_of(key), keys::run_fields(key)) {
             (Some(lane), Some((due, scheduling, completing))) => {
@@ -48,25 +48,25 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
             }
             _ => "run with a malformed key".to_owned(),
         },
-        Some(&keys::FIRED) => match keys::fired_time(key).filter(|_| key.len() == 9) {
+        Some(&keys::FIRED) => match keys::fire_record_time(key).filter(|_| key.len() == 9) {
             Some(time) => format!("fire record for {time}"),
             None => "fire record with a malformed key".to_owned(),
         },
-        Some(&keys::REL) => format!("release{}", place()),
-        Some(&keys::COUNT) => match keys::count_fields(key).filter(|_| key.len() == 13) {
+        Some(&keys::RELEASE) => format!("release{}", lane_and_position()),
+        Some(&keys::MINUTE_COUNT) => match keys::minute_counter_fields(key).filter(|_| key.len() == 13) {
             Some((minute, lane)) => format!("count of {} in the minute from {minute}", self::lane(lane, topics)),
             None => "count of a minute with a malformed key".to_owned(),
         },
-        Some(&keys::LIVE) => format!("counter of waiting triggers{}", lane()),
+        Some(&keys::UNFINISHED) => format!("counter of waiting triggers{}", lane()),
         Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DELETED_VERSION) => "highest version of a deleted topic".to_owned(),
         Some(&keys::ERASED) => "time of an erasure".to_owned(),
-        Some(&keys::DONE) => format!("counter of completions{}", lane()),
-        Some(&keys::ENDED) => match keys::ended_fields(key).filter(|_| key.len() == 25) {
+        Some(&keys::COMPLETIONS) => format!("counter of completions{}", lane()),
+        Some(&keys::ENDED) => match keys::expiry_fields(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),
         },
-        Some(&keys::HISTORY) => format!("history{}", place()),
+        Some(&keys::HISTORY) => format!("history{}", lane_and_position()),
         Some(&keys::LINKED) => match topic_number(key) {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
             None => "counter of triggers with links with a malformed key".to_owned(),
@@ -76,7 +76,7 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::KEY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
         Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),
         Some(&keys::CAMPAIGN) => format!("counts of {}", campaign(key)),
-        Some(&keys::CAMPAIGN_ENDED) => format!("expiry of {}", campaign(key.get(9..).unwrap_or_default())),
+        Some(&keys::CAMPAIGN_EXPIRY) => format!("expiry of {}", campaign(key.get(9..).unwrap_or_default())),
         Some(&keys::IN_CAMPAIGNS) => match topic_number(key) {
             Some(number) => format!("counter of triggers in campaigns of {}", topic(number, topics)),
             None => "counter of triggers in campaigns with a malformed key".to_owned(),
@@ -124,7 +124,8 @@ fn campaign(key: &[u8]) -> String {
 /// Describes a position.
 pub fn position(position: Position) -> String {
     let Position { due, generation } = position;
-    let (index, place) = (generation.index(), generation.place());
+    let index = generation.index();
+    let place = generation.place();
     format!("due {due}, generation {} (entry {index}, place {place})", generation.number())
 }
 

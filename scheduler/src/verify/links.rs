@@ -7,22 +7,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 
-use super::{Check, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId};
-use crate::overlay::decode_counter;
-use crate::record::links::{self, FollowUp, Moves, Parent, TriggerLinks};
+use crate::record::links::{self, FollowUp, FollowUpMoves, Parent, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::store::StoreError;
 
+use super::{Verifier, describe};
+
 /// A move that a stored follow-up will make. The hashes are those of ids and concurrency keys.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Owed {
+pub(super) enum PendingMove {
     /// The dependent with this first generation gets the result of a dependency.
     Result {
-        of: [u8; 16],
+        dependency: [u8; 16],
         dependent: u64,
-        may_return: bool,
+        may_be_requeued: bool,
     },
     Parent([u8; 16]),
     Key([u8; 16]),
@@ -30,121 +30,160 @@ pub(super) enum Owed {
 
 /// The facts about links that one scan collects for a later one.
 #[derive(Default)]
-pub(super) struct Seen {
-    pub owed: BTreeSet<Owed>,
+pub(super) struct LinkFacts {
+    pub pending_moves: BTreeSet<PendingMove>,
     /// For each parent, its pending children, and the dead letters that it counts as failed.
     children: BTreeMap<[u8; 16], (u32, u32)>,
 }
 
 /// A trigger that has links and has not ended.
-pub(super) struct Linked {
+pub(super) struct LinkedTrigger {
     pub class: Class,
     pub has_fired: bool,
     pub links: Box<TriggerLinks>,
 }
 
-impl Check<'_> {
+impl Verifier<'_> {
     /// Checks the numbering of the stored follow-ups, and collects their moves.
-    pub(super) fn follow_ups(&mut self) -> Result<(), StoreError> {
-        let (start, end, mut next) = (self.meta.follow_ups_start, self.meta.follow_ups_end, self.meta.follow_ups_start);
-        self.table(keys::FOLLOW_UP, |check, key, value| {
+    pub(super) fn check_follow_ups(&mut self) -> Result<(), StoreError> {
+        let start = self.meta.follow_ups_start;
+        let end = self.meta.follow_ups_end;
+        let mut next = self.meta.follow_ups_start;
+        self.each_row(keys::FOLLOW_UP, |verifier, key, value| {
             if next < end && key == keys::follow_up(next) {
                 next += 1;
             } else {
-                check.report(key, format!("is not in the sequence from {start} to before {end}"), describe::STUCK);
+                verifier.report(
+                    key,
+                    format!("is not in the sequence from {start} to before {end}"),
+                    describe::STAYS_BLOCKED,
+                );
             }
-            let Some(FollowUp { namespace, moves }) = check.link_row(key, value) else { return Ok(()) };
-            let (hash, owed) = (|id: &str| IdHash::of(&namespace, id).0, &mut check.seen.owed);
+            let Some(FollowUp { namespace, moves }) = verifier.decode_link_row(key, value) else { return Ok(()) };
+            let hash = |id: &str| IdHash::of(&namespace, id).0;
+            let pending_moves = &mut verifier.link_facts.pending_moves;
             match moves {
-                Some(Moves::Dependents(ending)) if ending.dependency.outcome().is_some() => {
-                    let (of, may_return) = (hash(&ending.dependency.id), ending.may_return);
+                Some(FollowUpMoves::Dependents(ending)) if ending.dependency.outcome().is_some() => {
+                    let dependency = hash(&ending.dependency.id);
+                    let may_be_requeued = ending.may_be_requeued;
                     let dependents = ending.dependents.iter().map(|dependent| dependent.first_generation);
-                    owed.extend(dependents.map(|dependent| Owed::Result { of, dependent, may_return }));
+                    pending_moves.extend(dependents.map(|dependent| PendingMove::Result {
+                        dependency,
+                        dependent,
+                        may_be_requeued,
+                    }));
                 }
-                Some(Moves::Parent(id)) => owed.extend([Owed::Parent(hash(&id))]),
-                Some(Moves::Key(name)) => owed.extend([Owed::Key(hash(&name))]),
-                _ => check.unreadable(key, "it has no valid move"),
+                Some(FollowUpMoves::Parent(id)) => pending_moves.extend([PendingMove::Parent(hash(&id))]),
+                Some(FollowUpMoves::Key(name)) => pending_moves.extend([PendingMove::Key(hash(&name))]),
+                _ => verifier.report_unreadable(key, "it has no valid move"),
             }
             Ok(())
         })?;
         if next != end || (end > 0 && start == end) {
-            let wrong = format!("has follow-ups from {start} to before {end}, but number {next} is missing");
-            self.report(&keys::meta(), wrong, describe::HALTS);
+            let message = format!("has follow-ups from {start} to before {end}, but number {next} is missing");
+            self.report(&keys::meta(), message, describe::REPLICA_HALTS);
         }
         Ok(())
     }
 
     /// Checks the links in the row of a trigger that has not ended.
-    pub(super) fn links(&mut self, key: &[u8], lane: LaneId, id: &str, links: &TriggerLinks) -> Result<(), StoreError> {
+    pub(super) fn check_links(
+        &mut self,
+        key: &[u8],
+        lane: LaneId,
+        id: &str,
+        links: &TriggerLinks,
+    ) -> Result<(), StoreError> {
         let Some(namespace) = self.topic(lane).map(|topic| topic.namespace.clone()) else { return Ok(()) };
         self.tally(lane).linked += 1;
         if let Err(error) = links.first_class() {
-            self.unreadable(key, error);
+            self.report_unreadable(key, error);
         }
         match (lane.class() == Class::Blocked, links.waits_for_triggers()) {
-            (false, true) => self.report(key, "waits for other triggers, but is not blocked", describe::EARLY),
+            (false, true) => self.report(key, "waits for other triggers, but is not blocked", describe::FIRES_EARLY),
             (true, false) if links.concurrency.is_none() => {
-                self.report(key, "is blocked without an obstacle", describe::STUCK);
+                self.report(key, "is blocked without an obstacle", describe::STAYS_BLOCKED);
             }
-            (_, false) => self.key_of(key, &namespace, id, lane.class(), links)?,
+            (_, false) => self.check_key_membership(key, &namespace, id, lane.class(), links)?,
             (true, true) => {}
         }
         for dependency in links.dependencies.iter().filter(|dependency| dependency.is_awaited()) {
             if !self.will_get_result(&namespace, &dependency.id, links)? {
-                self.report(key, format!("waits for {:?}, which will not notify it", dependency.id), describe::STUCK);
+                self.report(
+                    key,
+                    format!("waits for {:?}, which will not notify it", dependency.id),
+                    describe::STAYS_BLOCKED,
+                );
             }
         }
         if links.waits_for_children() {
-            let own: Option<Parent> = self.get_link_row(&keys::children(IdHash::of(&namespace, id)))?;
-            if own.is_none_or(|own| own.first_generation != links.first_generation) {
-                self.report(key, "waits for children, but their counts are missing", describe::STUCK);
+            let counts_row: Option<Parent> = self.get_link_row(&keys::children(IdHash::of(&namespace, id)))?;
+            if counts_row.is_none_or(|counts_row| counts_row.first_generation != links.first_generation) {
+                self.report(key, "waits for children, but their counts are missing", describe::STAYS_BLOCKED);
             }
         }
         if !links.parent.is_empty() {
             let hash = IdHash::of(&namespace, &links.parent);
             let parent: Option<Parent> = self.get_link_row(&keys::children(hash))?;
             if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
-                let (pending, failed) = self.seen.children.entry(hash.0).or_default();
+                let (pending, failed) = self.link_facts.children.entry(hash.0).or_default();
                 *(if lane.class() == Class::Dead && !parent.wait_for_dead_letters { failed } else { pending }) += 1;
             }
         }
         Ok(())
     }
 
-    /// Returns whether the dependency `on` lists this dependent, or a follow-up has its result.
-    fn will_get_result(&self, namespace: &str, on: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
-        let (of, dependent) = (IdHash::of(namespace, on).0, links.first_generation);
-        let is_owed = |may_return| self.seen.owed.contains(&Owed::Result { of, dependent, may_return });
-        if is_owed(false) || (links.ignore_failed_dependencies && is_owed(true)) {
+    /// Returns whether the dependency `dependency_id` lists this dependent, or a follow-up has its result.
+    fn will_get_result(&self, namespace: &str, dependency_id: &str, links: &TriggerLinks) -> Result<bool, StoreError> {
+        let dependency = IdHash::of(namespace, dependency_id).0;
+        let dependent = links.first_generation;
+        let is_pending = |may_be_requeued| {
+            self.link_facts.pending_moves.contains(&PendingMove::Result { dependency, dependent, may_be_requeued })
+        };
+        if is_pending(false) || (links.ignore_failed_dependencies && is_pending(true)) {
             return Ok(true);
         }
-        Ok(self.linked(namespace, on)?.is_some_and(|found| {
-            let is_overdue = found.class == Class::Dead && links.ignore_failed_dependencies;
-            !is_overdue && found.links.dependents.iter().any(|listed| listed.first_generation == dependent)
+        Ok(self.find_linked(namespace, dependency_id)?.is_some_and(|trigger| {
+            let has_missed_result = trigger.class == Class::Dead && links.ignore_failed_dependencies;
+            !has_missed_result && trigger.links.dependents.iter().any(|listed| listed.first_generation == dependent)
         }))
     }
 
-    pub(super) fn parents(&mut self) -> Result<(), StoreError> {
-        self.table(keys::CHILDREN, |check, key, value| {
-            let Some(Parent { namespace, id, first_generation, counts, .. }) = check.link_row(key, value) else {
+    pub(super) fn check_parents(&mut self) -> Result<(), StoreError> {
+        self.each_row(keys::CHILDREN, |verifier, key, value| {
+            let Some(Parent { namespace, id, first_generation, counts, .. }) = verifier.decode_link_row(key, value)
+            else {
                 return Ok(());
             };
             let hash = IdHash::of(&namespace, &id);
-            let waits = |it: Linked| it.links.first_generation == first_generation && it.links.waits_for_children();
-            if key != keys::children(hash) || !check.linked(&namespace, &id)?.is_some_and(waits) {
-                check.report(key, format!("belongs to {id:?}, which does not wait for children"), describe::HALTS);
+            let waits = |trigger: LinkedTrigger| {
+                trigger.links.first_generation == first_generation && trigger.links.waits_for_children()
+            };
+            if key != keys::children(hash) || !verifier.find_linked(&namespace, &id)?.is_some_and(waits) {
+                verifier.report(
+                    key,
+                    format!("belongs to {id:?}, which does not wait for children"),
+                    describe::REPLICA_HALTS,
+                );
             }
-            let (pending, failed) = check.seen.children.remove(&hash.0).unwrap_or_default();
+            let (pending, failed) = verifier.link_facts.children.remove(&hash.0).unwrap_or_default();
             if counts.pending != pending || counts.failed < failed {
                 let stored = format!("has {} pending and {} failed children", counts.pending, counts.failed);
-                let wrong = format!("{stored}, but {id:?} has {pending} pending and at least {failed} failed");
-                check.report(key, wrong, if counts.pending > pending { describe::STUCK } else { describe::EARLY });
+                let message = format!("{stored}, but {id:?} has {pending} pending and at least {failed} failed");
+                verifier.report(
+                    key,
+                    message,
+                    if counts.pending > pending { describe::STAYS_BLOCKED } else { describe::FIRES_EARLY },
+                );
             }
-            if counts.closed && counts.pending == 0 && !check.seen.owed.contains(&Owed::Parent(hash.0)) {
-                check.report(
+            if counts.closed
+                && counts.pending == 0
+                && !verifier.link_facts.pending_moves.contains(&PendingMove::Parent(hash.0))
+            {
+                verifier.report(
                     key,
                     format!("should be final, so {id:?} is blocked without an obstacle"),
-                    describe::STUCK,
+                    describe::STAYS_BLOCKED,
                 );
             }
             Ok(())
@@ -152,33 +191,23 @@ impl Check<'_> {
     }
 
     /// Checks each topic's counter of triggers with links.
-    pub(super) fn link_counters(&mut self) -> Result<(), StoreError> {
-        self.table(keys::LINKED, |check, key, value| {
-            let topic = keys::counted_topic(key).and_then(|topic| check.topics.get(topic.0 as usize));
-            if topic.is_none() || value.len() != 8 {
-                check.report(key, "is malformed, or belongs to an unknown topic", describe::HALTS);
-            }
-            Ok(())
-        })?;
-        for topic in self.topics.iter().flatten().map(|topic| topic.id).collect::<Vec<_>>() {
-            let rows: u64 = Class::ALL.into_iter().map(|class| self.tally(LaneId::new(topic, class)).linked).sum();
-            let count = self.store.get(&keys::linked(topic))?.map_or(0, |value| decode_counter(&value));
-            if count != rows as i64 {
-                self.report(
-                    &keys::linked(topic),
-                    format!("is {count}, but {rows} triggers have links"),
-                    describe::STUCK,
-                );
-            }
-        }
-        Ok(())
+    pub(super) fn check_link_counters(&mut self) -> Result<(), StoreError> {
+        self.check_topic_counters(
+            keys::LINKED,
+            keys::linked_counter,
+            |tally| tally.linked,
+            "have links",
+            describe::STAYS_BLOCKED,
+        )
     }
 
     /// Returns the trigger with this id, if it has links and has not ended. Other scans report its unreadable rows.
-    pub(super) fn linked(&self, namespace: &str, id: &str) -> Result<Option<Linked>, StoreError> {
+    pub(super) fn find_linked(&self, namespace: &str, id: &str) -> Result<Option<LinkedTrigger>, StoreError> {
         let hash = IdHash::of(namespace, id);
-        let place = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_place(&value).ok());
-        let Some((stage, lane, position)) = place.filter(|place| place.0 != Stage::Ended) else { return Ok(None) };
+        let location = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
+        let Some((stage, lane, position)) = location.filter(|location| location.0 != Stage::Ended) else {
+            return Ok(None);
+        };
         let has_fired = match stage {
             Stage::Live => self.marks(lane).has_fired(position, self.watermark()),
             _ => stage != Stage::Blocked,
@@ -186,13 +215,13 @@ impl Check<'_> {
         if stage == Stage::Live && has_fired && self.is_in_a_run(lane, position, hash)? {
             return Ok(None);
         }
-        let links = self.store.get(&keys::due(lane, position))?.and_then(|row| decode_links(&row).ok().flatten());
-        Ok(links.map(|links| Linked { class: lane.class(), has_fired, links }))
+        let links = self.store.get(&keys::trigger(lane, position))?.and_then(|row| decode_links(&row).ok().flatten());
+        Ok(links.map(|links| LinkedTrigger { class: lane.class(), has_fired, links }))
     }
 
     /// Decodes a row during the scan of its table, and reports it if it is unreadable.
-    pub(super) fn link_row<T: Message + Default>(&mut self, key: &[u8], value: &[u8]) -> Option<T> {
-        links::decode(value).map_err(|error| self.unreadable(key, error)).ok()
+    pub(super) fn decode_link_row<T: Message + Default>(&mut self, key: &[u8], value: &[u8]) -> Option<T> {
+        self.ok_or_report(key, links::decode(value))
     }
 
     /// Reads a row that another one refers to. An unreadable row counts as missing.

@@ -2,8 +2,8 @@
 //! reference points to an existing row.
 //!
 //! It only reads a consistent store. Memory does not grow with the triggers: it holds the topics, a few sums per lane,
-//! waiting parent and unfinished campaign, the stored follow-ups, and the runs of one (lane, due, scheduling index) at a
-//! time.
+//! waiting parent and unfinished campaign, the stored follow-ups, and the runs of one (lane, due, scheduling index) at
+//! a time.
 //!
 //! Each table is scanned once, in key order. Each DUE, ENDED or HISTORY row and each run item costs one get of the row
 //! that it refers to, usually an id row. So *n* triggers cost *n* random gets and a full scan. References in the other
@@ -33,8 +33,8 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{Class, LaneId};
 use crate::read;
-use crate::record::{Lane, Meta, Topic, decode_erased};
-use crate::store::{Read, StoreError};
+use crate::record::{LaneMarks, Meta, Topic, decode_erased};
+use crate::store::{Read, StoreError, scan_table};
 use crate::time::Timestamp;
 use crate::upgrade::{LEVEL_0_2, build_level};
 
@@ -72,54 +72,55 @@ pub struct Summary {
     pub problems: u64,
 }
 
-/// Checks the rows of a partition, and calls `problem` for each inconsistency, in no particular order.
+/// Checks the rows of a partition, and calls `on_problem` for each inconsistency, in no particular order.
 ///
 /// Fails if the store cannot be read, or needs a higher feature level than this build supports. The problems reported
 /// until then are valid, but the remaining rows are unchecked.
-pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summary, StoreError> {
-    let mut check = Check {
+pub fn rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Result<Summary, StoreError> {
+    let mut verifier = Verifier {
         store,
-        problem,
+        on_problem,
         summary: Summary::default(),
         meta: Meta::first(),
         topics: Vec::new(),
         tallies: BTreeMap::new(),
-        references: References::default(),
-        seen: links::Seen::default(),
+        references: ReferenceCounts::default(),
+        link_facts: links::LinkFacts::default(),
         unfinished: BTreeMap::new(),
     };
-    check.meta()?;
-    let (level, build) = (check.meta.feature_level, build_level());
+    verifier.check_meta()?;
+    let level = verifier.meta.feature_level;
+    let build = build_level();
     if level > build {
         // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(
             "the rows need feature level {level}, this build has {build}: use a newer build"
         )));
     }
-    check.topics()?;
-    check.deleted_topics()?;
-    check.namespaces()?;
-    check.lanes()?;
-    check.fired()?;
-    check.releases()?;
-    check.follow_ups()?;
-    check.triggers()?;
-    check.parents()?;
-    check.concurrency_keys()?;
-    check.link_counters()?;
-    check.campaigns()?;
-    check.runs()?;
-    check.ended()?;
-    check.ids()?;
-    check.counters()?;
-    check.erasures()?;
-    check.unknown_rows()?;
-    Ok(check.summary)
+    verifier.check_topics()?;
+    verifier.check_deleted_topics()?;
+    verifier.check_namespaces()?;
+    verifier.check_lanes()?;
+    verifier.check_fire_records()?;
+    verifier.check_releases()?;
+    verifier.check_follow_ups()?;
+    verifier.check_triggers()?;
+    verifier.check_parents()?;
+    verifier.check_concurrency_keys()?;
+    verifier.check_link_counters()?;
+    verifier.check_campaigns()?;
+    verifier.check_runs()?;
+    verifier.check_ended_triggers()?;
+    verifier.check_ids()?;
+    verifier.check_counters()?;
+    verifier.check_erasures()?;
+    verifier.check_unknown_rows()?;
+    Ok(verifier.summary)
 }
 
 /// Sums of one lane.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct LaneTally {
     /// Trigger rows.
     rows: u64,
     /// The part of `rows` that was completed in a run.
@@ -137,7 +138,7 @@ struct Tally {
 /// Counts of references from id rows. They are counted once from the referenced rows and once from the id rows, and
 /// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct References {
+struct ReferenceCounts {
     /// Trigger rows.
     rows: u64,
     /// Run items before the floor.
@@ -146,53 +147,61 @@ struct References {
     ended: u64,
 }
 
-struct Check<'a> {
+/// The state of a verification. The order of its checks matters, because later ones use what earlier ones collected.
+struct Verifier<'a> {
     store: &'a dyn Read,
-    problem: &'a mut dyn FnMut(Problem),
+    on_problem: &'a mut dyn FnMut(Problem),
     summary: Summary,
     meta: Meta,
     /// Indexed by topic number. `None` for a topic that cannot be read.
     topics: Vec<Option<Topic>>,
-    tallies: BTreeMap<LaneId, Tally>,
-    references: References,
-    seen: links::Seen,
-    unfinished: campaigns::Unfinished,
+    tallies: BTreeMap<LaneId, LaneTally>,
+    references: ReferenceCounts,
+    link_facts: links::LinkFacts,
+    unfinished: campaigns::UnfinishedByCampaign,
 }
 
-impl Check<'_> {
-    fn report(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
+impl Verifier<'_> {
+    fn report(&mut self, key: &[u8], message: impl Into<String>, consequence: &'static str) {
         self.summary.problems += 1;
-        let row = describe::of(key, &self.topics);
-        (self.problem)(Problem { key: key.to_vec(), row, wrong: wrong.into(), means });
+        let row = describe::row(key, &self.topics);
+        (self.on_problem)(Problem { key: key.to_vec(), row, wrong: message.into(), means: consequence });
     }
 
     /// Reports a row that cannot be decoded.
-    fn unreadable(&mut self, key: &[u8], why: impl std::fmt::Display) {
-        self.report(key, format!("cannot be read: {why}"), describe::HALTS);
+    fn report_unreadable(&mut self, key: &[u8], reason: impl std::fmt::Display) {
+        self.report(key, format!("cannot be read: {reason}"), describe::REPLICA_HALTS);
+    }
+
+    /// Returns a decoded value, or reports its row as unreadable.
+    fn ok_or_report<T>(&mut self, key: &[u8], decoded: Result<T, StoreError>) -> Option<T> {
+        decoded.map_err(|error| self.report_unreadable(key, error)).ok()
+    }
+
+    /// Reports a key that cannot be decoded. It returns `Ok`, so that a visitor can go on to the next row.
+    fn skip_malformed_key(&mut self, key: &[u8]) -> Result<(), StoreError> {
+        self.report(key, "has a malformed key", describe::REPLICA_HALTS);
+        Ok(())
     }
 
     /// Visits the rows of a table. The visitor may read other rows.
-    fn table(
+    fn each_row(
         &mut self,
         tag: u8,
         mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let mut failed = None;
-        let store = self.store;
-        store.scan(&[tag], &[tag + 1], &mut |key, value| {
+        scan_table(self.store, tag, |key, value| {
             self.summary.rows += 1;
-            failed = visit(self, key, value).err();
-            if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-        failed.map_or(Ok(()), Err)
+            visit(self, key, value)
+        })
     }
 
     fn topic(&self, lane: LaneId) -> Option<&Topic> {
         self.topics.get(lane.topic().0 as usize)?.as_ref()
     }
 
-    fn marks(&self, lane: LaneId) -> Lane {
-        self.topic(lane).map_or_else(Lane::default, |topic| topic.lanes[lane.class() as usize])
+    fn marks(&self, lane: LaneId) -> LaneMarks {
+        self.topic(lane).map_or_else(LaneMarks::default, |topic| topic.lanes[lane.class() as usize])
     }
 
     /// Returns whether completed rows above a floor may have been removed.
@@ -204,82 +213,83 @@ impl Check<'_> {
         self.meta.watermark()
     }
 
-    fn tally(&mut self, lane: LaneId) -> &mut Tally {
+    fn tally(&mut self, lane: LaneId) -> &mut LaneTally {
         self.tallies.entry(lane).or_default()
     }
 
     /// Returns the lane in a key. Reports a problem and returns `None` if its topic does not exist.
-    fn lane_in(&mut self, key: &[u8]) -> Option<LaneId> {
+    fn known_lane_of(&mut self, key: &[u8]) -> Option<LaneId> {
         let lane = keys::lane_of(key);
-        let known = lane.filter(|lane| self.topic(*lane).is_some());
-        if known.is_none() {
-            self.report(key, "belongs to an unknown topic or lane", describe::UNREACHABLE);
+        let known_lane = lane.filter(|lane| self.topic(*lane).is_some());
+        if known_lane.is_none() {
+            self.report(key, "belongs to an unknown topic or lane", describe::ROW_UNREACHABLE);
         }
-        known
+        known_lane
     }
 
-    fn meta(&mut self) -> Result<(), StoreError> {
+    fn check_meta(&mut self) -> Result<(), StoreError> {
         let value = self.store.get(&keys::meta())?;
         let decoded = value.as_ref().map(|value| Meta::from_value(value));
         match decoded {
             Some(Ok(meta)) => self.meta = meta,
-            Some(Err(error)) => self.unreadable(&keys::meta(), error),
+            Some(Err(error)) => self.report_unreadable(&keys::meta(), error),
             None => {
-                if read::any_between(self.store, &[keys::META], &[0xff])? {
-                    self.report(&keys::meta(), "is missing, although other rows exist", describe::HALTS);
+                if read::has_key_between(self.store, &[keys::META], &[0xff])? {
+                    self.report(&keys::meta(), "is missing, although other rows exist", describe::REPLICA_HALTS);
                 }
             }
         }
         self.summary.rows += u64::from(value.is_some());
-        (self.summary.applied, self.summary.watermark) = (self.meta.applied, self.meta.watermark());
+        self.summary.applied = self.meta.applied;
+        self.summary.watermark = self.meta.watermark();
         if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
-            let wrong = format!(
+            let message = format!(
                 "has an impossible applied index or epoch: index {}, epoch {}",
                 self.meta.applied, self.meta.epoch
             );
-            self.report(&keys::meta(), wrong, describe::HALTS);
+            self.report(&keys::meta(), message, describe::REPLICA_HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
         {
-            let wrong = format!(
+            let message = format!(
                 "has a sweep whose oldest due time, {} ms, is after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
-            self.report(&keys::meta(), wrong, describe::DIVERGES);
+            self.report(&keys::meta(), message, describe::REPLICA_DIVERGES);
         }
         Ok(())
     }
 
-    fn erasures(&mut self) -> Result<(), StoreError> {
-        self.table(keys::ERASED, |check, key, value| {
+    fn check_erasures(&mut self) -> Result<(), StoreError> {
+        self.each_row(keys::ERASED, |verifier, key, value| {
             if let Err(error) = decode_erased(value) {
-                check.unreadable(key, error);
+                verifier.report_unreadable(key, error);
             }
             Ok(())
         })
     }
 
     /// Reports rows that belong to no known table, and counts the domain rows.
-    fn unknown_rows(&mut self) -> Result<(), StoreError> {
+    fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        let unused = keys::IN_CAMPAIGNS + 1;
-        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (unused, keys::DOMAIN_FIRST)] {
+        let first_unused_tag = keys::IN_CAMPAIGNS + 1;
+        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (first_unused_tag, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
                 self.report(
                     key,
                     format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)),
-                    describe::UNREACHABLE,
+                    describe::ROW_UNREACHABLE,
                 );
                 ControlFlow::Continue(())
             })?;
         }
-        let mut longer = 0;
+        let mut long_meta_keys = 0;
         store.scan(&[keys::META], &[keys::META + 1], &mut |key, _| {
             if key.len() > 1 {
-                longer += 1;
-                self.report(key, "has a key longer than one byte", describe::UNREACHABLE);
+                long_meta_keys += 1;
+                self.report(key, "has a key longer than one byte", describe::ROW_UNREACHABLE);
             }
             ControlFlow::Continue(())
         })?;
@@ -287,12 +297,12 @@ impl Check<'_> {
             self.summary.domain += 1;
             ControlFlow::Continue(())
         })?;
-        self.summary.rows += longer + self.summary.domain;
+        self.summary.rows += long_meta_keys + self.summary.domain;
         Ok(())
     }
 }
 
 /// Returns whether this lane has minute counters.
-fn is_counted(lane: LaneId) -> bool {
+fn has_minute_counters(lane: LaneId) -> bool {
     lane.class() != Class::Dead
 }

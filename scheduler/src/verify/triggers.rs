@@ -3,22 +3,25 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use super::{Check, describe, is_counted};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
-use crate::overlay::decode_counter;
+use crate::overlay::read_counter;
 use crate::record::{IdRecord, Run, Stage, Trigger, decode_trigger};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-/// The runs of one lane, due time and scheduling entry: for each place, the end of its visibility and its id.
+use super::{Verifier, describe, has_minute_counters};
+
+/// The items of the runs that were read last.
 #[derive(Default)]
-struct Origin {
-    of: Option<(LaneId, Timestamp, u64)>,
+struct RunCache {
+    /// The lane, due time and scheduling entry of those runs.
+    origin: Option<(LaneId, Timestamp, u64)>,
+    /// By place in the scheduling entry: the end of the item's visibility, and its id.
     places: BTreeMap<u32, (Timestamp, String)>,
 }
 
-impl Origin {
+impl RunCache {
     /// Looks up the run item at this position. Lookups in order of position read each run once.
     fn find(
         &mut self,
@@ -26,117 +29,132 @@ impl Origin {
         lane: LaneId,
         position: Position,
     ) -> Result<Option<(Timestamp, &str)>, StoreError> {
-        let of = (lane, position.due, position.generation.index());
-        if self.of != Some(of) {
+        let origin = Some((lane, position.due, position.generation.index()));
+        if self.origin != origin {
             self.places.clear();
-            self.of = Some(of);
-            let (from, to) = (keys::run(lane, of.1, of.2, 0), keys::run(lane, of.1, of.2, u64::MAX));
+            self.origin = origin;
+            let (from, to) = keys::run_range(lane, position);
             store.scan(&from, &to, &mut |_, value| {
                 // The scan of runs reports unreadable runs.
-                for group in Run::decode(value).into_iter().flat_map(|run| {
-                    let until = run.visible_until;
-                    run.groups.into_iter().map(move |group| (until, group))
-                }) {
-                    let (until, group) = group;
-                    self.places.extend(group.places.into_iter().zip(group.ids).map(|(place, id)| (place, (until, id))));
+                if let Ok(Run { visible_until, groups, .. }) = Run::decode(value) {
+                    for (place, id) in groups.into_iter().flat_map(|group| group.places.into_iter().zip(group.ids)) {
+                        self.places.insert(place, (visible_until, id));
+                    }
                 }
                 ControlFlow::Continue(())
             })?;
         }
-        let found = self.places.get(&u32::from(position.generation.place()));
-        Ok(found.map(|(until, id)| (*until, id.as_str())))
+        let item = self.places.get(&u32::from(position.generation.place()));
+        Ok(item.map(|(until, id)| (*until, id.as_str())))
     }
 }
 
 /// The number of rows of one lane that are due in one minute.
 #[derive(Default)]
-struct Minute {
-    of: Option<(LaneId, Timestamp)>,
+struct MinuteTally {
+    lane_and_start: Option<(LaneId, Timestamp)>,
     rows: i64,
     /// The part of `rows` that is due after the watermark.
-    to_come: i64,
+    future_rows: i64,
 }
 
-impl Check<'_> {
-    pub(super) fn triggers(&mut self) -> Result<(), StoreError> {
-        let mut origin = Origin::default();
-        let mut minute = Minute::default();
-        self.table(keys::DUE, |check, key, value| {
-            check.summary.triggers += 1;
-            let Some(lane) = check.lane_in(key) else { return Ok(()) };
+impl Verifier<'_> {
+    pub(super) fn check_triggers(&mut self) -> Result<(), StoreError> {
+        let mut runs = RunCache::default();
+        let mut minute = MinuteTally::default();
+        self.each_row(keys::DUE, |verifier, key, value| {
+            verifier.summary.triggers += 1;
+            let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
-                check.report(key, "has a malformed key", describe::HALTS);
-                return Ok(());
+                return verifier.skip_malformed_key(key);
             };
-            check.tally(lane).rows += 1;
-            let slot = (lane, keys::minute_of(position.due));
-            if minute.of != Some(slot) {
-                check.minute(&std::mem::take(&mut minute))?;
-                minute.of = Some(slot);
+            verifier.tally(lane).rows += 1;
+            let lane_and_start = (lane, keys::minute_of(position.due));
+            if minute.lane_and_start != Some(lane_and_start) {
+                verifier.check_minute_counter(&std::mem::take(&mut minute))?;
+                minute.lane_and_start = Some(lane_and_start);
             }
             minute.rows += 1;
-            minute.to_come += i64::from(position.due > check.watermark());
-
-            if position.generation.index() > check.meta.applied {
-                check.report(
-                    key,
-                    format!("was created after the last applied entry, {}", check.meta.applied),
-                    describe::DIVERGES,
-                );
-            }
-            let marks = check.marks(lane);
-            if position < marks.floor {
-                let wrong = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
-                check.report(key, wrong, describe::LOST);
-            }
-            let (id, trigger) = match decode_trigger(&bytes::Bytes::copy_from_slice(value)) {
-                Ok(row) => row,
-                Err(error) => {
-                    check.unreadable(key, error);
-                    return Ok(());
-                }
-            };
-            check.progress(key, lane, &trigger);
-            let mut run = None;
-            if lane.class().is_first_attempt() && marks.has_fired(position, check.watermark()) {
-                run = origin.find(check.store, lane, position)?;
-            }
-            if let Some((_, other)) = run.filter(|(_, other)| *other != id) {
-                check.report(key, format!("has the id {id:?}, but its run has the id {other:?}"), describe::DIVERGES);
-            }
-            check.tally(lane).completed += u64::from(run.is_some());
-            if run.is_none() {
-                check.count_in_campaign(key, lane, &trigger);
-            }
-            match &trigger.links {
-                Some(links) if run.is_none() => check.links(key, lane, &id, links)?,
-                None if lane.class() == Class::Blocked => {
-                    check.report(key, "is blocked without links", describe::HALTS)
-                }
-                _ => {}
-            }
-            // The id of a completed trigger may have been reused after its retention, or restarted.
-            let must = match run {
-                Some((until, _)) => until > check.watermark() && !check.is_retired(lane, position)?,
-                None => true,
-            };
-            check.id_of(key, lane, position, &id, must)
+            minute.future_rows += i64::from(position.due > verifier.watermark());
+            verifier.check_trigger(key, value, lane, position, &mut runs)
         })?;
-        self.minute(&minute)
+        self.check_minute_counter(&minute)
+    }
+
+    fn check_trigger(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        lane: LaneId,
+        position: Position,
+        runs: &mut RunCache,
+    ) -> Result<(), StoreError> {
+        if position.generation.index() > self.meta.applied {
+            self.report(
+                key,
+                format!("was created after the last applied entry, {}", self.meta.applied),
+                describe::REPLICA_DIVERGES,
+            );
+        }
+        let marks = self.marks(lane);
+        if position < marks.floor {
+            let message = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
+            self.report(key, message, describe::TRIGGER_LOST);
+        }
+        let Some((id, trigger)) = self.ok_or_report(key, decode_trigger(&bytes::Bytes::copy_from_slice(value))) else {
+            return Ok(());
+        };
+        self.check_progress(key, lane, &trigger);
+        let mut run = None;
+        if lane.class().is_first_attempt() && marks.has_fired(position, self.watermark()) {
+            run = runs.find(self.store, lane, position)?;
+        }
+        if let Some((_, run_id)) = run.filter(|(_, run_id)| *run_id != id) {
+            self.report(
+                key,
+                format!("has the id {id:?}, but its run has the id {run_id:?}"),
+                describe::REPLICA_DIVERGES,
+            );
+        }
+        self.tally(lane).completed += u64::from(run.is_some());
+        if run.is_none() {
+            self.count_in_campaign(key, lane, &trigger);
+        }
+        match &trigger.links {
+            Some(links) if run.is_none() => self.check_links(key, lane, &id, links)?,
+            None if lane.class() == Class::Blocked => {
+                self.report(key, "is blocked without links", describe::REPLICA_HALTS)
+            }
+            _ => {}
+        }
+        // The id of a completed trigger may have been reused after its retention, or restarted.
+        let must_match = match run {
+            Some((until, _)) => until > self.watermark() && !self.is_restarted(lane, position)?,
+            None => true,
+        };
+        self.check_id_row(key, lane, position, &id, must_match)
     }
 
     /// Checks that a row's attempt history matches the class of its lane.
-    fn progress(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
+    fn check_progress(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt() || lane.class() == Class::Blocked) {
             (None, true) => {}
-            (None, false) => self.report(key, "is in a retry or dead lane, but has no failed attempt", describe::HALTS),
-            (Some(_), true) => {
-                self.report(key, "is in a first-attempt or blocked lane, but has a failed attempt", describe::DIVERGES)
+            (None, false) => {
+                self.report(key, "is in a retry or dead lane, but has no failed attempt", describe::REPLICA_HALTS)
             }
+            (Some(_), true) => self.report(
+                key,
+                "is in a first-attempt or blocked lane, but has a failed attempt",
+                describe::REPLICA_DIVERGES,
+            ),
             (Some(progress), false) => {
-                if Class::first_attempt(progress.class).is_none() {
-                    self.report(key, format!("has the invalid original class {}", progress.class), describe::HALTS);
+                if Class::from_priority(progress.class).is_none() {
+                    self.report(
+                        key,
+                        format!("has the invalid original class {}", progress.class),
+                        describe::REPLICA_HALTS,
+                    );
                 }
                 if progress.fired_time > watermark
                     || progress.decided > watermark
@@ -145,18 +163,29 @@ impl Check<'_> {
                     self.report(
                         key,
                         "has a failed attempt that is newer than the last applied entry",
-                        describe::DIVERGES,
+                        describe::REPLICA_DIVERGES,
                     );
                 }
             }
         }
         if trigger.created > watermark {
-            self.report(key, format!("was created at {} ms, after the watermark", trigger.created), describe::DIVERGES);
+            self.report(
+                key,
+                format!("was created at {} ms, after the watermark", trigger.created),
+                describe::REPLICA_DIVERGES,
+            );
         }
     }
 
-    /// Checks that the id row refers to this trigger row. A mismatch is a problem only if `must` is set.
-    fn id_of(&mut self, key: &[u8], lane: LaneId, position: Position, id: &str, must: bool) -> Result<(), StoreError> {
+    /// Checks that the id row refers to this trigger row. A mismatch is a problem only if `must_match` is set.
+    fn check_id_row(
+        &mut self,
+        key: &[u8],
+        lane: LaneId,
+        position: Position,
+        id: &str,
+        must_match: bool,
+    ) -> Result<(), StoreError> {
         let Some(topic) = self.topic(lane) else { return Ok(()) };
         let hash = IdHash::of(&topic.namespace, id);
         let stage = match lane.class() {
@@ -165,44 +194,46 @@ impl Check<'_> {
             Class::Blocked => Stage::Blocked,
             _ => Stage::Live,
         };
-        let wrong = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_place(&value)) {
+        let message = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_location(&value)) {
             // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
-            Some(Ok(place)) if place == (stage, lane, position) => {
+            Some(Ok(location)) if location == (stage, lane, position) => {
                 self.references.rows += 1;
                 return Ok(());
             }
-            _ if !must => return Ok(()),
-            Some(Ok((stage, other, at))) => format!(
+            _ if !must_match => return Ok(()),
+            Some(Ok((stage, id_lane, id_position))) => format!(
                 "has the id {id:?}, but the row of that id has the stage {stage:?} in {}, {}",
-                describe::lane(other, &self.topics),
-                describe::position(at)
+                describe::lane(id_lane, &self.topics),
+                describe::position(id_position)
             ),
             None => format!("has the id {id:?}, but the row of that id is missing"),
         };
-        self.report(key, wrong, describe::ORPHAN);
+        self.report(key, message, describe::TRIGGER_ORPHANED);
         Ok(())
     }
 
     /// Checks a minute counter. A future minute must be exact. The watermark's minute may also include triggers that
     /// have fired.
-    fn minute(&mut self, minute: &Minute) -> Result<(), StoreError> {
-        let Some((lane, start)) = minute.of.filter(|(lane, _)| is_counted(*lane)) else { return Ok(()) };
-        let now = keys::minute_of(self.watermark());
-        if start < now {
+    fn check_minute_counter(&mut self, minute: &MinuteTally) -> Result<(), StoreError> {
+        let Some((lane, start)) = minute.lane_and_start.filter(|(lane, _)| has_minute_counters(*lane)) else {
+            return Ok(());
+        };
+        let current_minute = keys::minute_of(self.watermark());
+        if start < current_minute {
             return Ok(());
         }
-        let key = keys::count(start, lane);
-        let count = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
-        if start > now && count != minute.rows {
+        let key = keys::minute_counter(start, lane);
+        let count = read_counter(self.store, &key)?;
+        if start > current_minute && count != minute.rows {
             self.report(
                 &key,
                 format!("is {count}, but {} triggers are due in that minute", minute.rows),
-                describe::MISCOUNT,
+                describe::COUNTS_WRONG,
             );
-        } else if start == now && count < minute.to_come {
-            let wrong = format!("is {count}, but {} triggers are still pending in that minute", minute.to_come);
-            self.report(&key, wrong, describe::MISCOUNT);
+        } else if start == current_minute && count < minute.future_rows {
+            let message = format!("is {count}, but {} triggers are still pending in that minute", minute.future_rows);
+            self.report(&key, message, describe::COUNTS_WRONG);
         }
         Ok(())
     }

@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 
 use crate::lane::{LaneId, TopicId};
 use crate::time::{Delay, Timestamp};
-use crate::wheel::{Level, Wheel};
+
+use super::{Level, Wheel};
 
 /// The cells of a forecast. They are adjacent and equally wide, and start at a multiple of their width since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
+    /// The start of the first cell, and the width of each, in milliseconds.
     start: u64,
     step: u64,
     cells: u64,
@@ -30,7 +32,7 @@ pub enum Error {
     Span { span: Delay, step: Delay, span_max: Delay },
 }
 
-/// One partition's share of a forecast.
+/// One partition's contribution to a forecast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     grid: Grid,
@@ -38,6 +40,7 @@ pub struct Part {
     as_of: Timestamp,
     /// By cell number.
     cells: BTreeMap<u64, BTreeMap<TopicId, i64>>,
+    /// The triggers that are due after the last cell.
     beyond: BTreeMap<TopicId, i64>,
     gaps: Vec<Gap>,
 }
@@ -83,7 +86,7 @@ impl Grid {
     pub fn new(from: Timestamp, step: Delay, span: Delay) -> Result<Grid, Error> {
         let [second, minute, hour] = [Level::Second, Level::Minute, Level::Hour].map(|level| level.step().as_millis());
         let width = step.as_millis();
-        let (unit, reach) = match width {
+        let (unit, span_limit_ms) = match width {
             _ if width < minute => (second, hour),
             _ if width < hour => (minute, 24 * hour),
             _ => (hour, u64::MAX),
@@ -91,7 +94,7 @@ impl Grid {
         if width == 0 || !width.is_multiple_of(unit) {
             return Err(Error::Step { step });
         }
-        let span_max = Delay::from_millis(reach.min(width.saturating_mul(Self::CELLS_MAX)));
+        let span_max = Delay::from_millis(span_limit_ms.min(width.saturating_mul(Self::CELLS_MAX)));
         if span == Delay::ZERO || span > span_max {
             return Err(Error::Span { span, step, span_max });
         }
@@ -106,39 +109,43 @@ impl Grid {
 
     /// Returns the first millisecond after the last cell.
     pub fn end(&self) -> Timestamp {
-        self.edge(self.cells)
+        self.cell_start(self.cells)
     }
 
-    /// Returns the number of the cell that contains `at`, if any.
-    fn cell(&self, at: Timestamp) -> Option<u64> {
-        let cell = at.as_millis().checked_sub(self.start)? / self.step;
+    /// Returns the number of the cell that contains `time`, if any.
+    fn cell(&self, time: Timestamp) -> Option<u64> {
+        let cell = time.as_millis().checked_sub(self.start)? / self.step;
         (cell < self.cells).then_some(cell)
     }
 
-    fn edge(&self, cell: u64) -> Timestamp {
+    fn cell_start(&self, cell: u64) -> Timestamp {
         Timestamp::from_millis(self.start.saturating_add(cell.saturating_mul(self.step)))
     }
 }
 
 impl Wheel {
-    /// Counts the triggers due before `until` in the lanes that `asked` accepts, by topic. A slot that begins before
-    /// `until` counts in full.
-    pub fn by_topic(&self, until: Timestamp, asked: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
+    /// Counts the triggers due before `until` in the lanes that `is_selected` accepts, by topic. A slot that begins
+    /// before `until` counts in full.
+    pub fn by_topic(&self, until: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
         let mut counts = BTreeMap::new();
         self.visit(until, |_, lane, count| {
-            if asked(lane) {
+            if is_selected(lane) {
                 *counts.entry(lane.topic()).or_insert(0) += count;
             }
         });
         counts.into_iter().map(|(topic, count): (_, i64)| (topic, count.max(0) as u64)).collect()
     }
 
-    /// Counts the triggers of the `asked` lanes, by topic and slot, for the slots that begin before `until`. Each
+    /// Counts the triggers of the selected lanes, by topic and slot, for the slots that begin before `until`. Each
     /// topic has the first millisecond, the last millisecond and the count of its slots, in order.
-    pub fn by_slot(&self, until: Timestamp, asked: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, Vec<(u64, u64, u64)>> {
+    pub fn by_slot(
+        &self,
+        until: Timestamp,
+        is_selected: impl Fn(LaneId) -> bool,
+    ) -> BTreeMap<TopicId, Vec<(u64, u64, u64)>> {
         let mut counts = BTreeMap::new();
         self.visit(until, |range, lane, count| {
-            if asked(lane) {
+            if is_selected(lane) {
                 *counts.entry((lane.topic(), range.from.as_millis(), range.to.as_millis() - 1)).or_insert(0) += count;
             }
         });
@@ -156,6 +163,7 @@ impl Wheel {
     pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> Part {
         let mut part =
             Part { grid, topic, as_of: self.now(), cells: BTreeMap::new(), beyond: BTreeMap::new(), gaps: Vec::new() };
+        // All triggers begin as "beyond". The visit below takes those within the grid out again.
         for (lane, count) in self.pending_by_lane().iter() {
             part.add(None, lane, count as i64);
         }
@@ -164,12 +172,12 @@ impl Wheel {
         let hour = Level::Hour.step().as_millis();
         let to = Timestamp::from_millis(grid.end().as_millis().div_ceil(hour).saturating_mul(hour));
         self.visit(to, |range, lane, count| {
-            if range.from >= grid.end() || !part.asks(lane) {
+            if range.from >= grid.end() || !part.includes(lane) {
                 return;
             }
             let last = Timestamp::from_millis(range.to.as_millis() - 1);
-            let known = range.from > self.now() || range.level == Level::Millisecond;
-            let cell = grid.cell(range.from).filter(|cell| known && grid.cell(last) == Some(*cell));
+            let is_all_pending = range.from > self.now() || range.level == Level::Millisecond;
+            let cell = grid.cell(range.from).filter(|cell| is_all_pending && grid.cell(last) == Some(*cell));
             if cell.is_none() && range.to > grid.start() {
                 part.gaps.push(Gap { from: range.from.max(self.now().after(Level::Millisecond.step())), to: range.to });
             }
@@ -187,13 +195,13 @@ impl Wheel {
     ///
     /// Overdue triggers count in the first hour. A coarse slot counts at its start. That is at most an hour early, and
     /// that much only for triggers due more than a day after the wheel was last advanced.
-    pub fn by_hour(&self, now: Timestamp, asked: impl Fn(LaneId) -> bool) -> [u64; 24] {
+    pub fn by_hour(&self, now: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> [u64; 24] {
         let hour = Level::Hour.step().as_millis();
         let mut counts = [0i64; 24];
         self.visit(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
-            let ahead = range.from.since(now).as_millis() / hour;
-            if asked(lane)
-                && let Some(sum) = counts.get_mut(ahead as usize)
+            let hours_ahead = range.from.since(now).as_millis() / hour;
+            if is_selected(lane)
+                && let Some(sum) = counts.get_mut(hours_ahead as usize)
             {
                 *sum += count;
             }
@@ -213,8 +221,8 @@ impl Part {
     ///
     /// Panics if there is no such gap, or a due time is outside it.
     pub fn recounted(&mut self, gap: Gap, counts: impl IntoIterator<Item = (LaneId, Timestamp, u64)>) {
-        let place = self.gaps.iter().position(|open| *open == gap);
-        self.gaps.remove(place.unwrap_or_else(|| panic!("no gap from {} to {} is open", gap.from, gap.to)));
+        let index = self.gaps.iter().position(|open| *open == gap);
+        self.gaps.remove(index.unwrap_or_else(|| panic!("no gap from {} to {} is open", gap.from, gap.to)));
         for (lane, due, count) in counts {
             assert!(gap.from <= due && due < gap.to, "due {due} in the gap from {} to {}", gap.from, gap.to);
             if due >= self.grid.start() {
@@ -231,13 +239,13 @@ impl Part {
         self.beyond.remove(&topic);
     }
 
-    fn asks(&self, lane: LaneId) -> bool {
+    fn includes(&self, lane: LaneId) -> bool {
         self.topic.is_none_or(|topic| lane.topic() == topic)
     }
 
     /// Adds to a cell, or to the count beyond all cells if `cell` is `None`.
     fn add(&mut self, cell: Option<u64>, lane: LaneId, count: i64) {
-        if self.asks(lane) {
+        if self.includes(lane) {
             let topics = cell.map_or(&mut self.beyond, |cell| self.cells.entry(cell).or_default());
             *topics.entry(lane.topic()).or_insert(0) += count;
         }
@@ -267,7 +275,7 @@ impl Forecast {
     /// Returns the non-empty cells, in order.
     pub fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
         self.cells.iter().map(|(number, topics)| Cell {
-            start: self.grid.edge(*number),
+            start: self.grid.cell_start(*number),
             width: Delay::from_millis(self.grid.step),
             count: topics.values().sum(),
             topics: topics.iter().map(|(name, count)| (name.clone(), *count)).collect(),
@@ -326,7 +334,8 @@ mod tests {
     /// Fails if `by_hour` counts from the wheel's time instead of `now`, or omits overdue triggers.
     #[test]
     fn hours_are_counted_from_now() {
-        let (mine, other) = (LaneId::new(TopicId(0), Class::Normal), LaneId::new(TopicId(1), Class::High));
+        let mine = LaneId::new(TopicId(0), Class::Normal);
+        let other = LaneId::new(TopicId(1), Class::High);
         let hour = 3_600_000;
         let mut wheel = Wheel::new(at(0));
         for due in [1, 1_800_000, hour - 1, hour + 60_000, hour + hour / 2, 20 * hour, 23 * hour + 120_000, 30 * hour] {

@@ -26,9 +26,10 @@
 //!    counters), a minute by second, a second by millisecond.
 //! 3. Under the lock, add the counts with [`Wheel::finish_split`].
 //!
-//! This is correct because of one rule. A trigger is counted in the coarsest level where its slot is beyond the finer
-//! level's window, or is in use and not being split. So its removal finds the slot that currently counts it, whatever
-//! happened since its insertion. A slot that is empty when a window advances over it needs no split.
+//! A removal must find the slot that counts its trigger, whatever splits happened since the insertion. So both use one
+//! rule. They begin at the hour level, and stay at a level if the due time is beyond the finer level's window, or if
+//! its slot there is in use. If that slot is being split, they use the next finer level. Otherwise they descend and
+//! repeat. A slot that is empty when a window advances over it therefore needs no split.
 //!
 //! Until its split is finished, a slot counts as possibly due at its start. So [`Wheel::next_due`] may be early, but is
 //! never late.
@@ -41,22 +42,24 @@ mod slots;
 use crate::lane::LaneId;
 use crate::planted::{self, Bug};
 use crate::time::{Delay, Timestamp};
+
+use slot::SlotCounts;
+use slots::LevelSlots;
+
 pub use recount::Recount;
-use slot::Slot;
-use slots::Slots;
 
 /// The timing wheel. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Wheel {
     now: Timestamp,
     /// Indexed by [`Level`].
-    levels: [Slots; 4],
+    levels: [LevelSlots; 4],
     /// The exclusive end of each level's window.
-    ends: [u64; 4],
-    splitting: Vec<Splitting>,
-    pending: Pending,
+    window_ends: [u64; 4],
+    active_splits: Vec<ActiveSplit>,
+    pending: PendingTotals,
     /// True until the first insert, remove, advance or split.
-    loading: bool,
+    is_loading: bool,
 }
 
 /// A level of the wheel, finest first.
@@ -105,16 +108,16 @@ pub struct LaneCounts(Vec<(LaneId, u64)>);
 pub struct Drift(pub Vec<(LaneId, i64)>);
 
 #[derive(Debug)]
-struct Splitting {
+struct ActiveSplit {
     split: Split,
     /// The counts to compare with the recount. `None` if the wheel's time was already inside the slot when the split
     /// began, because the slot then includes triggers that have fired.
-    counted: Option<Vec<(LaneId, i64)>>,
+    expected_counts: Option<Vec<(LaneId, i64)>>,
 }
 
 /// Running totals.
 #[derive(Debug, Default)]
-struct Pending {
+struct PendingTotals {
     total: i64,
     /// Indexed by lane number, up to the highest seen. The numbers are dense, because topics are numbered in order of
     /// first use.
@@ -122,18 +125,18 @@ struct Pending {
 }
 
 /// How long before a coarse slot the wheel asks to be advanced. This is the reach of the millisecond level.
-const LEAD: Delay = Delay::from_secs(2);
+const SPLIT_LEAD_TIME: Delay = Delay::from_secs(2);
 
 impl Wheel {
     /// Creates an empty wheel whose current time is `now`.
     pub fn new(now: Timestamp) -> Self {
         let mut wheel = Wheel {
             now,
-            levels: [Slots::ring(), Slots::ring(), Slots::ring(), Slots::sparse()],
-            ends: [0; 4],
-            splitting: Vec::new(),
-            pending: Pending::default(),
-            loading: true,
+            levels: [LevelSlots::ring(), LevelSlots::ring(), LevelSlots::ring(), LevelSlots::sparse()],
+            window_ends: [0; 4],
+            active_splits: Vec::new(),
+            pending: PendingTotals::default(),
+            is_loading: true,
         };
         wheel.move_windows();
         wheel
@@ -145,13 +148,14 @@ impl Wheel {
     ///
     /// Panics if `minute` is not a whole minute, or the wheel has been used for anything but loading.
     pub fn load_minute(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
-        assert!(self.loading, "minute counts are loaded into a fresh wheel, and this one has been used");
+        assert!(self.is_loading, "minute counts are loaded into a fresh wheel, and this one has been used");
         assert!(minute.as_millis().is_multiple_of(Level::Minute.width()), "{minute} is not a whole minute");
-        if Level::Minute.split_at(minute).to <= self.first_open() {
+        if Level::Minute.slot_range_at(minute).to <= self.earliest_due() {
             return;
         }
-        let level = if minute.as_millis() < self.ends[Level::Minute as usize] { Level::Minute } else { Level::Hour };
-        self.count(level, minute, lane, count);
+        let level =
+            if minute.as_millis() < self.window_ends[Level::Minute as usize] { Level::Minute } else { Level::Hour };
+        self.add_count(level, minute, lane, count);
     }
 
     /// Returns the wheel's current time. Everything that it counts is due later.
@@ -182,12 +186,12 @@ impl Wheel {
     /// wheel's current time, because replicated time never goes back.
     pub fn advance(&mut self, now: Timestamp) -> usize {
         assert!(now >= self.now, "the wheel is at {} and cannot go back to {now}", self.now);
-        self.loading = false;
+        self.is_loading = false;
         if now > self.now {
             self.now = now;
             self.move_windows();
-            let open = self.first_open();
-            self.splitting.retain(|s| s.split.to > open);
+            let earliest = self.earliest_due();
+            self.active_splits.retain(|active| active.split.to > earliest);
         }
         self.splits_owed().count()
     }
@@ -195,23 +199,23 @@ impl Wheel {
     /// Returns the slots that must be split, most urgent first. It omits slots that are being split, and the slots
     /// inside them.
     pub fn splits_owed(&self) -> impl Iterator<Item = Split> + use<> {
-        let mut owed = Vec::new();
+        let mut splits = Vec::new();
         for level in [Level::Hour, Level::Minute, Level::Second] {
-            let end = self.reach_below(level);
-            let mut from = level.slot(self.first_open());
+            let end = self.finer_window_end(level);
+            let mut from = level.slot(self.earliest_due());
             while let Some((number, _)) = self.levels[level as usize].next(from) {
-                let split = level.split(number);
+                let split = level.slot_range(number);
                 if split.from.as_millis() >= end {
                     break;
                 }
                 if !self.is_splitting(split) {
-                    owed.push(split);
+                    splits.push(split);
                 }
                 from = number + 1;
             }
         }
-        owed.sort_by_key(|split| split.from);
-        owed.into_iter()
+        splits.sort_by_key(|split| split.from);
+        splits.into_iter()
     }
 
     /// Begins a split. From now on, triggers due in this range are counted one level finer. Returns false and changes
@@ -220,15 +224,15 @@ impl Wheel {
     /// The caller must take its snapshot of the store before the wheel's next change. Until the split is finished or
     /// its slot has passed, [`Wheel::next_due`] treats its range as possibly due.
     pub fn begin_split(&mut self, split: Split) -> bool {
-        self.loading = false;
+        self.is_loading = false;
         let number = split.level.slot(split.from);
-        let owed = split.level != Level::Millisecond
-            && split == split.level.split(number)
-            && split.from.as_millis() < self.reach_below(split.level)
+        let is_needed = split.level != Level::Millisecond
+            && split == split.level.slot_range(number)
+            && split.from.as_millis() < self.finer_window_end(split.level)
             && !self.is_splitting(split);
-        let Some(slot) = self.levels[split.level as usize].get(number).filter(|_| owed) else { return false };
-        let counted = (split.from > self.now).then(|| slot.iter().collect());
-        self.splitting.push(Splitting { split, counted });
+        let Some(slot) = self.levels[split.level as usize].get(number).filter(|_| is_needed) else { return false };
+        let expected_counts = (split.from > self.now).then(|| slot.iter().collect());
+        self.active_splits.push(ActiveSplit { split, expected_counts });
         true
     }
 
@@ -238,30 +242,34 @@ impl Wheel {
     ///
     /// Panics if a time is outside the range of the split.
     pub fn finish_split(&mut self, split: Split, counts: impl IntoIterator<Item = (LaneId, Timestamp, i64)>) -> Drift {
-        let Some(place) = self.splitting.iter().position(|s| s.split == split) else { return Drift::default() };
-        let counted = self.splitting.swap_remove(place).counted;
-        let coarse = self.levels[split.level as usize].take(split.level.slot(split.from));
-        self.pending.subtract(&coarse);
+        let Some(index) = self.active_splits.iter().position(|active| active.split == split) else {
+            return Drift::default();
+        };
+        let expected_counts = self.active_splits.swap_remove(index).expected_counts;
+        let coarse_slot = self.levels[split.level as usize].take(split.level.slot(split.from));
+        self.pending.subtract(&coarse_slot);
 
         let finer = split.level.finer();
-        let (mut recounted, mut kept) = (Slot::default(), Slot::default());
+        let mut differences = SlotCounts::default();
+        let mut future_counts = SlotCounts::default();
         for (lane, at, count) in counts {
-            let (from, to) = (split.from, split.to);
+            let from = split.from;
+            let to = split.to;
             assert!(from <= at && at < to, "a trigger at {at} in the split of {from} to {to}");
-            recounted.add(lane, count);
+            differences.add(lane, count);
             // A finer slot that has begun is kept whole. Unless it is a millisecond, it will be split too.
-            if finer.split_at(at).to > self.first_open() && !planted::is(Bug::WheelDropsSplits) {
-                kept.add(lane, count);
+            if finer.slot_range_at(at).to > self.earliest_due() && !planted::is(Bug::WheelDropsSplits) {
+                future_counts.add(lane, count);
                 self.levels[finer as usize].add(finer.slot(at), lane, count);
             }
         }
-        for (lane, count) in kept.iter() {
+        for (lane, count) in future_counts.iter() {
             self.pending.add(lane, count);
         }
-        for (lane, count) in counted.iter().flatten() {
-            recounted.add(*lane, -count);
+        for (lane, count) in expected_counts.iter().flatten() {
+            differences.add(*lane, -count);
         }
-        let mut drift: Vec<_> = counted.map_or_else(Vec::new, |_| recounted.iter().collect());
+        let mut drift: Vec<_> = expected_counts.map_or_else(Vec::new, |_| differences.iter().collect());
         drift.sort_unstable();
         Drift(drift)
     }
@@ -273,13 +281,13 @@ impl Wheel {
     /// The counts include triggers of paused lanes. Panics if `after` is before the wheel's current time.
     pub fn next_due(&self, after: Timestamp) -> Option<NextDue> {
         assert!(after >= self.now, "the wheel is at {} and forgot what was due after {after}", self.now);
-        let earliest = after.after(Delay::from_millis(1));
+        let earliest = after.next();
         // Finest first, with `<=`, so that a coarse slot wins a tie. It may contain more triggers of the same
         // millisecond.
-        let mut next: Option<(Timestamp, Level, &Slot)> = None;
+        let mut next: Option<(Timestamp, Level, &SlotCounts)> = None;
         for level in Level::ALL {
             if let Some((number, slot)) = self.levels[level as usize].next(level.slot(earliest)) {
-                let at = level.split(number).from.max(earliest);
+                let at = level.slot_range(number).from.max(earliest);
                 if next.is_none_or(|(best, ..)| at <= best) {
                     next = Some((at, level, slot));
                 }
@@ -287,13 +295,13 @@ impl Wheel {
         }
         let (at, level, slot) = next?;
         let exact = level == Level::Millisecond;
-        let reached = exact || at.as_millis() < self.reach_below(level);
-        let wake = if reached {
+        let is_in_finer_window = exact || at.as_millis() < self.finer_window_end(level);
+        let wake = if is_in_finer_window {
             at
         } else {
-            earliest.max(Timestamp::from_millis(at.as_millis().saturating_sub(LEAD.as_millis())))
+            earliest.max(Timestamp::from_millis(at.as_millis().saturating_sub(SPLIT_LEAD_TIME.as_millis())))
         };
-        Some(NextDue { at, exact, wake, lanes: LaneCounts::of(slot.iter()) })
+        Some(NextDue { at, exact, wake, lanes: LaneCounts::from_counts(slot.iter()) })
     }
 
     /// Returns the number of triggers due after [`Wheel::now`].
@@ -312,22 +320,22 @@ impl Wheel {
     /// Returns [`Wheel::pending`] for every lane with pending triggers.
     pub fn pending_by_lane(&self) -> LaneCounts {
         let numbered = (0..).zip(&self.pending.lanes);
-        LaneCounts::of(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))
+        LaneCounts::from_counts(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))
     }
 
     /// Visits every count of the slots that begin before `to`, with the slot's range. During a split, the coarse slot
     /// and the finer slots within it are all visited with the split's range, because only their sum is meaningful.
     pub(crate) fn visit(&self, to: Timestamp, mut visit: impl FnMut(Split, LaneId, i64)) {
         for level in Level::ALL {
-            let mut from = level.slot(self.first_open());
+            let mut from = level.slot(self.earliest_due());
             while let Some((number, slot)) = self.levels[level as usize].next(from) {
-                let range = level.split(number);
+                let range = level.slot_range(number);
                 if range.from >= to {
                     break;
                 }
-                let in_flight = self.splitting.iter().find(|s| s.split.covers(range));
+                let in_flight = self.active_splits.iter().find(|active| active.split.covers(range));
                 for (lane, count) in slot.iter() {
-                    visit(in_flight.map_or(range, |s| s.split), lane, count);
+                    visit(in_flight.map_or(range, |active| active.split), lane, count);
                 }
                 from = number + 1;
             }
@@ -336,18 +344,19 @@ impl Wheel {
 
     fn change(&mut self, lane: LaneId, due: Timestamp, delta: i64) {
         assert!(due > self.now, "a trigger due at {due} has fired: the wheel is at {}", self.now);
-        self.loading = false;
-        self.count(self.level_of(due), due, lane, delta);
+        self.is_loading = false;
+        self.add_count(self.level_of(due), due, lane, delta);
     }
 
     /// Returns the level that counts triggers due at `due`. The module documentation explains the rule.
     fn level_of(&self, due: Timestamp) -> Level {
         for level in [Level::Hour, Level::Minute, Level::Second] {
-            if due.as_millis() >= self.reach_below(level) {
+            if due.as_millis() >= self.finer_window_end(level) {
                 return level;
             }
-            let in_flight = |s: &Splitting| s.split.level == level && s.split.from <= due && due < s.split.to;
-            if self.splitting.iter().any(in_flight) {
+            let in_flight =
+                |active: &ActiveSplit| active.split.level == level && active.split.from <= due && due < active.split.to;
+            if self.active_splits.iter().any(in_flight) {
                 return level.finer();
             }
             if self.levels[level as usize].get(level.slot(due)).is_some() {
@@ -357,32 +366,32 @@ impl Wheel {
         Level::Millisecond
     }
 
-    fn count(&mut self, level: Level, due: Timestamp, lane: LaneId, delta: i64) {
+    fn add_count(&mut self, level: Level, due: Timestamp, lane: LaneId, delta: i64) {
         self.levels[level as usize].add(level.slot(due), lane, delta);
         self.pending.add(lane, delta);
     }
 
     /// Returns whether this slot, or a coarser one that contains it, is being split.
     fn is_splitting(&self, split: Split) -> bool {
-        self.splitting.iter().any(|s| s.split.covers(split))
+        self.active_splits.iter().any(|active| active.split.covers(split))
     }
 
     /// Returns the earliest time at which a counted trigger can be due.
-    fn first_open(&self) -> Timestamp {
-        self.now.after(Delay::from_millis(1))
+    fn earliest_due(&self) -> Timestamp {
+        self.now.next()
     }
 
     /// Returns the exclusive end of the next finer level's window.
-    fn reach_below(&self, level: Level) -> u64 {
-        self.ends[level.finer() as usize]
+    fn finer_window_end(&self, level: Level) -> u64 {
+        self.window_ends[level.finer() as usize]
     }
 
     /// Drops past slots, and extends each window to its minimum reach from `now`.
     fn move_windows(&mut self) {
-        let open = self.first_open();
+        let earliest = self.earliest_due();
         for level in Level::ALL {
             let pending = &mut self.pending;
-            self.levels[level as usize].pass(level.slot(open), |slot| pending.subtract(slot));
+            self.levels[level as usize].drop_before(level.slot(earliest), |slot| pending.subtract(slot));
         }
         let end = |level: Level, ahead: u64| {
             let number = level.slot(self.now) + 1 + ahead;
@@ -390,7 +399,7 @@ impl Wheel {
         };
         // Each window covers the current coarser slot plus its minimum reach. It never moves back, because `now` does
         // not.
-        self.ends = [end(Level::Second, 2), end(Level::Minute, 60), end(Level::Hour, 24), u64::MAX];
+        self.window_ends = [end(Level::Second, 2), end(Level::Minute, 60), end(Level::Hour, 24), u64::MAX];
     }
 }
 
@@ -429,13 +438,13 @@ impl Level {
     }
 
     /// Returns the range of a slot.
-    fn split(self, number: u64) -> Split {
+    fn slot_range(self, number: u64) -> Split {
         let edge = |number: u64| Timestamp::from_millis(number.saturating_mul(self.width()));
         Split { level: self, from: edge(number), to: edge(number.saturating_add(1)) }
     }
 
-    fn split_at(self, at: Timestamp) -> Split {
-        self.split(self.slot(at))
+    fn slot_range_at(self, at: Timestamp) -> Split {
+        self.slot_range(self.slot(at))
     }
 }
 
@@ -446,7 +455,7 @@ impl Split {
 }
 
 impl LaneCounts {
-    fn of(counts: impl Iterator<Item = (LaneId, i64)>) -> Self {
+    fn from_counts(counts: impl Iterator<Item = (LaneId, i64)>) -> Self {
         let mut counts: Vec<_> =
             counts.filter(|(_, count)| *count > 0).map(|(lane, count)| (lane, count as u64)).collect();
         counts.sort_unstable();
@@ -463,11 +472,11 @@ impl LaneCounts {
     }
 
     pub fn of_lane(&self, lane: LaneId) -> u64 {
-        self.0.binary_search_by_key(&lane, |(lane, _)| *lane).map_or(0, |i| self.0[i].1)
+        self.0.binary_search_by_key(&lane, |(lane, _)| *lane).map_or(0, |index| self.0[index].1)
     }
 }
 
-impl Pending {
+impl PendingTotals {
     fn add(&mut self, lane: LaneId, delta: i64) {
         self.total += delta;
         let number = lane.number() as usize;
@@ -477,7 +486,7 @@ impl Pending {
         self.lanes[number] += delta;
     }
 
-    fn subtract(&mut self, slot: &Slot) {
+    fn subtract(&mut self, slot: &SlotCounts) {
         for (lane, count) in slot.iter() {
             self.add(lane, -count);
         }

@@ -1,8 +1,9 @@
 //! Adds up the rows of a split, without holding the wheel's lock.
 
-use super::Split;
 use crate::lane::LaneId;
 use crate::time::Timestamp;
+
+use super::Split;
 
 /// The row counts in the range of a split, by slot of the next finer level.
 ///
@@ -24,7 +25,7 @@ impl Recount {
     pub fn add(&mut self, lane: LaneId, due: Timestamp, count: i64) {
         let finer = self.split.level.finer();
         match self.counts.last_mut() {
-            Some((last, at, sum)) if *last == lane && finer.slot(*at) == finer.slot(due) => {
+            Some((last_lane, last_due, sum)) if *last_lane == lane && finer.slot(*last_due) == finer.slot(due) => {
                 *sum += count;
             }
             _ => self.counts.push((lane, due, count)),

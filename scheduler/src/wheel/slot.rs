@@ -9,38 +9,38 @@ use crate::lane::LaneId;
 /// Counts are signed, because during the split of a coarser slot, a removal can arrive before the count that it
 /// reduces.
 #[derive(Clone, Debug)]
-pub(super) enum Slot {
+pub(super) enum SlotCounts {
     /// A count of zero marks an unused element.
     Few { lanes: [LaneId; 2], counts: [i64; 2] },
     /// Never holds a zero.
     Many(BTreeMap<LaneId, i64>),
 }
 
-impl Slot {
+impl SlotCounts {
     /// Adds to the count of a lane. A lane whose count reaches zero is removed.
     pub(super) fn add(&mut self, lane: LaneId, delta: i64) {
         if delta == 0 {
             return;
         }
         match self {
-            Slot::Few { lanes, counts } => {
-                let known = (0..2).find(|&i| counts[i] != 0 && lanes[i] == lane);
-                if let Some(i) = known.or_else(|| (0..2).find(|&i| counts[i] == 0)) {
-                    lanes[i] = lane;
-                    counts[i] += delta;
+            SlotCounts::Few { lanes, counts } => {
+                let existing_index = (0..2).find(|&index| counts[index] != 0 && lanes[index] == lane);
+                if let Some(index) = existing_index.or_else(|| (0..2).find(|&index| counts[index] == 0)) {
+                    lanes[index] = lane;
+                    counts[index] += delta;
                 } else {
-                    let both = [(lanes[0], counts[0]), (lanes[1], counts[1]), (lane, delta)];
-                    *self = Slot::Many(both.into());
+                    let all_three = [(lanes[0], counts[0]), (lanes[1], counts[1]), (lane, delta)];
+                    *self = SlotCounts::Many(all_three.into());
                 }
             }
-            Slot::Many(map) => {
+            SlotCounts::Many(map) => {
                 let count = map.entry(lane).or_insert(0);
                 *count += delta;
                 if *count == 0 {
                     map.remove(&lane);
                 }
                 if map.is_empty() {
-                    *self = Slot::default();
+                    *self = SlotCounts::default();
                 }
             }
         }
@@ -48,25 +48,25 @@ impl Slot {
 
     pub(super) fn is_empty(&self) -> bool {
         match self {
-            Slot::Few { counts, .. } => counts == &[0, 0],
-            Slot::Many(map) => map.is_empty(),
+            SlotCounts::Few { counts, .. } => counts == &[0, 0],
+            SlotCounts::Many(map) => map.is_empty(),
         }
     }
 
     /// Returns the lanes whose count is not zero, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (LaneId, i64)> + '_ {
         let (few, many) = match self {
-            Slot::Few { lanes, counts } => (Some(lanes.iter().zip(counts)), None),
-            Slot::Many(map) => (None, Some(map.iter())),
+            SlotCounts::Few { lanes, counts } => (Some(lanes.iter().zip(counts)), None),
+            SlotCounts::Many(map) => (None, Some(map.iter())),
         };
         let all = few.into_iter().flatten().chain(many.into_iter().flatten());
         all.map(|(lane, count)| (*lane, *count)).filter(|(_, count)| *count != 0)
     }
 }
 
-impl Default for Slot {
+impl Default for SlotCounts {
     fn default() -> Self {
-        Slot::Few { lanes: [LaneId::default(); 2], counts: [0; 2] }
+        SlotCounts::Few { lanes: [LaneId::default(); 2], counts: [0; 2] }
     }
 }
 
@@ -81,11 +81,11 @@ mod tests {
 
     #[test]
     fn lanes_come_and_go_in_place_and_in_the_map() {
-        let mut slot = Slot::default();
+        let mut slot = SlotCounts::default();
         for (topic, delta) in [(1, 2), (2, -1), (1, -2), (3, 5)] {
             slot.add(lane(topic), delta);
         }
-        assert!(matches!(slot, Slot::Few { .. }), "lane 3 takes the place lane 1 left");
+        assert!(matches!(slot, SlotCounts::Few { .. }), "lane 3 takes the place lane 1 left");
         slot.add(lane(4), 1);
         assert_eq!(slot.iter().collect::<Vec<_>>(), [(lane(2), -1), (lane(3), 5), (lane(4), 1)]);
         for (topic, delta) in [(2, 1), (3, -5), (4, -1)] {
@@ -93,11 +93,11 @@ mod tests {
             slot.add(lane(topic), delta);
         }
         assert!(slot.is_empty());
-        assert!(matches!(slot, Slot::Few { .. }), "an emptied map is given back");
+        assert!(matches!(slot, SlotCounts::Few { .. }), "an emptied map is given back");
     }
 
     #[test]
     fn a_slot_is_half_a_cache_line() {
-        assert_eq!(size_of::<Slot>(), 32);
+        assert_eq!(size_of::<SlotCounts>(), 32);
     }
 }

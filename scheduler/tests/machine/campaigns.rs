@@ -63,7 +63,7 @@ fn triggers_of_an_earlier_level_are_counted_only_when_they_are_replaced() {
     let old = old.map(|(id, due)| Kind::Schedule(member(id, "spring", due)));
     replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, old.into())).unwrap();
     replica.at(1_001, Vec::new());
-    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_ENDED, keys::IN_CAMPAIGNS]), 0);
+    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::IN_CAMPAIGNS]), 0);
 
     let fail = Kind::Fail(Fail { report: report("dead", Generation::new(1, 1), 1), error: "no".into() });
     let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "dead".into(), ..Requeue::default() });
@@ -105,7 +105,7 @@ fn successes_stay_in_one_run_and_every_row_is_swept() {
     replica.at(7_000, Vec::new());
     assert_eq!((campaigns(&replica.store).len(), rows_of(&replica, &[keys::CAMPAIGN])), (0, 1_000));
     while replica.apply_bytes(replica.machine.applied() + 1, entry(60_000, Vec::new())).unwrap().owed {}
-    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_ENDED]), 0);
+    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY]), 0);
 }
 
 #[test]

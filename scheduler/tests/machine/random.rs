@@ -264,8 +264,9 @@ fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
 proptest! {
     #![proptest_config(config())]
 
-    /// Fails if `FireRecords::at` does not raise the index to that of the generation, if `Lane::has_fired` compares
-    /// with `<` instead of `<=`, or if `remove_row` always decrements the minute counter.
+    /// Fails if `FireRecordReader::firing_of` does not raise the index to that of the generation, if
+    /// `LaneMarks::has_fired` compares with `<` instead of `<=`, or if `remove_row` always decrements the minute
+    /// counter.
     #[test]
     fn agrees_with_the_model(log in log()) {
         let mut replica = Partition::default();

@@ -75,7 +75,7 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
 
 /// Only a report about the current attempt can fail a trigger.
 ///
-/// Fails if `awaited` also accepts earlier attempts (`<=` instead of `==`).
+/// Fails if `find_current_attempt` also accepts earlier attempts (`<=` instead of `==`).
 #[test]
 fn late_retry_beside_a_newer_attempt() {
     let mut replica = Partition::default();
@@ -94,7 +94,7 @@ fn late_retry_beside_a_newer_attempt() {
 
 /// A trigger that becomes due during a pause has not fired.
 ///
-/// Fails if `Lane::has_fired` ignores `released`.
+/// Fails if `LaneMarks::has_fired` ignores `released`.
 #[test]
 fn paused_topic_due_triggers_can_still_be_cancelled() {
     let mut replica = Partition::default();
@@ -111,7 +111,7 @@ fn paused_topic_due_triggers_can_still_be_cancelled() {
 /// A due time before the watermark becomes the entry's time, so the trigger sorts after every row that was already
 /// read.
 ///
-/// Fails if `resolve` returns the requested time unchanged.
+/// Fails if `resolve_due` returns the requested time unchanged.
 #[test]
 fn due_behind_the_watermark_fires_at_once_never_skipped() {
     let mut replica = Partition::default();
@@ -131,7 +131,7 @@ fn due_behind_the_watermark_fires_at_once_never_skipped() {
 /// The watermark advances before the commands of an entry. So a trigger has fired at its due millisecond, but not one
 /// millisecond earlier.
 ///
-/// Fails if `Lane::has_fired` compares with `<`.
+/// Fails if `LaneMarks::has_fired` compares with `<`.
 #[test]
 fn cancel_and_fire_in_the_same_millisecond() {
     for (time, fired) in [(4_999, false), (5_000, true), (5_001, true)] {
@@ -150,8 +150,8 @@ fn cancel_and_fire_in_the_same_millisecond() {
 /// When an id is reused, all replicas reply alike: one that compacted, one that did not, and one that crashed after
 /// compacting and lost its unflushed writes.
 ///
-/// Fails if `retention::marks` uses the floor instead of `forgotten`, or if `live_state` compares with the floor before
-/// it looks for a run.
+/// Fails if `retention::marks` uses the floor instead of `forgotten`, or if `first_attempt_state` compares with the
+/// floor before it looks for a run.
 #[test]
 fn id_reused_after_retention_same_answer_on_every_replica() {
     let first = schedule("a", 1_000);
@@ -252,7 +252,7 @@ fn delay_based_schedule_retried_with_the_same_request() {
 
 /// An entry with an unknown command halts the replica. Nothing of it is written, and nothing is skipped.
 ///
-/// Fails if `Machine::apply_entry` continues with the next command instead of returning the error.
+/// Fails if `apply_commands` continues with the next command instead of returning the error.
 #[test]
 fn unknown_command_kind_halts_does_not_skip() {
     let mut replica = Partition::default();
@@ -267,7 +267,7 @@ fn unknown_command_kind_halts_does_not_skip() {
     assert_eq!(replica.store, before);
 }
 
-/// Fails if `Machine::admit` omits one of its checks.
+/// Fails if `Machine::validate_entry` omits one of its checks.
 #[test]
 fn entries_that_cannot_be_interpreted_halt() {
     let halts = |index: u64, bytes: Bytes, reason: &str| {
@@ -424,7 +424,7 @@ fn topics_are_bounded() {
 /// A namespace that reaches its topic limit blocks no other namespace. It can reuse the numbers of empty topics,
 /// whether their triggers ended in a run or individually.
 ///
-/// Fails if `is_empty` counts runs past their retention, or if `take_number` does not move the marks.
+/// Fails if `is_topic_empty` counts runs past their retention, or if `reuse_number` does not move the marks.
 #[test]
 fn empty_topics_give_their_number_to_others() {
     let in_topic = |number: usize, due| {
@@ -550,7 +550,7 @@ fn requests_that_are_remembered_stay_bounded() {
 
 /// Ids that end individually are swept as fast as they end, however many an entry has.
 ///
-/// Fails if `sweep` ignores the number of commands.
+/// Fails if `continue_sweep` ignores the number of commands.
 #[test]
 fn ids_do_not_end_faster_than_they_are_swept() {
     let mut replica = Partition::default();

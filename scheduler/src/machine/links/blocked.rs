@@ -4,15 +4,17 @@ use prost::Message;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
-use crate::machine::ApplyContext;
-use crate::machine::context::{Found, keep_origin};
+use crate::machine::PartitionWriter;
+use crate::machine::writer::{IdLookup, save_first_version};
 use crate::record::links::TriggerLinks;
 use crate::record::{IdRecord, Stage, Trigger, corrupt, encode_trigger};
-use crate::store::{Read, StoreError};
-use crate::time::{Delay, Timestamp};
+use crate::store::StoreError;
+use crate::time::Timestamp;
+
+use super::Linker;
 
 /// A blocked trigger with its rows. Its links are taken out of `trigger`.
-pub(super) struct Blocked {
+pub(super) struct BlockedTrigger {
     pub hash: IdHash,
     pub id: String,
     pub record: IdRecord,
@@ -20,67 +22,100 @@ pub(super) struct Blocked {
     pub links: Box<TriggerLinks>,
 }
 
-impl Blocked {
+impl BlockedTrigger {
     /// Returns the size of its row.
-    pub fn bytes(&self) -> usize {
+    pub fn row_bytes(&self) -> usize {
         self.trigger.encoded_len() + self.links.encoded_len()
     }
 }
 
-impl ApplyContext<'_, '_> {
-    /// Returns the trigger with this id and first generation, if it is blocked.
-    pub(super) fn blocked(&self, namespace: &str, id: &str, first: u64) -> Result<Option<Blocked>, StoreError> {
-        let hash = IdHash::of(namespace, id);
-        let record = self.overlay.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)).transpose()?;
-        let Some(record) = record.filter(|record| record.stage == Stage::Blocked) else { return Ok(None) };
-        let (id, mut trigger) = self.row(&record)?;
-        let links = trigger.links.take().ok_or_else(|| corrupt("trigger"))?;
-        Ok((links.first_generation == first).then_some(Blocked { hash, id, record, trigger, links }))
-    }
-
+impl Linker<'_, '_, '_> {
     /// Stores a blocked trigger whose links have changed, and unblocks it if no obstacle is left.
-    pub(super) fn go_on(&mut self, namespace: &str, blocked: Blocked) -> Result<(), StoreError> {
+    pub(super) fn unblock_or_store(&mut self, namespace: &str, blocked: BlockedTrigger) -> Result<(), StoreError> {
         if !blocked.links.waits_for_triggers() && self.join_key(namespace, &blocked.id, &blocked.links)? {
-            return self.unblock(namespace, blocked);
+            return unblock(self.partition, namespace, blocked);
         }
-        let Blocked { id, record, trigger, links, .. } = blocked;
+        let BlockedTrigger { id, record, trigger, links, .. } = blocked;
         let row = encode_trigger(&id, &Trigger { links: Some(links), ..trigger });
-        self.overlay.put(&keys::due(record.lane, record.position), row);
-        self.changed(namespace, &id);
+        self.partition.overlay.put(&keys::trigger(record.lane, record.position), row);
+        self.partition.notify_watchers(namespace, &id);
         Ok(())
     }
+}
 
-    /// Moves a trigger to the lane of its first attempt. With its old generation, only a later millisecond is certainly
-    /// after every row that has fired there, and after the lane's marks.
-    pub(super) fn unblock(&mut self, namespace: &str, blocked: Blocked) -> Result<(), StoreError> {
-        let Blocked { hash, id, record, trigger, links } = blocked;
-        let (class, own_due) = (links.first_class()?, record.position.due);
-        let due = own_due.max(self.now.after(Delay::from_millis(1)));
-        let trigger = Trigger { links: Some(links), blocked_ms: due.since(own_due).as_millis(), ..trigger };
-        self.move_row(hash, &id, record, &trigger, class, due);
-        self.changed(namespace, &id);
-        Ok(())
-    }
+/// Returns the trigger with this id and first generation, if it is blocked.
+pub(super) fn load_blocked(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    id: &str,
+    first_generation: u64,
+) -> Result<Option<BlockedTrigger>, StoreError> {
+    let hash = IdHash::of(namespace, id);
+    let record = IdRecord::load(partition.overlay, hash)?;
+    let Some(record) = record.filter(|record| record.stage == Stage::Blocked) else { return Ok(None) };
+    let (id, mut trigger) = partition.read_trigger(&record)?;
+    let links = trigger.links.take().ok_or_else(|| corrupt("trigger"))?;
+    Ok((links.first_generation == first_generation).then_some(BlockedTrigger { hash, id, record, trigger, links }))
+}
 
-    /// Blocks a trigger that has not fired, at its own due time.
-    pub(super) fn block(&mut self, namespace: &str, found: Found) -> Result<(), StoreError> {
-        let (id, trigger) = self.row(&found.record)?;
-        let own_due = Timestamp::from_millis(found.record.position.due.as_millis().saturating_sub(trigger.blocked_ms));
-        self.move_row(found.hash, &id, found.record, &Trigger { blocked_ms: 0, ..trigger }, Class::Blocked, own_due);
-        self.changed(namespace, &id);
-        Ok(())
-    }
+/// Moves a trigger to the lane of its first attempt, due in the next millisecond at the earliest.
+///
+/// The trigger keeps its old generation. In the current millisecond, it could therefore sort before the lane's marks or
+/// before rows that have fired, and be missed.
+pub(super) fn unblock(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    blocked: BlockedTrigger,
+) -> Result<(), StoreError> {
+    let BlockedTrigger { hash, id, record, trigger, links } = blocked;
+    let class = links.first_class()?;
+    let original_due = record.position.due;
+    let due = original_due.max(partition.now.next());
+    let trigger = Trigger { links: Some(links), blocked_ms: due.since(original_due).as_millis(), ..trigger };
+    move_row(partition, hash, &id, record, &trigger, class, due);
+    partition.notify_watchers(namespace, &id);
+    Ok(())
+}
 
-    fn move_row(&mut self, hash: IdHash, id: &str, mut record: IdRecord, row: &Trigger, to: Class, due: Timestamp) {
-        let before = record.position;
-        if due != before.due {
-            keep_origin(&mut record, before.due);
-        }
-        self.remove_row(record.lane, before);
-        record.stage = if to == Class::Blocked { Stage::Blocked } else { Stage::Live };
-        record.lane = LaneId::new(record.lane.topic(), to);
-        record.position = Position { due, ..before };
-        self.insert_row(record.lane, record.position, id, row);
-        self.put_id(hash, &record);
+/// Moves a trigger that has not fired to the blocked lane, at the due time that it had before links delayed it.
+pub(super) fn block(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    lookup: IdLookup,
+) -> Result<(), StoreError> {
+    let (id, trigger) = partition.read_trigger(&lookup.record)?;
+    let original_due =
+        Timestamp::from_millis(lookup.record.position.due.as_millis().saturating_sub(trigger.blocked_ms));
+    move_row(
+        partition,
+        lookup.hash,
+        &id,
+        lookup.record,
+        &Trigger { blocked_ms: 0, ..trigger },
+        Class::Blocked,
+        original_due,
+    );
+    partition.notify_watchers(namespace, &id);
+    Ok(())
+}
+
+fn move_row(
+    partition: &mut PartitionWriter<'_, '_>,
+    hash: IdHash,
+    id: &str,
+    mut record: IdRecord,
+    row: &Trigger,
+    new_class: Class,
+    due: Timestamp,
+) {
+    let old_position = record.position;
+    if due != old_position.due {
+        save_first_version(&mut record, old_position.due);
     }
+    partition.remove_row(record.lane, old_position);
+    record.stage = if new_class == Class::Blocked { Stage::Blocked } else { Stage::Live };
+    record.lane = LaneId::new(record.lane.topic(), new_class);
+    record.position = Position { due, ..old_position };
+    partition.insert_row(record.lane, record.position, id, row);
+    partition.put_id(hash, &record);
 }

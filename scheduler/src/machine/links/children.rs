@@ -1,22 +1,27 @@
-//! Parents: counts their children, and lets them go on when they are closed and no child is pending.
+//! Parents: triggers that wait for their children.
+//!
+//! A parent may have a million children, so it stores only their counts by state. The caller **closes** the parent when
+//! it has added them. Once the parent is closed and no child is pending, the counts are **final**, and the parent stops
+//! waiting for children.
 
 use crate::command::{CloseChildren, Links};
 use crate::keys::{self, IdHash};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::triggers::cancel::expect;
-use crate::machine::{ApplyContext, Stop};
+use crate::machine::triggers::target::require_generation;
+use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::planted::{self, Bug};
 use crate::record::corrupt;
-use crate::record::links::{self, Moves, Parent, TriggerLinks};
+use crate::record::links::{self, FollowUpMoves, Parent, TriggerLinks};
 use crate::reply::{ChildCounts, LinkProblem, Receipt, Refusal, Reply};
-use crate::state::trigger_state::TriggerState;
 use crate::store::StoreError;
 
-use super::follow_up::Work;
+use super::blocked::load_blocked;
+use super::follow_up::FollowUpWork;
+use super::{Linker, links_of};
 
 /// The state of a child, as far as its parent distinguishes it.
 #[derive(Clone, Copy)]
-pub(super) enum Child {
+pub(super) enum ChildState {
     Pending,
     DeadLetter,
     Completed,
@@ -26,20 +31,20 @@ pub(super) enum Child {
 
 impl ApplyContext<'_, '_> {
     /// Closes a parent. A duplicate request changes nothing, so that it cannot close a later parent with the same id.
-    pub(crate) fn close_children(&mut self, command: &CloseChildren) -> Result<Reply, Stop> {
+    pub(crate) fn close_children(&mut self, command: &CloseChildren) -> Result<Reply, CommandError> {
         let CloseChildren { namespace, id, request, .. } = command;
-        self.check_request(request)?;
-        let mut found = self.find(namespace, id)?;
-        let is_duplicate = self.recall(&found.record, request, RequestKind::CloseChildren)?.is_some();
+        self.requests.validate(request)?;
+        let mut lookup = self.partition.require_trigger(namespace, id)?;
+        let is_duplicate = self.requests.first_receipt(&lookup.record, request, RequestKind::CloseChildren)?.is_some();
         if !is_duplicate {
-            expect(&found.record, command.expected_generation)?;
+            require_generation(&lookup.record, command.expected_generation)?;
         }
-        let mut parent = self.parent(namespace, id)?;
+        let mut parent = load_parent(self.partition, namespace, id)?;
         let counts = match &parent {
             Some(parent) => Some(parent.counts),
-            None if matches!(found.state, TriggerState::Completed(_) | TriggerState::Ended) => None,
-            None => match self.links_of(&found.record)?.and_then(|links| links.final_counts) {
-                None if !is_duplicate => return Err(refused(id, LinkProblem::NotParent)),
+            None if lookup.state.has_ended() => None,
+            None => match links_of(self.partition, &lookup.record)?.and_then(|links| links.final_counts) {
+                None if !is_duplicate => return Err(link_refusal(id, LinkProblem::NotParent)),
                 counts => counts,
             },
         };
@@ -48,18 +53,20 @@ impl ApplyContext<'_, '_> {
         }
         if let Some(parent) = parent.as_mut().filter(|parent| !parent.counts.closed) {
             parent.counts.closed = true;
-            self.store_parent(parent);
-            self.changed(namespace, id);
+            self.linker().store_parent(parent);
+            self.partition.notify_watchers(namespace, id);
         }
         if !request.is_empty() {
             // A request id without a time is remembered from the time of its receipt.
-            let receipt = Receipt { decided: self.now, ..self.receipt(&found)? };
-            self.remember(&mut found.record.tail, request, RequestKind::CloseChildren, &receipt);
-            self.put_id(found.hash, &found.record);
+            let receipt = Receipt { decided: self.partition.now, ..self.partition.receipt(&lookup)? };
+            self.requests.remember(&mut lookup.record.extras, request, RequestKind::CloseChildren, &receipt);
+            self.partition.put_id(lookup.hash, &lookup.record);
         }
         Ok(Reply::Closed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
     }
+}
 
+impl Linker<'_, '_, '_> {
     /// Begins to count the children of a new trigger, if it is a parent.
     pub(super) fn open_parent(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
         if let Some(children) = links.children {
@@ -73,35 +80,21 @@ impl ApplyContext<'_, '_> {
         }
     }
 
-    /// Stops counting the children of a parent that ends before them.
-    pub(super) fn abandon_children(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
-        if links.waits_for_children() {
-            self.overlay.delete(&keys::children(IdHash::of(namespace, id)));
-        }
-    }
-
     /// Counts a new trigger as pending if it has a parent, and returns that parent.
-    pub(super) fn add_child(&mut self, namespace: &str, child: &TriggerLinks) -> Result<Option<Parent>, Stop> {
+    pub(super) fn add_child(&mut self, namespace: &str, child: &TriggerLinks) -> Result<Option<Parent>, CommandError> {
         let id = &child.parent;
         if id.is_empty() {
             return Ok(None);
         }
-        let Some(mut parent) = self.parent(namespace, id)? else {
-            return Err(refused(id, self.why_no_parent(namespace, id)?));
+        let Some(mut parent) = load_parent(self.partition, namespace, id)? else {
+            return Err(link_refusal(id, parent_problem(self.partition, namespace, id)?));
         };
         if parent.counts.total() >= Links::CHILDREN_MAX {
-            return Err(refused(id, LinkProblem::TooManyChildren));
+            return Err(link_refusal(id, LinkProblem::TooManyChildren));
         }
         parent.counts.pending += 1;
         self.store_parent(&parent);
         Ok(Some(parent))
-    }
-
-    fn why_no_parent(&self, namespace: &str, id: &str) -> Result<LinkProblem, StoreError> {
-        let Some(found) = self.lookup(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
-        let is_finished = matches!(found.state, TriggerState::Completed(_) | TriggerState::Ended)
-            || self.links_of(&found.record)?.is_some_and(|links| links.children.is_some());
-        Ok(if is_finished { LinkProblem::FinishedParent } else { LinkProblem::NotParent })
     }
 
     /// Records a change of a trigger's state in the counts of its parent, unless they are final.
@@ -109,57 +102,87 @@ impl ApplyContext<'_, '_> {
         &mut self,
         namespace: &str,
         child: &TriggerLinks,
-        from: Child,
-        to: Child,
+        from: ChildState,
+        to: ChildState,
     ) -> Result<(), StoreError> {
         if child.parent.is_empty() {
             return Ok(());
         }
-        let parent = self.parent(namespace, &child.parent)?;
+        let parent = load_parent(self.partition, namespace, &child.parent)?;
         let Some(mut parent) = parent.filter(|parent| parent.has_child(child)) else { return Ok(()) };
-        let before = count_of(&mut parent, from);
-        *before = before.checked_sub(1).ok_or_else(|| corrupt("children"))?;
-        *count_of(&mut parent, to) += 1;
+        let old_count = count_for(&mut parent, from);
+        *old_count = old_count.checked_sub(1).ok_or_else(|| corrupt("children"))?;
+        *count_for(&mut parent, to) += 1;
         self.store_parent(&parent);
         Ok(())
     }
 
-    /// Makes the counts of a parent final, unless it has got another pending child since.
-    pub(super) fn finish_parent(&mut self, namespace: &str, id: &str, work: &mut Work) -> Result<(), StoreError> {
-        let Some(parent) = self.parent(namespace, id)?.filter(is_finished) else { return Ok(()) };
-        let mut blocked = self.blocked(namespace, id, parent.first_generation)?.ok_or_else(|| corrupt("children"))?;
-        self.overlay.delete(&keys::children(blocked.hash));
+    /// Makes the counts of a parent final, unless it has got a pending child since this follow-up was queued.
+    pub(super) fn finish_parent(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        work: &mut FollowUpWork,
+    ) -> Result<(), StoreError> {
+        let Some(parent) = load_parent(self.partition, namespace, id)?.filter(is_finished) else { return Ok(()) };
+        let mut blocked =
+            load_blocked(self.partition, namespace, id, parent.first_generation)?.ok_or_else(|| corrupt("children"))?;
+        self.partition.overlay.delete(&keys::children(blocked.hash));
         blocked.links.final_counts = Some(parent.counts);
-        work.add(blocked.bytes());
-        self.go_on(namespace, blocked)
-    }
-
-    pub(super) fn parent(&self, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
-        links::get(self.overlay, &keys::children(IdHash::of(namespace, id)))
+        work.add(blocked.row_bytes());
+        self.unblock_or_store(namespace, blocked)
     }
 
     fn store_parent(&mut self, parent: &Parent) {
-        self.overlay.put(&keys::children(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
+        self.partition.overlay.put(&keys::children(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
         if is_finished(parent) {
-            self.defer(&parent.namespace, Moves::Parent(parent.id.clone()));
+            self.follow_ups.push(&parent.namespace, FollowUpMoves::Parent(parent.id.clone()));
         }
     }
+}
+
+/// Stops counting the children of a parent that ends before them.
+pub(super) fn abandon_children(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    id: &str,
+    links: &TriggerLinks,
+) {
+    if links.waits_for_children() {
+        partition.overlay.delete(&keys::children(IdHash::of(namespace, id)));
+    }
+}
+
+/// Returns why the trigger with this id accepts no child.
+fn parent_problem(partition: &PartitionWriter<'_, '_>, namespace: &str, id: &str) -> Result<LinkProblem, StoreError> {
+    let Some(lookup) = partition.look_up(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
+    let is_finished =
+        lookup.state.has_ended() || links_of(partition, &lookup.record)?.is_some_and(|links| links.children.is_some());
+    Ok(if is_finished { LinkProblem::FinishedParent } else { LinkProblem::NotParent })
+}
+
+pub(super) fn load_parent(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<Parent>, StoreError> {
+    links::get(partition.overlay, &keys::children(IdHash::of(namespace, id)))
 }
 
 fn is_finished(parent: &Parent) -> bool {
     parent.counts.closed && (parent.counts.pending == 0 || planted::is(Bug::FinishesParentEarly))
 }
 
-fn count_of(parent: &mut Parent, child: Child) -> &mut u32 {
+fn count_for(parent: &mut Parent, child: ChildState) -> &mut u32 {
     match child {
-        Child::Pending => &mut parent.counts.pending,
-        Child::DeadLetter if parent.wait_for_dead_letters => &mut parent.counts.pending,
-        Child::DeadLetter | Child::Dropped => &mut parent.counts.failed,
-        Child::Completed => &mut parent.counts.completed,
-        Child::Cancelled => &mut parent.counts.cancelled,
+        ChildState::Pending => &mut parent.counts.pending,
+        ChildState::DeadLetter if parent.wait_for_dead_letters => &mut parent.counts.pending,
+        ChildState::DeadLetter | ChildState::Dropped => &mut parent.counts.failed,
+        ChildState::Completed => &mut parent.counts.completed,
+        ChildState::Cancelled => &mut parent.counts.cancelled,
     }
 }
 
-pub(super) fn refused(id: &str, problem: LinkProblem) -> Stop {
+pub(super) fn link_refusal(id: &str, problem: LinkProblem) -> CommandError {
     Refusal::Link { id: id.to_owned(), problem }.into()
 }

@@ -1,129 +1,49 @@
-//! Dependencies: registers a dependent in the row of each dependency, and passes results on when they end.
+//! Dependencies: a **dependent** is blocked until the triggers that it depends on have ended.
+//!
+//! The row of each dependency lists its dependents. When it ends, a follow-up copies its **result**, the outcome and
+//! the output, into their rows.
 
 use bytes::Bytes;
 
 use crate::command::{Links, sealed};
 use crate::keys::{self, IdHash};
 use crate::lane::LaneId;
-use crate::machine::context::Found;
-use crate::machine::{ApplyContext, Stop};
+use crate::machine::triggers::cancel::cancellation_receipt;
+use crate::machine::writer::IdLookup;
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, invalid};
 use crate::planted::{self, Bug};
-use crate::record::links::{Dependency, Dependent, Ending, Moves, Parent, TriggerLinks};
+use crate::record::links::{Dependency, DependencyEnding, Dependent, Parent, TriggerLinks};
 use crate::record::{History, corrupt, encode_trigger};
-use crate::reply::{LinkProblem, Outcome, Refusal};
+use crate::reply::{LinkProblem, Outcome};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::store::StoreError;
 
-use super::blocked::Blocked;
-use super::children::refused;
-use super::follow_up::Work;
+use super::add_to_linked_count;
+use super::blocked::{BlockedTrigger, load_blocked};
+use super::children::link_refusal;
+use super::follow_up::FollowUpWork;
 
 /// Maximum size of a dependent's payload and outputs together. It keeps a delivery as small as one without outputs.
 const CONTENT_BYTES_MAX: usize = 64 << 10;
 
 impl ApplyContext<'_, '_> {
-    /// Makes a new trigger depend on the trigger `on`, and returns the result if there already is one.
-    pub(super) fn depend(
-        &mut self,
-        namespace: &str,
-        id: &str,
-        links: &TriggerLinks,
-        parent: Option<&Parent>,
-        on: String,
-    ) -> Result<Dependency, Stop> {
-        let Some(found) = self.lookup(IdHash::of(namespace, &on))? else {
-            return Err(refused(&on, LinkProblem::UnknownDependency));
-        };
-        let (outcome, output) = match found.state {
-            TriggerState::Completed(_) => (Outcome::Completed, Bytes::new()),
-            TriggerState::Ended => {
-                (self.receipt(&found)?.outcome, trigger_state::history(self.overlay, &found.record)?.output)
-            }
-            TriggerState::Dead if links.ignore_failed_dependencies => (Outcome::DeadLettered, Bytes::new()),
-            _ => {
-                self.add_dependent(namespace, &found, links.as_dependent(id), parent)?;
-                return Ok(Dependency::awaited(on));
-            }
-        };
-        if outcome != Outcome::Completed && !links.ignore_failed_dependencies {
-            return Err(refused(&on, LinkProblem::FailedDependency));
-        }
-        Ok(Dependency::ended(on, outcome, output))
-    }
-
-    fn add_dependent(
-        &mut self,
-        namespace: &str,
-        found: &Found,
-        dependent: Dependent,
-        parent: Option<&Parent>,
-    ) -> Result<(), Stop> {
-        let (id, mut trigger) = self.row(&found.record)?;
-        if trigger.links.is_none() {
-            self.count_linked(found.record.lane.topic(), 1);
-        }
-        let links = trigger.links.get_or_insert_default();
-        // Any other trigger might wait for the parent, which waits for this child.
-        if parent.is_some_and(|parent| !parent.has_child(links)) {
-            let expected = "expected children of the same parent or triggers that have ended, because this is a child";
-            return Err(Refusal::Invalid { field: "depends_on", expected }.into());
-        }
-        if dependent.relinked_generation > 0 {
-            links.dependents.retain(|earlier| earlier.id != dependent.id);
-        }
-        if links.dependents.len() >= Links::DEPENDENTS_MAX {
-            for earlier in std::mem::take(&mut links.dependents) {
-                if self.waiting_for(namespace, &id, &earlier)?.is_some() {
-                    links.dependents.push(earlier);
-                }
-            }
-        }
-        if links.dependents.len() >= Links::DEPENDENTS_MAX {
-            return Err(refused(&id, LinkProblem::TooManyDependents));
-        }
-        links.dependents.push(dependent);
-        self.overlay.put(&keys::due(found.record.lane, found.record.position), encode_trigger(&id, &trigger));
-        Ok(())
-    }
-
-    /// Returns a dependent that still waits for the trigger `on`, with the index of that dependency.
-    pub(super) fn waiting_for(
-        &self,
-        namespace: &str,
-        on: &str,
-        dependent: &Dependent,
-    ) -> Result<Option<(Blocked, usize)>, StoreError> {
-        Ok(self.blocked(namespace, &dependent.id, dependent.first_generation)?.and_then(|blocked| {
-            let at = blocked.links.awaited(on)?;
-            (blocked.links.relinked_generation == dependent.relinked_generation).then_some((blocked, at))
-        }))
-    }
-
-    /// Passes a result to these dependents, after the entry's commands.
-    pub(super) fn pass_on(&mut self, namespace: &str, result: Dependency, may_return: bool, to: Vec<Dependent>) {
-        if !to.is_empty() {
-            let ending = Ending { dependency: result, may_return, dependents: to };
-            self.defer(namespace, Moves::Dependents(Box::new(ending)));
-        }
-    }
-
     /// Gives each dependent the result, cancels it, or leaves it waiting for a requeue.
-    pub(super) fn move_dependents(
+    pub(super) fn pass_result_to_dependents(
         &mut self,
         namespace: &str,
-        ending: &Ending,
-        work: &mut Work,
+        ending: &DependencyEnding,
+        work: &mut FollowUpWork,
     ) -> Result<(), StoreError> {
         let result = &ending.dependency;
         let outcome = result.outcome().ok_or_else(|| corrupt("follow-up"))?;
         for dependent in &ending.dependents {
-            let waiting = self.waiting_for(namespace, &result.id, dependent)?;
-            work.add(waiting.as_ref().map_or(0, |(blocked, _)| blocked.bytes() + result.output.len()));
-            let Some((mut blocked, at)) = waiting else { continue };
+            let waiting = waiting_dependent(self.partition, namespace, &result.id, dependent)?;
+            work.add(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
+            let Some((mut blocked, index)) = waiting else { continue };
             if outcome == Outcome::Completed || blocked.links.ignore_failed_dependencies {
-                receive(&mut blocked, at, result);
-                self.go_on(namespace, blocked)?;
-            } else if !ending.may_return {
+                store_result(&mut blocked, index, result);
+                self.linker().unblock_or_store(namespace, blocked)?;
+            } else if !ending.may_be_requeued {
                 self.cancel_dependent(namespace, blocked, &result.id, outcome)?;
             }
         }
@@ -133,30 +53,109 @@ impl ApplyContext<'_, '_> {
     fn cancel_dependent(
         &mut self,
         namespace: &str,
-        blocked: Blocked,
-        on: &str,
-        its: Outcome,
+        blocked: BlockedTrigger,
+        dependency_id: &str,
+        dependency_outcome: Outcome,
     ) -> Result<(), StoreError> {
-        let Blocked { hash, id, record, links, .. } = blocked;
-        let ending = match its {
+        let BlockedTrigger { hash, id, record, links, .. } = blocked;
+        let cause = match dependency_outcome {
             Outcome::Aborted => "aborted",
             Outcome::DeadLettered => "dropped",
             _ => "cancelled",
         };
-        let history = History { error: format!("the dependency {on} was {ending}"), ..History::default() };
-        let (lane, receipt) = (LaneId::new(record.lane.topic(), links.first_class()?), self.cancellation(&record));
-        self.end(hash, &id, record, lane, &receipt, history)?;
-        self.changed(namespace, &id);
+        let history = History { error: format!("the dependency {dependency_id} was {cause}"), ..History::default() };
+        let lane = LaneId::new(record.lane.topic(), links.first_class()?);
+        let receipt = cancellation_receipt(self.partition, &record);
+        self.end_individually(hash, &id, record, lane, &receipt, history)?;
+        self.partition.notify_watchers(namespace, &id);
         Ok(())
     }
 }
 
-/// Stores a result in a dependent. The outputs that it already has stay.
-fn receive(blocked: &mut Blocked, at: usize, result: &Dependency) {
+/// Makes a new trigger depend on the trigger `dependency_id`, and returns the result if there already is one.
+pub(super) fn add_dependency(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    id: &str,
+    links: &TriggerLinks,
+    parent: Option<&Parent>,
+    dependency_id: String,
+) -> Result<Dependency, CommandError> {
+    let Some(lookup) = partition.look_up(IdHash::of(namespace, &dependency_id))? else {
+        return Err(link_refusal(&dependency_id, LinkProblem::UnknownDependency));
+    };
+    let (outcome, output) = match lookup.state {
+        TriggerState::Completed(_) => (Outcome::Completed, Bytes::new()),
+        TriggerState::Ended => {
+            (partition.receipt(&lookup)?.outcome, trigger_state::history(partition.overlay, &lookup.record)?.output)
+        }
+        TriggerState::Dead if links.ignore_failed_dependencies => (Outcome::DeadLettered, Bytes::new()),
+        _ => {
+            add_dependent(partition, namespace, &lookup, links.as_dependent(id), parent)?;
+            return Ok(Dependency::awaited(dependency_id));
+        }
+    };
+    if outcome != Outcome::Completed && !links.ignore_failed_dependencies {
+        return Err(link_refusal(&dependency_id, LinkProblem::FailedDependency));
+    }
+    Ok(Dependency::ended(dependency_id, outcome, output))
+}
+
+fn add_dependent(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    lookup: &IdLookup,
+    dependent: Dependent,
+    parent: Option<&Parent>,
+) -> Result<(), CommandError> {
+    let (id, mut trigger) = partition.read_trigger(&lookup.record)?;
+    if trigger.links.is_none() {
+        add_to_linked_count(partition, lookup.record.lane.topic(), 1);
+    }
+    let links = trigger.links.get_or_insert_default();
+    // A child may wait only for its siblings. Any other trigger might wait for the parent, which would be a cycle.
+    if parent.is_some_and(|parent| !parent.has_child(links)) {
+        let expected = "expected children of the same parent or triggers that have ended, because this is a child";
+        return Err(invalid("depends_on", expected));
+    }
+    if dependent.relinked_generation > 0 {
+        links.dependents.retain(|earlier| earlier.id != dependent.id);
+    }
+    // The list may name triggers that no longer wait. They are removed only when it is full.
+    if links.dependents.len() >= Links::DEPENDENTS_MAX {
+        for earlier in std::mem::take(&mut links.dependents) {
+            if waiting_dependent(partition, namespace, &id, &earlier)?.is_some() {
+                links.dependents.push(earlier);
+            }
+        }
+    }
+    if links.dependents.len() >= Links::DEPENDENTS_MAX {
+        return Err(link_refusal(&id, LinkProblem::TooManyDependents));
+    }
+    links.dependents.push(dependent);
+    partition.overlay.put(&keys::trigger(lookup.record.lane, lookup.record.position), encode_trigger(&id, &trigger));
+    Ok(())
+}
+
+/// Returns a dependent that still waits for the trigger `dependency_id`, with the index of that dependency.
+pub(super) fn waiting_dependent(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    dependency_id: &str,
+    dependent: &Dependent,
+) -> Result<Option<(BlockedTrigger, usize)>, StoreError> {
+    Ok(load_blocked(partition, namespace, &dependent.id, dependent.first_generation)?.and_then(|blocked| {
+        let index = blocked.links.awaited_index(dependency_id)?;
+        (blocked.links.relinked_generation == dependent.relinked_generation).then_some((blocked, index))
+    }))
+}
+
+/// Stores the result of the dependency at `index`. Its output is omitted if it does not fit beside the earlier ones.
+fn store_result(blocked: &mut BlockedTrigger, index: usize, result: &Dependency) {
     let dependencies = &mut blocked.links.dependencies;
-    let outputs: usize = dependencies.iter().map(|dependency| sealed::plain_len(&dependency.output)).sum();
-    dependencies[at] = result.clone();
-    fit(&mut dependencies[at], &mut (sealed::plain_len(&blocked.trigger.payload) + outputs));
+    let output_bytes: usize = dependencies.iter().map(|dependency| sealed::plain_len(&dependency.output)).sum();
+    dependencies[index] = result.clone();
+    fit_output(&mut dependencies[index], &mut (sealed::plain_len(&blocked.trigger.payload) + output_bytes));
     if planted::is(Bug::WaitsForOneDependency) {
         dependencies.iter_mut().for_each(|dependency| dependency.outcome_number = result.outcome_number);
     }
@@ -164,15 +163,16 @@ fn receive(blocked: &mut Blocked, at: usize, result: &Dependency) {
 
 /// Omits the outputs that do not fit beside the payload, in order.
 pub(super) fn fit_outputs(payload: &[u8], dependencies: &mut [Dependency]) {
-    let mut used = sealed::plain_len(payload);
-    dependencies.iter_mut().for_each(|dependency| fit(dependency, &mut used));
+    let mut used_bytes = sealed::plain_len(payload);
+    dependencies.iter_mut().for_each(|dependency| fit_output(dependency, &mut used_bytes));
 }
 
-fn fit(dependency: &mut Dependency, used: &mut usize) {
+fn fit_output(dependency: &mut Dependency, used_bytes: &mut usize) {
     let bytes = sealed::plain_len(&dependency.output);
-    if *used + bytes <= CONTENT_BYTES_MAX {
-        *used += bytes;
+    if *used_bytes + bytes <= CONTENT_BYTES_MAX {
+        *used_bytes += bytes;
     } else {
-        (dependency.output, dependency.output_omitted) = (Bytes::new(), true);
+        dependency.output = Bytes::new();
+        dependency.output_omitted = true;
     }
 }

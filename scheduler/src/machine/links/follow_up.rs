@@ -1,11 +1,15 @@
-//! Runs the moves that commands have deferred, in order, and a bounded number per entry.
+//! Follow-ups: the unblocking and cancelling of other triggers that a command has made necessary.
 //!
-//! A move can defer further ones, as when a cancellation spreads down a chain. Only the follow-ups that an entry cannot
-//! finish are stored, and the next entries run them first.
+//! One cancellation can spread down a long chain of dependents, but an entry may do only bounded work. So commands only
+//! queue these **moves**, and the entry runs them in order after its last command. A move may queue further ones. What
+//! exceeds the entry's budget is stored, and the next entries run it first.
+
+use std::collections::VecDeque;
 
 use crate::keys;
 use crate::machine::ApplyContext;
-use crate::record::links::{self, FollowUp, Moves};
+use crate::overlay::Overlay;
+use crate::record::links::{self, DependencyEnding, FollowUp, FollowUpMoves};
 use crate::record::{Meta, corrupt};
 use crate::store::StoreError;
 
@@ -15,12 +19,12 @@ const BYTES_MAX: usize = 4 << 20;
 
 /// The work that the follow-ups of an entry have done.
 #[derive(Clone, Copy, Default)]
-pub(in crate::machine) struct Work {
+pub(super) struct FollowUpWork {
     moves: usize,
     bytes: usize,
 }
 
-impl Work {
+impl FollowUpWork {
     /// Counts one move of a row with this size.
     pub fn add(&mut self, bytes: usize) {
         self.moves += 1;
@@ -32,66 +36,114 @@ impl Work {
     }
 }
 
-impl ApplyContext<'_, '_> {
-    /// Runs these moves after the entry's commands.
-    pub(super) fn defer(&mut self, namespace: &str, moves: Moves) {
+/// The follow-ups that the current entry has queued.
+#[derive(Default)]
+pub(in crate::machine) struct FollowUpQueue {
+    pending: VecDeque<FollowUp>,
+    /// The number of follow-ups at the front whose results were already passed to dependents, between the commands.
+    early_count: usize,
+    /// The work of passing them.
+    early_work: FollowUpWork,
+}
+
+pub(in crate::machine) struct QueueSavepoint {
+    length: usize,
+    early_count: usize,
+}
+
+impl FollowUpQueue {
+    pub fn savepoint(&self) -> QueueSavepoint {
+        QueueSavepoint { length: self.pending.len(), early_count: self.early_count }
+    }
+
+    pub fn rollback(&mut self, savepoint: QueueSavepoint) {
+        self.pending.truncate(savepoint.length);
+        self.early_count = savepoint.early_count;
+    }
+
+    /// Queues moves, which run after the entry's commands.
+    pub(super) fn push(&mut self, namespace: &str, moves: FollowUpMoves) {
         let follow_up = FollowUp { namespace: namespace.to_owned(), moves: Some(moves) };
-        // Neighbours in a batch or a run often have the same key.
-        if self.follow_ups.back() != Some(&follow_up) {
-            self.follow_ups.push_back(follow_up);
+        // Consecutive triggers of a batch or a run often have the same key, and one follow-up serves them all.
+        if self.pending.back() != Some(&follow_up) {
+            self.pending.push_back(follow_up);
         }
     }
 
-    /// Passes on the results of the entry's earlier commands, so that the next one finds their dependents as it would
-    /// in a later entry. The follow-ups stay in the list, because a rejection of that command undoes the moves.
-    pub(in crate::machine) fn pass_results_on_early(&mut self) -> Result<(), StoreError> {
-        let mut work = self.early_work;
-        while let Some(next) = self.follow_ups.get(self.passed_on).filter(|_| work.has_room()).cloned() {
-            self.passed_on += 1;
+    /// Queues the passing of a result to its dependents, if there are any.
+    pub(super) fn push_result(&mut self, namespace: &str, ending: DependencyEnding) {
+        if !ending.dependents.is_empty() {
+            self.push(namespace, FollowUpMoves::Dependents(Box::new(ending)));
+        }
+    }
+
+    /// Removes the follow-ups that have already run between the commands.
+    fn drop_early_results(&mut self) {
+        let mut rest = self.pending.split_off(self.early_count);
+        self.pending.retain(|early| !matches!(early.moves, Some(FollowUpMoves::Dependents(_))));
+        self.pending.append(&mut rest);
+    }
+
+    /// Takes the next follow-up. Those that earlier entries have stored come first.
+    fn pop(&mut self, overlay: &mut Overlay<'_>, meta: &mut Meta) -> Result<Option<FollowUp>, StoreError> {
+        if meta.follow_ups_end == 0 {
+            return Ok(self.pending.pop_front());
+        }
+        let key = keys::follow_up(meta.follow_ups_start);
+        let stored = links::get(overlay, &key)?.ok_or_else(|| corrupt("follow-up"))?;
+        overlay.delete(&key);
+        meta.follow_ups_start += 1;
+        if meta.follow_ups_start >= meta.follow_ups_end {
+            meta.follow_ups_start = 0;
+            meta.follow_ups_end = 0;
+        }
+        Ok(Some(stored))
+    }
+}
+
+impl ApplyContext<'_, '_> {
+    /// Passes the queued results to their dependents now, instead of after the last command.
+    ///
+    /// The next command then sees the dependents as it would in a later entry. The follow-ups stay queued, because a
+    /// rejection of that command undoes the moves.
+    pub(in crate::machine) fn pass_results_early(&mut self) -> Result<(), StoreError> {
+        let mut work = self.follow_ups.early_work;
+        while let Some(next) =
+            self.follow_ups.pending.get(self.follow_ups.early_count).filter(|_| work.has_room()).cloned()
+        {
+            self.follow_ups.early_count += 1;
             match next.moves {
-                Some(Moves::Dependents(ending)) => self.move_dependents(&next.namespace, &ending, &mut work)?,
+                Some(FollowUpMoves::Dependents(ending)) => {
+                    self.pass_result_to_dependents(&next.namespace, &ending, &mut work)?
+                }
                 _ => work.add(0),
             }
         }
-        self.early_work = work;
+        self.follow_ups.early_work = work;
         Ok(())
     }
 
-    /// Runs this entry's share of the follow-ups, and stores the rest.
-    pub(in crate::machine) fn follow_up(&mut self, meta: &mut Meta) -> Result<(), StoreError> {
-        let mut rest = self.follow_ups.split_off(self.passed_on);
-        self.follow_ups.retain(|early| !matches!(early.moves, Some(Moves::Dependents(_))));
-        self.follow_ups.append(&mut rest);
-        let mut work = Work::default();
+    /// Runs as many follow-ups as the entry's budget allows, and stores the rest.
+    pub(in crate::machine) fn run_follow_ups(&mut self, meta: &mut Meta) -> Result<(), StoreError> {
+        self.follow_ups.drop_early_results();
+        let mut work = FollowUpWork::default();
         while work.has_room() {
-            let Some(FollowUp { namespace, moves }) = self.next_follow_up(meta)? else { return Ok(()) };
+            let Some(FollowUp { namespace, moves }) = self.follow_ups.pop(self.partition.overlay, meta)? else {
+                return Ok(());
+            };
             let moves_before = work.moves;
             match moves.ok_or_else(|| corrupt("follow-up"))? {
-                Moves::Dependents(ending) => self.move_dependents(&namespace, &ending, &mut work)?,
-                Moves::Parent(id) => self.finish_parent(&namespace, &id, &mut work)?,
-                Moves::Key(name) => self.fill_slots(&namespace, &name, &mut work)?,
+                FollowUpMoves::Dependents(ending) => self.pass_result_to_dependents(&namespace, &ending, &mut work)?,
+                FollowUpMoves::Parent(id) => self.linker().finish_parent(&namespace, &id, &mut work)?,
+                FollowUpMoves::Key(name) => self.linker().fill_slots(&namespace, &name, &mut work)?,
             }
             // A follow-up that finds nothing to move has still read rows.
             work.moves = work.moves.max(moves_before + 1);
         }
-        for follow_up in self.follow_ups.drain(..) {
-            self.overlay.put(&keys::follow_up(meta.follow_ups_end), links::encode(&follow_up));
+        for follow_up in self.follow_ups.pending.drain(..) {
+            self.partition.overlay.put(&keys::follow_up(meta.follow_ups_end), links::encode(&follow_up));
             meta.follow_ups_end += 1;
         }
         Ok(())
-    }
-
-    fn next_follow_up(&mut self, meta: &mut Meta) -> Result<Option<FollowUp>, StoreError> {
-        if meta.follow_ups_end == 0 {
-            return Ok(self.follow_ups.pop_front());
-        }
-        let key = keys::follow_up(meta.follow_ups_start);
-        let stored = links::get(self.overlay, &key)?.ok_or_else(|| corrupt("follow-up"))?;
-        self.overlay.delete(&key);
-        meta.follow_ups_start += 1;
-        if meta.follow_ups_start >= meta.follow_ups_end {
-            (meta.follow_ups_start, meta.follow_ups_end) = (0, 0);
-        }
-        Ok(Some(stored))
     }
 }

@@ -1,76 +1,87 @@
-//! Links a replaced trigger to the triggers that have the ids of its parent and dependencies now.
+//! Renews the links of a replaced trigger. Links name triggers by id, and the id of its parent or of a dependency may
+//! belong to a new trigger by now.
 //!
-//! Nothing waits for a new trigger, so its links cannot make a cycle. A replaced one keeps its dependents and children,
-//! so each link that changes is checked.
+//! A new trigger cannot make a cycle, because nothing waits for it yet. A replaced one keeps its dependents and
+//! children, so each link that changes is checked for a cycle.
 
 use std::collections::BTreeSet;
 
 use crate::keys::IdHash;
-use crate::machine::{ApplyContext, Stop};
+use crate::machine::{CommandError, PartitionWriter, invalid};
 use crate::record::links::TriggerLinks;
-use crate::reply::Refusal;
-use crate::state::trigger_state::TriggerState;
 use crate::store::StoreError;
+
+use super::children::load_parent;
+use super::dependencies::{add_dependency, waiting_dependent};
+use super::{Linker, links_of};
 
 /// The most links that the search for a cycle follows.
 const SEARCH_LINKS_MAX: usize = 1_000;
 
-impl ApplyContext<'_, '_> {
-    /// Looks up the links again. A parent that accepts no children, and a result whose id is gone, stay as they are.
-    pub(super) fn rebind(&mut self, namespace: &str, id: &str, links: &mut TriggerLinks) -> Result<(), Stop> {
-        let parent = self.parent(namespace, &links.parent)?;
+impl Linker<'_, '_, '_> {
+    /// Looks up the parent and the dependencies again. The old link stays if the parent accepts no children, or if a
+    /// dependency has delivered its result and no longer exists.
+    pub(super) fn rebind(&mut self, namespace: &str, id: &str, links: &mut TriggerLinks) -> Result<(), CommandError> {
+        let parent = load_parent(self.partition, namespace, &links.parent)?;
         if parent.as_ref().is_some_and(|parent| !parent.has_child(links)) {
-            self.reject_cycle(namespace, "parent", &links.parent, id)?;
+            reject_cycle(self.partition, namespace, "parent", &links.parent, id)?;
             self.add_child(namespace, links)?;
         }
-        let registered = links.as_dependent(id);
-        links.relinked_generation = self.generation().number();
+        let old_registration = links.as_dependent(id);
+        links.relinked_generation = self.partition.generation().number();
         for mut dependency in std::mem::take(&mut links.dependencies) {
-            let other = self.open_links(namespace, &dependency.id)?;
-            let is_unchanged = dependency.is_awaited() && other.dependents.contains(&registered);
-            if !is_unchanged && other.waits_for_triggers() {
-                self.reject_cycle(namespace, "depends_on", id, &dependency.id)?;
+            let dependency_links = unfinished_links(self.partition, namespace, &dependency.id)?;
+            let is_unchanged = dependency.is_awaited() && dependency_links.dependents.contains(&old_registration);
+            if !is_unchanged && dependency_links.waits_for_triggers() {
+                reject_cycle(self.partition, namespace, "depends_on", id, &dependency.id)?;
             }
-            if dependency.is_awaited() || self.lookup(IdHash::of(namespace, &dependency.id))?.is_some() {
-                dependency = self.depend(namespace, id, links, parent.as_ref(), dependency.id)?;
+            if dependency.is_awaited() || self.partition.look_up(IdHash::of(namespace, &dependency.id))?.is_some() {
+                dependency = add_dependency(self.partition, namespace, id, links, parent.as_ref(), dependency.id)?;
             }
             links.dependencies.push(dependency);
         }
         Ok(())
     }
+}
 
-    /// Rejects a link by which `waiter` would wait for `awaited`, if that waits for `waiter` through any other links.
-    fn reject_cycle(&self, namespace: &str, field: &'static str, waiter: &str, awaited: &str) -> Result<(), Stop> {
-        let mut unvisited = vec![waiter.to_owned()];
-        let mut visited = BTreeSet::new();
-        let mut followed = 0;
-        while let Some(id) = unvisited.pop() {
-            if id == awaited || followed > SEARCH_LINKS_MAX {
-                let expected =
-                    "expected a link that cannot make a cycle; cancel this trigger, and restart the workflow";
-                return Err(Refusal::Invalid { field, expected }.into());
-            }
-            if !visited.insert(id.clone()) {
-                continue;
-            }
-            let links = self.open_links(namespace, &id)?;
-            let parent = self.parent(namespace, &links.parent)?.filter(|parent| parent.has_child(&links));
-            followed += links.dependents.len() + usize::from(parent.is_some());
-            unvisited.extend(parent.map(|parent| parent.id));
-            for dependent in &links.dependents {
-                unvisited.extend(self.waiting_for(namespace, &id, dependent)?.map(|(blocked, _)| blocked.id));
-            }
+/// Rejects a link by which `waiter` would wait for `awaited`, if that waits for `waiter` through any other links.
+fn reject_cycle(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    field: &'static str,
+    waiter: &str,
+    awaited: &str,
+) -> Result<(), CommandError> {
+    let mut unvisited = vec![waiter.to_owned()];
+    let mut visited = BTreeSet::new();
+    let mut links_followed = 0;
+    while let Some(id) = unvisited.pop() {
+        if id == awaited || links_followed > SEARCH_LINKS_MAX {
+            let expected = "expected a link that cannot make a cycle; cancel this trigger, and restart the workflow";
+            return Err(invalid(field, expected));
         }
-        Ok(())
+        if !visited.insert(id.clone()) {
+            continue;
+        }
+        let links = unfinished_links(partition, namespace, &id)?;
+        let parent = load_parent(partition, namespace, &links.parent)?.filter(|parent| parent.has_child(&links));
+        links_followed += links.dependents.len() + usize::from(parent.is_some());
+        unvisited.extend(parent.map(|parent| parent.id));
+        for dependent in &links.dependents {
+            unvisited.extend(waiting_dependent(partition, namespace, &id, dependent)?.map(|(blocked, _)| blocked.id));
+        }
     }
+    Ok(())
+}
 
-    /// Returns the links of a trigger. They are empty if it is unknown or has ended.
-    fn open_links(&self, namespace: &str, id: &str) -> Result<Box<TriggerLinks>, StoreError> {
-        match self.lookup(IdHash::of(namespace, id))? {
-            Some(found) if !matches!(found.state, TriggerState::Completed(_) | TriggerState::Ended) => {
-                Ok(self.links_of(&found.record)?.unwrap_or_default())
-            }
-            _ => Ok(Box::default()),
-        }
+/// Returns the links of a trigger. They are empty if it is unknown or has ended.
+fn unfinished_links(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    id: &str,
+) -> Result<Box<TriggerLinks>, StoreError> {
+    match partition.look_up(IdHash::of(namespace, id))? {
+        Some(lookup) if !lookup.state.has_ended() => Ok(links_of(partition, &lookup.record)?.unwrap_or_default()),
+        _ => Ok(Box::default()),
     }
 }

@@ -1,7 +1,8 @@
 //! The limits on the topics and namespaces of a partition.
 //!
-//! A topic number has 28 bits, so the keys are no limit. But every replica keeps all topics in memory, and lists, the
-//! sweep and the wheel visit each of them. So the total is limited, and every namespace has a reserve beyond it.
+//! Every replica keeps all topics in memory, and lists, the sweep and the wheel visit each of them. So their total is
+//! limited. To keep one namespace from locking out the others, each has a **reserve** of topics that it may create even
+//! when that total is reached.
 
 use crate::record::is_built_in;
 use crate::reply::Refusal;
@@ -29,26 +30,35 @@ pub(crate) fn topic_numbers_max(level: u32) -> u32 {
     if level >= LEVEL_0_4 { 1 << 19 } else { TOPICS_MAX }
 }
 
-/// Rejects a topic for which a caller's trigger would find no room, at feature level 4.
+/// The limits that apply to the creation of a topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TopicLimits {
+    /// For the triggers of callers.
+    Normal,
+    /// For the triggers of businesses, and for settings. A purchase must not fail because callers have used up their
+    /// topics.
+    Wide,
+}
+
+/// Rejects a new topic that a caller's trigger could not create at feature level 4.
 pub fn check_new_topic(topics: &Topics, namespace: &str, name: &str) -> Result<(), Refusal> {
-    check(topics, namespace, name, false)
+    check(topics, namespace, name, TopicLimits::Normal)
 }
 
 /// Rejects a new topic that would exceed a limit of feature level 4.
-///
-/// A purchase must not fail because callers have used up their topics. So the limits are wider for the topics of a
-/// business (`of_domain`), which include those that sellers choose for events. Settings use them too.
-pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, of_domain: bool) -> Result<(), Refusal> {
-    let (own, is_built_in) = (topics.used_by(namespace) as u32, is_built_in(name));
-    let namespaces_max = if of_domain || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };
-    if own == 0 && topics.namespaces() as u32 >= namespaces_max {
+pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicLimits) -> Result<(), Refusal> {
+    let is_wide = limits == TopicLimits::Wide;
+    let namespace_topics = topics.used_by(namespace) as u32;
+    let is_built_in = is_built_in(name);
+    let namespaces_max = if is_wide || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };
+    if namespace_topics == 0 && topics.namespaces() as u32 >= namespaces_max {
         return Err(Refusal::TooManyNamespaces { max: namespaces_max });
     }
-    let own_max = if of_domain { TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
-    if !is_built_in && own >= own_max {
-        return Err(Refusal::TooManyTopics { max: own_max });
+    let namespace_topics_max = if is_wide { TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
+    if !is_built_in && namespace_topics >= namespace_topics_max {
+        return Err(Refusal::TooManyTopics { max: namespace_topics_max });
     }
-    if !is_built_in && !of_domain && own >= TOPICS_RESERVED && topics.used() as u32 >= TOPICS_SHARED_MAX {
+    if !is_built_in && !is_wide && namespace_topics >= TOPICS_RESERVED && topics.used() as u32 >= TOPICS_SHARED_MAX {
         return Err(Refusal::TooManyTopics { max: TOPICS_SHARED_MAX });
     }
     Ok(())

@@ -6,160 +6,173 @@
 
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
+use crate::machine::{CommandError, PartitionWriter, TOPICS_PER_NAMESPACE_MAX, topic_numbers_max};
 use crate::read;
-use crate::record::{Lane, Topic, encode_topic_number};
+use crate::record::{LaneMarks, Topic, encode_topic_number};
 use crate::reply::{Effect, Refusal};
 use crate::store::StoreError;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use super::limits as topic_limits;
-use super::limits::TOPICS_MAX;
-use crate::machine::{ApplyContext, Stop, TOPICS_PER_NAMESPACE_MAX, topic_numbers_max};
+use super::limits::{TOPICS_MAX, TopicLimits};
+use super::settings::store_topic;
 
 /// Maximum number of idle topics checked for one new topic. Some may be in use again.
-const LOOKED_INTO_MAX: usize = 16;
+const IDLE_CANDIDATES_MAX: usize = 16;
 
-impl ApplyContext<'_, '_> {
-    /// Returns the topic with this name, creating it if necessary. With `of_domain`, the limit per namespace does not
-    /// apply, because the business domains need only a few topics.
-    pub(crate) fn topic_named(&mut self, namespace: &str, name: &str, of_domain: bool) -> Result<TopicId, Stop> {
-        let found = self.topics.find(namespace, name);
-        if let Some(topic) = found.filter(|topic| !topic.deleted) {
-            return Ok(topic.id);
-        }
-        let id = if self.level >= LEVEL_0_4 {
-            topic_limits::check(self.topics, namespace, name, of_domain)?;
-            if let Some(deleted) = found {
-                let topic = Topic { deleted: false, idle: false, ..deleted.clone() };
-                return Ok(self.rewrite_topic(topic));
-            }
-            self.free_number()?
-        } else {
-            self.number_below_level_0_4(namespace, of_domain)?
-        };
-        let (number, corrected) = (self.topics.len() as u32, self.level >= LEVEL_0_2);
-        let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
-        let mut settings = crate::record::default_settings();
-        if corrected && name == crate::record::SERIES_TOPIC {
-            // Every occurrence of a series has a timer, and ended timers are never read.
-            settings.retention_ms = 1_000;
-        }
-        let topic = Topic {
-            id,
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-            settings,
-            version: 0,
-            idle: false,
-            deleted: false,
-            namespace_paused,
-            share: None,
-            former_leases: Default::default(),
-            lanes: Default::default(),
-        };
-        if id.0 < number {
-            self.take_number(topic);
-        } else {
-            self.overlay.put(&keys::topic(id), topic.encode());
-            self.overlay.put(&keys::topic_name(namespace, name), encode_topic_number(id));
-            self.topics.create(topic);
-        }
-        if namespace_paused {
-            // Pause just before this command, so that the trigger that creates the topic does not fire either.
-            let generation = Generation::from_number(self.generation().number() - 1);
-            self.store_topic(id, Position { due: self.now, generation });
-        }
-        Ok(id)
+/// Returns the number of the topic with this name, creating the topic if necessary.
+pub(crate) fn find_or_create_topic(
+    partition: &mut PartitionWriter<'_, '_>,
+    namespace: &str,
+    name: &str,
+    limits: TopicLimits,
+) -> Result<TopicId, CommandError> {
+    let stored_topic = partition.topics.find(namespace, name);
+    if let Some(topic) = stored_topic.filter(|topic| !topic.deleted) {
+        return Ok(topic.id);
     }
-
-    /// Returns the number of a topic that is deleted and empty, or else an unused one.
-    fn free_number(&self) -> Result<TopicId, Refusal> {
-        let (number, max) = (self.topics.len() as u32, topic_numbers_max(self.level));
-        let has_deleted = self.topics.len() > self.topics.used();
-        let find = || self.topics.iter().find(|topic| topic.deleted && topic.idle).map(|topic| topic.id);
-        let reusable = has_deleted.then(find).flatten();
-        reusable.or((number < max).then_some(TopicId(number))).ok_or(Refusal::TooManyTopics { max })
+    let id = if partition.level >= LEVEL_0_4 {
+        topic_limits::check(partition.topics, namespace, name, limits)?;
+        if let Some(deleted) = stored_topic {
+            let topic = Topic { deleted: false, idle: false, ..deleted.clone() };
+            return Ok(rewrite_topic(partition, topic));
+        }
+        find_free_number(partition)?
+    } else {
+        find_legacy_number(partition, namespace, limits)?
+    };
+    let next_unused = partition.topics.len() as u32;
+    let has_level_2_rules = partition.level >= LEVEL_0_2;
+    let namespace_paused = has_level_2_rules && read::paused_namespace(partition.overlay, namespace, name)?.is_some();
+    let mut settings = crate::record::default_settings();
+    if has_level_2_rules && name == crate::record::SERIES_TOPIC {
+        // Every occurrence of a series has a timer, and ended timers are never read.
+        settings.retention_ms = 1_000;
     }
+    let topic = Topic {
+        id,
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        settings,
+        version: 0,
+        idle: false,
+        deleted: false,
+        namespace_paused,
+        share: None,
+        former_leases: Default::default(),
+        lanes: Default::default(),
+    };
+    if id.0 < next_unused {
+        reuse_number(partition, topic);
+    } else {
+        partition.overlay.put(&keys::topic(id), topic.encode());
+        partition.overlay.put(&keys::topic_name(namespace, name), encode_topic_number(id));
+        partition.topics.create(topic);
+    }
+    if namespace_paused {
+        // Pause just before this command, so that the trigger that creates the topic does not fire either.
+        let generation = Generation::from_number(partition.generation().number() - 1);
+        store_topic(partition, id, Position { due: partition.now, generation });
+    }
+    Ok(id)
+}
 
-    /// Returns an unused number, or at a limit that of an empty topic.
-    fn number_below_level_0_4(&self, namespace: &str, of_domain: bool) -> Result<TopicId, Stop> {
-        let number = self.topics.len() as u32;
-        let corrected = self.level >= LEVEL_0_2;
-        let tenant_full = self.topics.len_of(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize && !of_domain;
-        match (corrected && tenant_full, number >= TOPICS_MAX) {
-            (false, false) => Ok(TopicId(number)),
-            (false, true) if !corrected => Err(Refusal::TooManyTopics { max: TOPICS_MAX }.into()),
-            (of_tenant, _) => {
-                let max = if of_tenant { TOPICS_PER_NAMESPACE_MAX } else { TOPICS_MAX };
-                let found = self.empty_topic(of_tenant.then_some(namespace))?;
-                Ok(found.ok_or(Refusal::TooManyTopics { max })?)
-            }
+/// Returns the number of a topic that is deleted and empty, or else an unused one.
+fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refusal> {
+    let next_unused = partition.topics.len() as u32;
+    let max = topic_numbers_max(partition.level);
+    let has_deleted = partition.topics.len() > partition.topics.used();
+    let find = || partition.topics.iter().find(|topic| topic.deleted && topic.idle).map(|topic| topic.id);
+    let reusable = has_deleted.then(find).flatten();
+    reusable.or((next_unused < max).then_some(TopicId(next_unused))).ok_or(Refusal::TooManyTopics { max })
+}
+
+/// Chooses a number by the rules below feature level 4: an unused one, or at a limit that of an empty topic.
+fn find_legacy_number(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: &str,
+    limits: TopicLimits,
+) -> Result<TopicId, CommandError> {
+    let next_unused = partition.topics.len() as u32;
+    let has_level_2_rules = partition.level >= LEVEL_0_2;
+    let is_namespace_full = partition.topics.len_in_namespace(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
+    if has_level_2_rules && is_namespace_full && limits == TopicLimits::Normal {
+        return Ok(find_empty_topic(partition, Some(namespace))?
+            .ok_or(Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX })?);
+    }
+    if next_unused < TOPICS_MAX {
+        return Ok(TopicId(next_unused));
+    }
+    let reusable = if has_level_2_rules { find_empty_topic(partition, None)? } else { None };
+    Ok(reusable.ok_or(Refusal::TooManyTopics { max: TOPICS_MAX })?)
+}
+
+/// Writes a topic whose flags have changed, and returns its number.
+fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> TopicId {
+    let id = topic.id;
+    partition.overlay.put(&keys::topic(id), topic.encode());
+    partition.topics.replace(topic);
+    partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
+    id
+}
+
+/// Updates a topic's idle flag, if topic numbers may become scarce. Returns the number of seeks used.
+pub(crate) fn update_idle_flag(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -> Result<usize, StoreError> {
+    let Some(topic) = partition.topics.topic(id) else { return Ok(0) };
+    let half = |max: u32| max as usize / 2;
+    let are_numbers_scarce = partition.topics.len() >= half(TOPICS_MAX)
+        || partition.topics.len_in_namespace(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
+    // A topic with explicit settings is kept even if it is empty.
+    if partition.level < LEVEL_0_2 || !are_numbers_scarce || topic.has_settings() {
+        return Ok(0);
+    }
+    let idle = read::is_topic_empty(partition.overlay, id, partition.now)?;
+    let deleted = topic.deleted || idle && partition.level >= LEVEL_0_4;
+    if (idle, deleted) != (topic.idle, topic.deleted) {
+        let topic = Topic { idle, deleted, ..topic.clone() };
+        rewrite_topic(partition, topic);
+    }
+    // The check has searched the trigger rows, the history and the runs.
+    Ok(3)
+}
+
+/// Finds an empty topic, in this namespace if one is given.
+fn find_empty_topic(
+    partition: &PartitionWriter<'_, '_>,
+    namespace: Option<&str>,
+) -> Result<Option<TopicId>, StoreError> {
+    let is_in_namespace = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
+    let idle = partition.topics.iter().filter(|topic| topic.idle && !topic.has_settings()).filter(is_in_namespace);
+    for topic in idle.take(IDLE_CANDIDATES_MAX) {
+        if read::is_topic_empty(partition.overlay, topic.id, partition.now)? {
+            return Ok(Some(topic.id));
         }
     }
+    Ok(None)
+}
 
-    /// Writes a topic whose flags have changed, and returns its number.
-    fn rewrite_topic(&mut self, topic: Topic) -> TopicId {
-        let id = topic.id;
-        self.overlay.put(&keys::topic(id), topic.encode());
-        self.topics.replace(topic);
-        self.effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
-        id
+/// Creates a topic with the number of an empty one. Its lanes continue after the old positions. So old id rows that
+/// still refer to these lanes lie before the marks, and are invisible.
+fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
+    let id = topic.id;
+    if let Some(old) = partition.topics.topic(id) {
+        partition.overlay.delete(&keys::topic_name(&old.namespace, &old.name));
+        topic.lanes = old.lanes;
     }
-
-    /// Updates a topic's idle flag, if topic numbers may become scarce. Returns the number of seeks used.
-    pub(crate) fn note_idle(&mut self, id: TopicId) -> Result<usize, StoreError> {
-        let Some(topic) = self.topics.topic(id) else { return Ok(0) };
-        let half = |max: u32| max as usize / 2;
-        let scarce = self.topics.len() >= half(TOPICS_MAX)
-            || self.topics.len_of(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
-        // A topic with explicit settings is kept even if it is empty.
-        if self.level < LEVEL_0_2 || !scarce || topic.has_settings() {
-            return Ok(0);
-        }
-        let idle = read::is_topic_empty(self.overlay, id, self.now)?;
-        let deleted = topic.deleted || idle && self.level >= LEVEL_0_4;
-        if (idle, deleted) != (topic.idle, topic.deleted) {
-            let topic = Topic { idle, deleted, ..topic.clone() };
-            self.rewrite_topic(topic);
-        }
-        Ok(3)
-    }
-
-    /// Finds an empty topic, in this namespace if one is given.
-    fn empty_topic(&self, namespace: Option<&str>) -> Result<Option<TopicId>, StoreError> {
-        let of_tenant = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
-        let idle = self.topics.iter().filter(|topic| topic.idle && !topic.has_settings()).filter(of_tenant);
-        for topic in idle.take(LOOKED_INTO_MAX) {
-            if read::is_topic_empty(self.overlay, topic.id, self.now)? {
-                return Ok(Some(topic.id));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Creates a topic with the number of an empty one. Its lanes continue after the old positions. So old id rows that
-    /// still refer to these lanes lie before the marks, and are invisible.
-    fn take_number(&mut self, mut topic: Topic) {
-        let id = topic.id;
-        if let Some(old) = self.topics.topic(id) {
-            self.overlay.delete(&keys::topic_name(&old.namespace, &old.name));
-            topic.lanes = old.lanes;
-        }
-        self.overlay.put(&keys::topic(id), topic.encode());
-        self.overlay.put(&keys::topic_name(&topic.namespace, &topic.name), encode_topic_number(id));
-        self.topics.replace(topic);
-        let here = self.here();
-        for class in Class::ALL {
-            let lane = LaneId::new(id, class);
-            self.overlay.delete(&keys::live(lane));
-            self.overlay.delete(&keys::done(lane));
-            if class.is_first_attempt() {
-                self.overlay.delete_range(&keys::run_from(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
-                self.set_lane(lane, Lane { floor: here, forgotten: here, released: None });
-            } else if self.topics.lane(lane).released.is_some() {
-                // The namespace of the old topic is paused.
-                self.set_lane(lane, Lane { released: None, ..self.topics.lane(lane) });
-            }
+    partition.overlay.put(&keys::topic(id), topic.encode());
+    partition.overlay.put(&keys::topic_name(&topic.namespace, &topic.name), encode_topic_number(id));
+    partition.topics.replace(topic);
+    let start = partition.current_position();
+    for class in Class::ALL {
+        let lane = LaneId::new(id, class);
+        partition.overlay.delete(&keys::unfinished_counter(lane));
+        partition.overlay.delete(&keys::completions_counter(lane));
+        if class.is_first_attempt() {
+            partition.overlay.delete_range(&keys::run_from(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
+            partition.set_marks(lane, LaneMarks { floor: start, forgotten: start, released: None });
+        } else if partition.topics.lane(lane).released.is_some() {
+            // The namespace of the old topic is paused.
+            partition.set_marks(lane, LaneMarks { released: None, ..partition.topics.lane(lane) });
         }
     }
 }

@@ -1,37 +1,39 @@
-//! Stores this partition's share of a topic's limits.
+//! Stores this partition's share of a topic's concurrency and rate limits. [`crate::shares`] explains how shares move.
 
 use crate::command::{Part, SetShare, Share, TopicSettings};
 use crate::keys;
 use crate::lane::{Class, LaneId, TopicId};
+use crate::machine::{CommandError, PartitionWriter};
 use crate::record::Topic;
 use crate::reply::{Effect, Refusal, Reply};
 use crate::time::Timestamp;
 
-use crate::machine::{ApplyContext, Stop};
-
-impl ApplyContext<'_, '_> {
-    pub(crate) fn set_share(&mut self, SetShare { topic, share }: SetShare) -> Result<Reply, Stop> {
-        let id = TopicId(topic);
-        let configured = self.topics.topic(id).filter(|topic| topic.version > 0);
-        let topic = configured.ok_or(Refusal::Invalid { field: "topic", expected: "a topic with settings" })?;
-        let found = topic.share.as_ref().map_or(0, |stored| stored.revision);
-        if share.revision.checked_sub(1) != Some(found) {
-            return Err(Refusal::VersionMismatch { expected: share.revision.saturating_sub(1), found }.into());
-        }
-        self.topics.change(id, |topic| topic.share = Some(Box::new(share)));
-        if let Some(topic) = self.topics.topic(id) {
-            self.overlay.put(&keys::topic(id), topic.encode());
-        }
-        self.effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
-        Ok(Reply::Done)
+pub(crate) fn set_share(
+    partition: &mut PartitionWriter<'_, '_>,
+    SetShare { topic, share }: SetShare,
+) -> Result<Reply, CommandError> {
+    let id = TopicId(topic);
+    let configured = partition.topics.topic(id).filter(|topic| topic.version > 0);
+    let topic = configured.ok_or(Refusal::Invalid { field: "topic", expected: "a topic with settings" })?;
+    let stored_revision = topic.share.as_ref().map_or(0, |stored| stored.revision);
+    if share.revision.checked_sub(1) != Some(stored_revision) {
+        return Err(
+            Refusal::VersionMismatch { expected: share.revision.saturating_sub(1), found: stored_revision }.into()
+        );
     }
+    partition.topics.change(id, |topic| topic.share = Some(Box::new(share)));
+    if let Some(topic) = partition.topics.topic(id) {
+        partition.overlay.put(&keys::topic(id), topic.encode());
+    }
+    partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
+    Ok(Reply::Done)
 }
 
 /// Adapts a topic's share to the settings that are about to replace its own.
 ///
 /// A limit that is new or lower takes effect at once: the partition may use none of it until the coordinator has
 /// divided it again.
-pub(crate) fn adapt(topic: &mut Topic, new: &TopicSettings, now: Timestamp) {
+pub(crate) fn adapt_to_settings(topic: &mut Topic, new: &TopicSettings, now: Timestamp) {
     if topic.share.is_none() && new.concurrency_total == 0 && new.rate_per_second_total == 0 {
         return;
     }

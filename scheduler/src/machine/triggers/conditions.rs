@@ -1,4 +1,7 @@
 //! Schedule with a condition: keep, replace or restart the trigger that has the id.
+//!
+//! A **replacement** takes the place of a trigger that has not fired. A **restart** also takes the id of one that has
+//! ended or is a dead letter.
 
 use std::mem::take;
 
@@ -7,96 +10,128 @@ use bytes::Bytes;
 use crate::command::{IfExists, Schedule};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
-use crate::record::{Remembered, StoredReceipt};
-use crate::reply::{Refusal, Reply};
+use crate::machine::campaigns::CampaignCount;
+use crate::machine::idempotency::RequestKind;
+use crate::machine::links::strict_dead_letter_links;
+use crate::machine::topics::limits::TopicLimits;
+use crate::machine::topics::numbers::find_or_create_topic;
+use crate::machine::writer::{IdLookup, save_first_version};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid};
+use crate::record::{PastRequest, StoredReceipt};
+use crate::reply::Reply;
 use crate::state::trigger_state::{TriggerState, scheduled_receipt};
 use crate::upgrade::LEVEL_0_3;
 
-use crate::machine::campaigns::Count;
-use crate::machine::context::{Found, keep_origin};
-use crate::machine::idempotency::RequestKind;
-use crate::machine::{ApplyContext, Stop, check};
+use super::schedule::{build_trigger, resolve_due};
+use super::target::require_unfired;
 
 impl ApplyContext<'_, '_> {
     /// Creates a trigger, or applies `if_exists` to the existing one.
-    pub(crate) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
-        match (IfExists::try_from(command.if_exists), found) {
-            (Ok(IfExists::Replace), found) => self.create_or_replace(found, command, hash),
-            (Ok(IfExists::Restart), found) if self.level >= LEVEL_0_3 => self.create_or_replace(found, command, hash),
-            (Ok(IfExists::Keep), Some(found)) => self.keep(&found, &command),
-            (Ok(IfExists::Keep | IfExists::Same), found) => self.create_or_replay(found, command, hash, false),
-            (Ok(IfExists::Restart) | Err(_), _) => {
-                Err(Refusal::Invalid { field: "if_exists", expected: "same, keep or replace" }.into())
+    pub(crate) fn schedule_with_condition(
+        &mut self,
+        lookup: Option<IdLookup>,
+        command: Schedule,
+        hash: IdHash,
+    ) -> Result<Reply, CommandError> {
+        match (IfExists::try_from(command.if_exists), lookup) {
+            (Ok(IfExists::Replace), lookup) => self.create_or_replace(lookup, command, hash),
+            (Ok(IfExists::Restart), lookup) if self.partition.level >= LEVEL_0_3 => {
+                self.create_or_replace(lookup, command, hash)
             }
+            (Ok(IfExists::Keep), Some(lookup)) => keep_existing(self.partition, &lookup, &command),
+            (Ok(IfExists::Keep | IfExists::Same), lookup) => {
+                self.create_or_replay(lookup, command, hash, TopicLimits::Normal)
+            }
+            (Ok(IfExists::Restart) | Err(_), _) => Err(invalid("if_exists", "same, keep or replace")),
         }
     }
 
     /// Replaces a trigger that has not fired. It never creates one.
-    pub(crate) fn replace(&mut self, command: Schedule) -> Result<Reply, Stop> {
-        let found = self.find(&command.namespace, &command.id)?;
-        self.replace_found(found, command)
+    pub(crate) fn replace(&mut self, command: Schedule) -> Result<Reply, CommandError> {
+        let lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
+        self.replace_existing(lookup, command)
     }
 
-    fn keep(&self, found: &Found, command: &Schedule) -> Result<Reply, Stop> {
-        check::schedule(command, self.level)?;
-        let local = match found.state {
-            TriggerState::Completed(_) | TriggerState::Ended => None,
-            _ => self.row(&found.record)?.1.local,
+    fn create_or_replace(
+        &mut self,
+        lookup: Option<IdLookup>,
+        mut command: Schedule,
+        hash: IdHash,
+    ) -> Result<Reply, CommandError> {
+        let request = take(&mut command.request);
+        let fingerprint = command.fingerprint;
+        self.requests.validate(&request)?;
+        let reply = match lookup {
+            Some(lookup) => {
+                match self.requests.first_reply(&lookup.record, &request, RequestKind::Replace, fingerprint)? {
+                    Some(first_reply) => return Ok(first_reply.into_schedule_reply(command.local)),
+                    None => self.replace_existing(lookup, command)?,
+                }
+            }
+            None => self.create_or_replay(None, command, hash, TopicLimits::Normal)?,
         };
-        let replayed = found.record.fingerprint == command.fingerprint;
-        Ok(Reply::Existed { receipt: self.receipt(found)?, replayed, local })
-    }
-
-    fn create_or_replace(&mut self, found: Option<Found>, mut command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
-        let (request, fingerprint) = (take(&mut command.request), command.fingerprint);
-        self.check_request(&request)?;
-        let reply = match found {
-            Some(found) => match self.recall_content(&found.record, &request, RequestKind::Replace, fingerprint)? {
-                Some(first) => return Ok(first.scheduled_again(command.local)),
-                None => self.replace_found(found, command)?,
-            },
-            None => self.create_or_replay(None, command, hash, false)?,
-        };
-        self.remember_content(hash, &request, RequestKind::Replace, fingerprint, &reply)?;
+        self.remember_reply(hash, &request, RequestKind::Replace, fingerprint, &reply)?;
         Ok(reply)
     }
 
     /// Writes the replacement. The id keeps the fingerprint and reply of its first request, because a duplicate of that
     /// request may still arrive.
-    fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
-        let (class, when) = check::schedule(&command, self.level)?;
-        let has_ended = matches!(found.state, TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended);
-        let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_0_3;
-        let hash = found.hash;
-        let slot_holder = self.strict_dead_letter(&found)?;
-        let mut record = if restarts { self.retire(&command.id, found)? } else { self.waiting(found)?.record };
-        let due = self.resolve(when)?;
-        let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);
-        let mut trigger = self.content(&mut command, &due, record.created);
-        trigger.links = if restarts {
-            self.link(&mut command, &trigger.payload)?
+    fn replace_existing(&mut self, lookup: IdLookup, mut command: Schedule) -> Result<Reply, CommandError> {
+        let (class, when) = check::schedule(&command, self.partition.level)?;
+        let has_ended = lookup.state.has_ended_or_is_dead();
+        let is_restart = has_ended && command.if_exists() == IfExists::Restart && self.partition.level >= LEVEL_0_3;
+        let hash = lookup.hash;
+        let dead_letter_links = strict_dead_letter_links(self.partition, &lookup)?;
+        let mut record = if is_restart {
+            self.free_id_for_restart(&command.id, lookup)?
         } else {
-            self.relink(&record, &mut command, &trigger.payload, due.due)?
+            require_unfired(self.partition, lookup)?.record
         };
-        if let (Some(old), Some(links)) = (slot_holder, &mut trigger.links) {
-            self.inherit_slot(&command, &old, links, due.due)?;
+        let due = resolve_due(self.partition.now, when)?;
+        let topic = find_or_create_topic(self.partition, &command.namespace, &command.topic, TopicLimits::Normal)?;
+        let lane = LaneId::new(topic, class);
+        let mut trigger = build_trigger(self.partition, &mut command, &due, record.created);
+        trigger.links = if is_restart {
+            self.linker().link(&mut command, &trigger.payload)?
+        } else {
+            self.linker().relink(&record, &mut command, &trigger.payload, due.time)?
+        };
+        if let (Some(old), Some(links)) = (dead_letter_links, &mut trigger.links) {
+            self.linker().inherit_slot(&command, &old, links, due.time)?;
         }
-        trigger.moved_plus_one = self.now.as_millis() + 1;
-        let receipt = scheduled_receipt(Position { due: due.due, generation: self.generation() }, &trigger);
+        trigger.moved_plus_one = self.partition.now.as_millis() + 1;
+        let receipt = scheduled_receipt(Position { due: due.time, generation: self.partition.generation() }, &trigger);
 
-        let before = record.position;
-        keep_origin(&mut record, before.due);
-        record.tail.replacement = (command.fingerprint != record.fingerprint).then(|| {
-            let (fingerprint, receipt) = (command.fingerprint, Some(StoredReceipt::from(&receipt)));
-            Box::new(Remembered { fingerprint, receipt, ..Remembered::default() })
+        let old_position = record.position;
+        save_first_version(&mut record, old_position.due);
+        record.extras.replacement = (command.fingerprint != record.fingerprint).then(|| {
+            Box::new(PastRequest {
+                fingerprint: command.fingerprint,
+                receipt: Some(StoredReceipt::from(&receipt)),
+                ..PastRequest::default()
+            })
         });
-        if !restarts {
-            self.recount_stored(&record, None)?;
-            self.remove_row(record.lane, before);
+        if !is_restart {
+            self.campaigns.move_stored_trigger(self.partition, &record, None)?;
+            self.partition.remove_row(record.lane, old_position);
         }
-        self.recount(lane, &trigger, None, Count::Waiting);
-        self.new_version(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
-        self.changed(&command.namespace, &command.id);
+        self.campaigns.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
+        self.partition.notify_watchers(&command.namespace, &command.id);
         Ok(Reply::Existed { receipt, replayed: false, local: command.local })
     }
+}
+
+fn keep_existing(
+    partition: &PartitionWriter<'_, '_>,
+    lookup: &IdLookup,
+    command: &Schedule,
+) -> Result<Reply, CommandError> {
+    check::schedule(command, partition.level)?;
+    let local = match lookup.state {
+        TriggerState::Completed(_) | TriggerState::Ended => None,
+        _ => partition.read_trigger(&lookup.record)?.1.local,
+    };
+    let replayed = lookup.record.fingerprint == command.fingerprint;
+    Ok(Reply::Existed { receipt: partition.receipt(lookup)?, replayed, local })
 }

@@ -1,24 +1,22 @@
 //! Requeue and Drop: an operator's two ways to resolve a dead letter.
 
-use bytes::Bytes;
-
 use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
+use crate::machine::campaigns::CampaignCount;
+use crate::machine::idempotency::RequestKind;
+use crate::machine::writer::IdLookup;
+use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::{History, Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::upgrade::LEVEL_0_3;
 
-use super::cancel::expect;
-use super::schedule::Due;
-use crate::machine::campaigns::Count;
-use crate::machine::context::Found;
-use crate::machine::idempotency::RequestKind;
-use crate::machine::{ApplyContext, Stop};
+use super::schedule::ResolvedDue;
+use super::target::Precheck;
 
 /// A dead letter and the contents of its row.
 struct DeadLetter {
-    found: Found,
+    lookup: IdLookup,
     id: String,
     trigger: Trigger,
     progress: Progress,
@@ -28,86 +26,71 @@ struct DeadLetter {
 
 impl ApplyContext<'_, '_> {
     /// Requeues a dead letter as a new generation that is due now, with its attempt count reset.
-    pub(crate) fn requeue(&mut self, command: Requeue) -> Result<Reply, Stop> {
-        let letter = match self.dead_letter(
-            &command.namespace,
-            &command.id,
-            command.expected_generation,
-            &command.request,
-            RequestKind::Requeue,
-        )? {
-            Ok(letter) => letter,
-            Err(answered) => return Ok(Reply::Moved(answered)),
+    pub(crate) fn requeue(&mut self, command: Requeue) -> Result<Reply, CommandError> {
+        let Requeue { namespace, id, expected_generation, request } = command;
+        let letter = match self.find_target(&namespace, &id, expected_generation, &request, RequestKind::Requeue)? {
+            Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
+            Precheck::Answer(first_receipt) => return Ok(Reply::Moved(first_receipt)),
         };
-        let DeadLetter { found, id, mut trigger, lane, .. } = letter;
+        let DeadLetter { lookup, id, mut trigger, lane, .. } = letter;
         trigger.local = None;
-        if self.level >= LEVEL_0_3 && trigger.key_generation == 0 {
-            trigger.key_generation = found.record.position.generation.number();
+        // The work is the same, so receivers must see the same idempotency key as before.
+        if self.partition.level >= LEVEL_0_3 && trigger.key_generation == 0 {
+            trigger.key_generation = lookup.record.position.generation.number();
         }
         if let Some(links) = &mut trigger.links {
-            self.requeue_links(lane, links)?;
+            self.linker().record_requeue(lane, links)?;
         }
-        self.recount(lane, &trigger, Some(Count::Dead), Count::Waiting);
-        self.remove_row(found.record.lane, found.record.position);
-        let due = Due { due: self.now, requested_plus_one: 0 };
-        let receipt = self.new_version(
-            found.hash,
+        self.campaigns.move_trigger(
+            self.partition.cache,
+            lane,
+            &trigger,
+            Some(CampaignCount::Dead),
+            CampaignCount::Waiting,
+        );
+        self.partition.remove_row(lookup.record.lane, lookup.record.position);
+        let due = ResolvedDue { time: self.partition.now, requested_plus_one: 0 };
+        let receipt = self.write_new_generation(
+            lookup.hash,
             &id,
-            found.record,
+            lookup.record,
             trigger,
             lane,
             due,
-            &command.request,
+            &request,
             RequestKind::Requeue,
         )?;
-        self.changed(&command.namespace, &id);
+        self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Moved(receipt))
     }
 
     /// Removes a dead letter from the list of dead letters, and keeps it for its retention. Its outcome stays
     /// dead-lettered, because a trigger that has fired is never reported as cancelled.
-    pub(crate) fn drop_dead(&mut self, command: Drop) -> Result<Reply, Stop> {
-        let letter = match self.dead_letter(
-            &command.namespace,
-            &command.id,
-            command.expected_generation,
-            &command.request,
-            RequestKind::Drop,
-        )? {
-            Ok(letter) => letter,
-            Err(answered) => return Ok(Reply::Ended(answered)),
+    pub(crate) fn drop_dead_letter(&mut self, command: Drop) -> Result<Reply, CommandError> {
+        let Drop { namespace, id, expected_generation, request } = command;
+        let letter = match self.find_target(&namespace, &id, expected_generation, &request, RequestKind::Drop)? {
+            Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
+            Precheck::Answer(first_receipt) => return Ok(Reply::Ended(first_receipt)),
         };
-        let DeadLetter { found, id, progress, lane, .. } = letter;
-        let mut record = found.record;
-        let died = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
-        let receipt = Receipt { log_index: self.index, decided: self.now, ..died };
-        self.remember(&mut record.tail, &command.request, RequestKind::Drop, &receipt);
-        self.end(found.hash, &id, record, lane, &receipt, History::default())?;
-        self.changed(&command.namespace, &id);
+        let DeadLetter { lookup, id, progress, lane, .. } = letter;
+        let mut record = lookup.record;
+        let failure_receipt = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
+        let receipt = Receipt { log_index: self.partition.index, decided: self.partition.now, ..failure_receipt };
+        self.requests.remember(&mut record.extras, &request, RequestKind::Drop, &receipt);
+        self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
+        self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }
+}
 
-    fn dead_letter(
-        &self,
-        namespace: &str,
-        id: &str,
-        expected_generation: u64,
-        request: &Bytes,
-        kind: RequestKind,
-    ) -> Result<Result<DeadLetter, Receipt>, Stop> {
-        self.check_request(request)?;
-        let found = self.find(namespace, id)?;
-        if let Some(answered) = self.recall(&found.record, request, kind)? {
-            return Ok(Err(answered));
-        }
-        expect(&found.record, expected_generation)?;
-        if !matches!(found.state, TriggerState::Dead) {
-            return Err(Refusal::NotDeadLettered(self.receipt(&found)?).into());
-        }
-        let (id, trigger) = self.row(&found.record)?;
-        let progress = trigger_state::progress(&trigger)?.clone();
-        let class = Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?;
-        let lane = LaneId::new(found.record.lane.topic(), class);
-        Ok(Ok(DeadLetter { found, id, trigger, progress, lane }))
+/// Reads the row of a dead letter. Rejects the command if the trigger is in another state.
+fn load_dead_letter(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Result<DeadLetter, CommandError> {
+    if !matches!(lookup.state, TriggerState::Dead) {
+        return Err(Refusal::NotDeadLettered(partition.receipt(&lookup)?).into());
     }
+    let (id, trigger) = partition.read_trigger(&lookup.record)?;
+    let progress = trigger_state::progress(&trigger)?.clone();
+    let class = Class::from_priority(progress.class).ok_or_else(|| corrupt("trigger"))?;
+    let lane = LaneId::new(lookup.record.lane.topic(), class);
+    Ok(DeadLetter { lookup, id, trigger, progress, lane })
 }

@@ -10,21 +10,22 @@ use prost::encoding::{WireType, decode_varint, encoded_len_varint};
 use crate::command::{RetryPolicy, When};
 use crate::keys::IdHash;
 use crate::lane::{Class, LaneId, Position};
+use crate::machine::campaigns::CampaignCount;
+use crate::machine::{ApplyContext, check};
 use crate::planted::{self, Bug};
-use crate::record::{Trigger, begin_trigger, campaign};
+use crate::record::{Trigger, campaign, encode_row_prefix};
 use crate::reply::Reply;
 use crate::state::trigger_state::scheduled_receipt;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
-use crate::machine::campaigns::Count;
-use crate::machine::{ApplyContext, check};
+use super::schedule::{new_id_record, resolve_due};
 
 /// The difference between the encoded field keys: shard key, payload and labels are fields 4 to 6 of a command, and
 /// fields 1 to 3 of a row.
-const COMMAND_TO_ROW: u8 = 3 << 3;
+const FIELD_KEY_SHIFT: u8 = 3 << 3;
 
 /// A valid Schedule without a local time, late policy, condition or link, encoded exactly as prost encodes it.
-pub(crate) struct Plain<'a> {
+pub(crate) struct SimpleSchedule<'a> {
     pub hash: IdHash,
     namespace: &'a str,
     id: &'a str,
@@ -40,53 +41,73 @@ pub(crate) struct Plain<'a> {
     when: When,
 }
 
-impl<'a> Plain<'a> {
+impl<'a> SimpleSchedule<'a> {
     /// Parses an encoded [`Command`](crate::command::Command). Returns `None` if it needs the general path.
-    pub fn parse(command: &'a [u8]) -> Option<Plain<'a>> {
-        let mut outer = Fields(command);
-        let mut fields = Fields(outer.bytes(1)?);
-        let (namespace, id, topic) = (fields.text(1)?, fields.text(2)?, fields.text(3)?);
-        let before = fields.0;
+    pub fn parse(command: &'a [u8]) -> Option<SimpleSchedule<'a>> {
+        // The numbers are the field tags of `Command`, `Schedule` and `Label`.
+        let mut outer = FieldParser(command);
+        let mut fields = FieldParser(outer.bytes(1)?);
+        let namespace = fields.text(1)?;
+        let id = fields.text(2)?;
+        let topic = fields.text(3)?;
+        let content_start = fields.0;
         let shard_key = fields.text(4).unwrap_or_default();
         let payload = fields.bytes(5).unwrap_or_default();
-        let (mut labels, mut last_key, mut campaign) = (0, "", "");
+        let mut label_count = 0;
+        let mut last_key = "";
+        let mut campaign = "";
         while let Some(label) = fields.bytes(6) {
-            let mut label = Fields(label);
-            let (key, value) = (label.text(1)?, label.text(2).unwrap_or_default());
+            let mut label = FieldParser(label);
+            let key = label.text(1)?;
+            let value = label.text(2).unwrap_or_default();
             (label.0.is_empty() && key > last_key && check::is_label(key, value)).then_some(())?;
-            (labels, last_key) = (labels + 1, key);
+            label_count += 1;
+            last_key = key;
             if key == campaign::LABEL {
                 campaign = value;
             }
         }
-        let content = &before[..before.len() - fields.0.len()];
-        let class = Class::first_attempt(fields.number(7).unwrap_or(0).try_into().ok()?)?;
+        let content = &content_start[..content_start.len() - fields.0.len()];
+        let class = Class::from_priority(fields.varint(7).unwrap_or(0).try_into().ok()?)?;
         let retry = fields.bytes(8).map(RetryPolicy::decode).transpose().ok()?;
-        let fingerprint = fields.fixed(10).unwrap_or(0);
+        let fingerprint = fields.fixed64(10).unwrap_or(0);
         let traceparent = fields.text(14).unwrap_or_default();
-        let when = fields.number(20).map(When::At).or_else(|| fields.number(21).map(When::After))?;
-        let is_plain = outer.0.is_empty() && fields.0.is_empty() && !planted::is(Bug::UnstableOrder);
+        let when = fields.varint(20).map(When::At).or_else(|| fields.varint(21).map(When::After))?;
+        let is_simple = outer.0.is_empty() && fields.0.is_empty() && !planted::is(Bug::UnstableOrder);
         let is_valid = check::names(namespace, id, topic).is_ok()
-            && check::sizes(shard_key, payload.len(), labels).is_ok()
+            && check::sizes(shard_key, payload.len(), label_count).is_ok()
             && check::traceparent(traceparent).is_ok()
             && retry.is_none_or(|policy| check::retry(&policy, true).is_ok());
-        (is_plain && is_valid).then(|| {
+        (is_simple && is_valid).then(|| {
             let hash = IdHash::of(namespace, id);
-            Plain { hash, namespace, id, topic, content, campaign, class, retry, fingerprint, traceparent, when }
+            SimpleSchedule {
+                hash,
+                namespace,
+                id,
+                topic,
+                content,
+                campaign,
+                class,
+                retry,
+                fingerprint,
+                traceparent,
+                when,
+            }
         })
     }
 
-    /// Returns the value of the trigger's row. `rest` has the fields that follow the labels.
-    fn row(&self, rest: &Trigger) -> Vec<u8> {
-        let mut row = begin_trigger(self.id, self.content.len() + rest.encoded_len());
-        let mut at = row.len();
+    /// Returns the value of the trigger's row. `other_fields` has the fields that follow the labels.
+    fn encode_row(&self, other_fields: &Trigger) -> Vec<u8> {
+        let mut row = encode_row_prefix(self.id, self.content.len() + other_fields.encoded_len());
+        let mut offset = row.len();
         row.extend_from_slice(self.content);
-        while let Some(mut field) = row.get(at + 1..) {
+        // Renumber the copied fields. Each has a key of one byte, a length and its content.
+        while let Some(mut field) = row.get(offset + 1..) {
             let length = decode_varint(&mut field).expect("it was parsed");
-            row[at] -= COMMAND_TO_ROW;
-            at += 1 + encoded_len_varint(length) + length as usize;
+            row[offset] -= FIELD_KEY_SHIFT;
+            offset += 1 + encoded_len_varint(length) + length as usize;
         }
-        rest.encode_raw(&mut row);
+        other_fields.encode_raw(&mut row);
         row
     }
 }
@@ -94,60 +115,70 @@ impl<'a> Plain<'a> {
 impl ApplyContext<'_, '_> {
     /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
     /// is beyond the horizon.
-    pub(crate) fn schedule_plain(&mut self, plain: &Plain<'_>) -> Option<Reply> {
-        if !self.cache.ids.is_new(plain.hash) {
+    pub(crate) fn schedule_fast(&mut self, schedule: &SimpleSchedule<'_>) -> Option<Reply> {
+        if !self.partition.cache.ids.is_new(schedule.hash) {
             return None;
         }
-        let topic = self.topics.find(plain.namespace, plain.topic).filter(|topic| !topic.deleted)?;
-        let lane = LaneId::new(topic.id, plain.class);
-        let due = self.resolve(plain.when).ok()?;
-        let position = Position { due: due.due, generation: self.generation() };
-        let rest = Trigger {
-            retry: plain.retry,
+        let topic = self.partition.topics.find(schedule.namespace, schedule.topic).filter(|topic| !topic.deleted)?;
+        let lane = LaneId::new(topic.id, schedule.class);
+        let due = resolve_due(self.partition.now, schedule.when).ok()?;
+        let position = Position { due: due.time, generation: self.partition.generation() };
+        let other_fields = Trigger {
+            retry: schedule.retry,
             requested_due_plus_one: due.requested_plus_one,
-            created: self.now.as_millis(),
-            traceparent: if self.level >= LEVEL_0_2 { plain.traceparent.to_owned() } else { String::new() },
-            in_campaign: self.level >= LEVEL_0_4 && !plain.campaign.is_empty(),
+            created: self.partition.now.as_millis(),
+            traceparent: if self.partition.level >= LEVEL_0_2 {
+                schedule.traceparent.to_owned()
+            } else {
+                String::new()
+            },
+            in_campaign: self.partition.level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
             ..Trigger::default()
         };
-        if rest.in_campaign {
-            self.recount_in(lane.topic(), plain.campaign, None, Some(Count::Waiting));
+        if other_fields.in_campaign {
+            self.campaigns.move_in_campaign(
+                self.partition.cache,
+                lane.topic(),
+                schedule.campaign,
+                None,
+                Some(CampaignCount::Waiting),
+            );
         }
-        self.insert_encoded(lane, position, plain.row(&rest));
-        let record = self.new_id(lane, position, plain.fingerprint, None);
-        self.put_id(plain.hash, &record);
-        self.changed(plain.namespace, plain.id);
-        Some(Reply::Scheduled { receipt: scheduled_receipt(position, &rest), replayed: false, local: None })
+        self.partition.insert_encoded(lane, position, schedule.encode_row(&other_fields));
+        let record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
+        self.partition.put_id(schedule.hash, &record);
+        self.partition.notify_watchers(schedule.namespace, schedule.id);
+        Some(Reply::Scheduled { receipt: scheduled_receipt(position, &other_fields), replayed: false, local: None })
     }
 }
 
 /// The unparsed rest of a message. Each method consumes the next field only if it has the given number and is encoded
 /// as prost encodes it.
-struct Fields<'a>(&'a [u8]);
+struct FieldParser<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> FieldParser<'a> {
     /// Returns the bytes after the field key, if the key matches.
-    fn behind(&self, number: u8, wire_type: WireType) -> Option<&'a [u8]> {
-        let key = number << 3 | wire_type as u8;
-        if number < 16 { self.0.strip_prefix(&[key]) } else { self.0.strip_prefix(&[key, 1]) }
+    fn after_key(&self, tag: u8, wire_type: WireType) -> Option<&'a [u8]> {
+        let key = tag << 3 | wire_type as u8;
+        if tag < 16 { self.0.strip_prefix(&[key]) } else { self.0.strip_prefix(&[key, 1]) }
     }
 
-    fn number(&mut self, number: u8) -> Option<u64> {
-        let mut rest = self.behind(number, WireType::Varint)?;
+    fn varint(&mut self, tag: u8) -> Option<u64> {
+        let mut rest = self.after_key(tag, WireType::Varint)?;
         let value = decode_varint(&mut rest).ok()?;
         self.0 = rest;
         Some(value)
     }
 
-    fn fixed(&mut self, number: u8) -> Option<u64> {
-        let (value, rest) = self.behind(number, WireType::SixtyFourBit)?.split_first_chunk()?;
+    fn fixed64(&mut self, tag: u8) -> Option<u64> {
+        let (value, rest) = self.after_key(tag, WireType::SixtyFourBit)?.split_first_chunk()?;
         self.0 = rest;
         Some(u64::from_le_bytes(*value))
     }
 
     /// Accepts only a non-empty field, because prost omits empty ones and a row must too.
-    fn bytes(&mut self, number: u8) -> Option<&'a [u8]> {
-        let field = self.behind(number, WireType::LengthDelimited)?;
+    fn bytes(&mut self, tag: u8) -> Option<&'a [u8]> {
+        let field = self.after_key(tag, WireType::LengthDelimited)?;
         let mut rest = field;
         let length = decode_varint(&mut rest).ok()?;
         (length > 0 && field.len() - rest.len() == encoded_len_varint(length)).then_some(())?;
@@ -156,10 +187,10 @@ impl<'a> Fields<'a> {
         Some(value)
     }
 
-    fn text(&mut self, number: u8) -> Option<&'a str> {
-        let mut ahead = Fields(self.0);
-        let text = std::str::from_utf8(ahead.bytes(number)?).ok()?;
-        self.0 = ahead.0;
+    fn text(&mut self, tag: u8) -> Option<&'a str> {
+        let mut lookahead = FieldParser(self.0);
+        let text = std::str::from_utf8(lookahead.bytes(tag)?).ok()?;
+        self.0 = lookahead.0;
         Some(text)
     }
 }
@@ -212,7 +243,7 @@ mod tests {
         let Schedule { namespace, id, topic, .. } = full();
         let least = Schedule { namespace, id, topic, when: Some(When::At(NOW)), ..Schedule::default() };
         for schedule in [least, full()] {
-            assert!(Plain::parse(&encoded(schedule.clone())).is_some(), "{schedule:?}");
+            assert!(SimpleSchedule::parse(&encoded(schedule.clone())).is_some(), "{schedule:?}");
         }
     }
 
@@ -220,36 +251,36 @@ mod tests {
     fn schedule() -> impl Strategy<Value = Schedule> {
         let change = (0..26u8, any::<u8>());
         (0..40u8, vec(change, 0..3)).prop_map(|(id, changes)| {
-            let mut it = Schedule { id: format!("id-{id}"), ..full() };
+            let mut command = Schedule { id: format!("id-{id}"), ..full() };
             for (which, random) in changes {
                 let over = usize::from(random % 2);
                 match which {
-                    0 => it.namespace = ["other", "Other"][over].into(),
-                    1 => it.id = "i".repeat(128 + over),
-                    2 => it.topic = ["push", "no push"][over].into(),
-                    3 => it.shard_key = "k".repeat(128 + over),
-                    4 => it.shard_key.clear(),
-                    5 => it.payload = vec![random; (64 << 10) + over].into(),
-                    6 => it.payload = vec![random; random.into()].into(),
-                    7 => it.labels.clear(),
-                    8 => it.labels.reverse(),
-                    9 => it.labels = (0..16 + over).map(|key| label(&format!("{key:02}"), "v")).collect(),
-                    10 => it.labels = vec![label(&"키".repeat(63 + over), &"v".repeat(255))],
-                    11 => it.labels.push(label(["b", ""][over], "again")),
-                    12 => it.priority = u32::from(random % 5),
-                    13 => it.retry = [None, Some(RetryPolicy::default())][over],
-                    14 => it.retry = Some(RetryPolicy { max_attempts: random.into(), ..RetryPolicy::default() }),
-                    15 => it.skip_when_later_ms = 1_000,
-                    16 => it.fingerprint = random.into(),
-                    17 => it.if_exists = (random % 3).into(),
-                    18 => it.traceparent = "t".repeat(55 + over),
-                    19 => it.when = [None, Some(When::At(u64::MAX))][over],
-                    20 => it.when = Some(When::At(NOW - 100 + u64::from(random))),
-                    21 | 22 => it.labels.push(label("campaign", ["spring", "봄", ""][usize::from(random % 3)])),
-                    _ => it.when = Some(When::After(u64::from(random) * 1_000)),
+                    0 => command.namespace = ["other", "Other"][over].into(),
+                    1 => command.id = "i".repeat(128 + over),
+                    2 => command.topic = ["push", "no push"][over].into(),
+                    3 => command.shard_key = "k".repeat(128 + over),
+                    4 => command.shard_key.clear(),
+                    5 => command.payload = vec![random; (64 << 10) + over].into(),
+                    6 => command.payload = vec![random; random.into()].into(),
+                    7 => command.labels.clear(),
+                    8 => command.labels.reverse(),
+                    9 => command.labels = (0..16 + over).map(|key| label(&format!("{key:02}"), "v")).collect(),
+                    10 => command.labels = vec![label(&"키".repeat(63 + over), &"v".repeat(255))],
+                    11 => command.labels.push(label(["b", ""][over], "again")),
+                    12 => command.priority = u32::from(random % 5),
+                    13 => command.retry = [None, Some(RetryPolicy::default())][over],
+                    14 => command.retry = Some(RetryPolicy { max_attempts: random.into(), ..RetryPolicy::default() }),
+                    15 => command.skip_when_later_ms = 1_000,
+                    16 => command.fingerprint = random.into(),
+                    17 => command.if_exists = (random % 3).into(),
+                    18 => command.traceparent = "t".repeat(55 + over),
+                    19 => command.when = [None, Some(When::At(u64::MAX))][over],
+                    20 => command.when = Some(When::At(NOW - 100 + u64::from(random))),
+                    21 | 22 => command.labels.push(label("campaign", ["spring", "봄", ""][usize::from(random % 3)])),
+                    _ => command.when = Some(When::After(u64::from(random) * 1_000)),
                 }
             }
-            it
+            command
         })
     }
 
@@ -267,7 +298,9 @@ mod tests {
 
     /// Returns the result of each entry, up to the first that halts. `prefix` is prepended to every command.
     fn applied(entries: &[Vec<Vec<u8>>], level: u32, prefix: &[u8]) -> Vec<Result<(Applied, Vec<Write>), u64>> {
-        let (mut machine, mut store, mut all) = (Machine::new(NoDomain), MemoryStore::default(), Vec::new());
+        let mut machine = Machine::new(NoDomain);
+        let mut store = MemoryStore::default();
+        let mut all = Vec::new();
         for (index, commands) in (1..).zip(entries) {
             let commands = commands.iter().map(|command| Bytes::from([prefix, command].concat())).collect();
             let entry = Framed { time: NOW + index, commands, level }.encode_to_vec();

@@ -1,12 +1,18 @@
 //! Outcomes of single triggers: Complete, Retry and Fail from executors, and SkipLate and Skip, which dead-letter a
 //! trigger without an attempt.
+//!
+//! A [`Report`] identifies the delivery that an outcome is about. A **snooze** is a Retry by which a handler postpones
+//! its work without using an attempt.
 
 use bytes::Bytes;
 
 use crate::command::{Complete, Fail, Report, Retry, Skip, SkipLate, Token};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
-use crate::machine::retry;
+use crate::machine::campaigns::CampaignCount;
+use crate::machine::topics::settings::hold_lane_if_needed;
+use crate::machine::writer::{IdLookup, save_first_version};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
 use crate::planted::{self, Bug};
 use crate::record::{History, IdRecord, Progress, Stage, Trigger, corrupt};
 use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
@@ -14,12 +20,11 @@ use crate::state::trigger_state::{self, TriggerState, first_fired};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
-use crate::machine::campaigns::Count;
-use crate::machine::context::{Found, keep_origin};
-use crate::machine::{ApplyContext, SNOOZES_MAX, Stop, check};
+use super::retry_now::earliest_retry;
+use super::target::{Precheck, require_generation};
 
 /// The details of a failed attempt.
-struct Failure {
+struct AttemptFailure {
     error: String,
     executor: String,
     token: Option<Token>,
@@ -29,295 +34,261 @@ struct Failure {
     no_effect: bool,
 }
 
-impl Failure {
+impl AttemptFailure {
     /// Describes a trigger that is dead-lettered without an attempt.
-    fn without_attempt(error: &str) -> Failure {
-        Failure { error: error.to_owned(), executor: String::new(), token: None, attempt: 0, no_effect: false }
+    fn without_attempt(error: &str) -> AttemptFailure {
+        AttemptFailure { error: error.to_owned(), executor: String::new(), token: None, attempt: 0, no_effect: false }
     }
 }
 
 /// A fired trigger as stored, before its outcome is written.
-struct Attempted {
+struct FiredTrigger {
     id: String,
     trigger: Trigger,
-    first: First,
-    /// Number of failed attempts so far.
-    failed: u32,
+    first_attempt: FirstAttempt,
+    failed_attempts: u32,
     snoozes: u32,
     expired_leases: u32,
 }
 
 /// The lane, due time and firing of a trigger's first attempt. Receipts show these, however many attempts follow.
 #[derive(Clone, Copy)]
-struct First {
+struct FirstAttempt {
     lane: LaneId,
     due: Timestamp,
     fired: Fired,
 }
 
-impl First {
-    /// Reads them from a trigger that has had no outcome yet.
-    fn of(record: &IdRecord, fired: Fired) -> First {
-        First { lane: record.lane, due: record.position.due, fired }
+impl FirstAttempt {
+    /// Describes the first attempt of a trigger that is still in that attempt's lane.
+    fn new(record: &IdRecord, fired: Fired) -> FirstAttempt {
+        FirstAttempt { lane: record.lane, due: record.position.due, fired }
     }
 }
 
 impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its token.
-    pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, Stop> {
+    pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
         let report = check::report(command.report)?;
-        let output = if self.level >= LEVEL_0_4 { command.output } else { Bytes::new() };
+        let output = if self.partition.level >= LEVEL_0_4 { command.output } else { Bytes::new() };
         check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
-        let found = self.lookup(hash)?.ok_or(Refusal::NotFound)?;
-        if found.record.position.generation.number() != report.generation {
+        let lookup = self.partition.look_up(hash)?.ok_or(Refusal::NotFound)?;
+        if lookup.record.position.generation.number() != report.generation {
             return Ok(Reply::Superseded);
         }
-        match found.state {
+        match lookup.state {
             TriggerState::Scheduled => return Err(not_fired()),
             TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
-                return Ok(Reply::AlreadyDecided(self.receipt(&found)?));
+                return Ok(Reply::AlreadyDecided(self.partition.receipt(&lookup)?));
             }
             TriggerState::Fired(_) | TriggerState::Retrying => {}
         }
-        let first = match found.state {
+        let first_attempt = match lookup.state {
             // The trigger's row is not needed. Skipping the read matters, because this is the most common command under
             // load.
-            TriggerState::Fired(fired) => First::of(&found.record, fired),
-            _ => self.attempted(&found)?.first,
+            TriggerState::Fired(fired) => FirstAttempt::new(&lookup.record, fired),
+            _ => load_fired(self.partition, &lookup)?.first_attempt,
         };
         let receipt = Receipt {
-            log_index: self.index,
-            generation: found.record.position.generation,
-            due: first.due,
-            fired: Some(first.fired),
+            log_index: self.partition.index,
+            generation: lookup.record.position.generation,
+            due: first_attempt.due,
+            fired: Some(first_attempt.fired),
             outcome: Outcome::Completed,
-            decided: self.now,
+            decided: self.partition.now,
             executor: report.executor,
             attempt: report.attempt,
             token: report.token,
         };
-        self.overlay.add(&keys::done(first.lane), 1);
-        self.end(found.hash, &report.id, found.record, first.lane, &receipt, History { output, ..History::default() })?;
-        self.changed(&report.namespace, &report.id);
+        self.partition.overlay.add(&keys::completions_counter(first_attempt.lane), 1);
+        self.end_individually(
+            lookup.hash,
+            &report.id,
+            lookup.record,
+            first_attempt.lane,
+            &receipt,
+            History { output, ..History::default() },
+        )?;
+        self.partition.notify_watchers(&report.namespace, &report.id);
         Ok(Reply::Decided(receipt))
     }
 
     /// Records a failed attempt. The trigger moves to a retry lane, or to the dead letters after its last attempt. A
     /// snooze moves it to a retry lane without using an attempt.
-    pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, Stop> {
+    pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, CommandError> {
         let report = check::report(command.report)?;
         check::retry_after(command.retry_after_ms)?;
-        let found = match self.awaited(&report)? {
-            Ok(found) => found,
-            Err(reply) => return Ok(reply),
+        let lookup = match find_current_attempt(self.partition, &report)? {
+            Precheck::Proceed(lookup) => lookup,
+            Precheck::Answer(reply) => return Ok(reply),
         };
-        let mut attempted = self.attempted(&found)?;
-        let snoozes = command.snooze && self.level >= LEVEL_0_3 && attempted.snoozes < SNOOZES_MAX;
-        attempted.snoozes += u32::from(snoozes);
-        attempted.expired_leases += u32::from(command.lease_expired && self.level >= LEVEL_0_3);
-        let topic = self.topic_of(attempted.first.lane)?;
+        let mut fired_trigger = load_fired(self.partition, &lookup)?;
+        let is_snooze = command.snooze && self.partition.level >= LEVEL_0_3 && fired_trigger.snoozes < SNOOZES_MAX;
+        fired_trigger.snoozes += u32::from(is_snooze);
+        fired_trigger.expired_leases += u32::from(command.lease_expired && self.partition.level >= LEVEL_0_3);
+        let topic = self.partition.topic_of(fired_trigger.first_attempt.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
-        let policy = retry::effective(attempted.trigger.retry.as_ref(), policy, self.level);
+        let policy = retry::effective_policy(fired_trigger.trigger.retry.as_ref(), policy, self.partition.level);
         let error = match (command.error.is_empty(), command.lease_expired) {
             (true, true) => "lease expired".to_owned(),
-            _ => check::kept_error(command.error),
+            _ => check::truncate_error(command.error),
         };
-        let no_effect = command.no_effect && self.level >= LEVEL_0_4;
-        let attempt = if snoozes && !planted::is(Bug::SnoozeUsesAttempt) { attempted.failed } else { report.attempt };
-        let failure = Failure { error, executor: report.executor, token: report.token, attempt, no_effect };
-        if !snoozes && report.attempt >= policy.max_attempts {
-            return self.move_to_dead_lane(&report.namespace, found, attempted, failure).map(Reply::Decided);
+        let no_effect = command.no_effect && self.partition.level >= LEVEL_0_4;
+        let attempt = if is_snooze && !planted::is(Bug::SnoozeUsesAttempt) {
+            fired_trigger.failed_attempts
+        } else {
+            report.attempt
+        };
+        let failure = AttemptFailure { error, executor: report.executor, token: report.token, attempt, no_effect };
+        if !is_snooze && report.attempt >= policy.max_attempts {
+            return self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided);
         }
-        let (generation, asked) = (found.record.position.generation, Delay::from_millis(command.retry_after_ms));
+        let generation = lookup.record.position.generation;
+        let requested_delay = Delay::from_millis(command.retry_after_ms);
         let delay = match command.retry_after_ms {
-            _ if command.at_least && self.level >= LEVEL_0_4 => {
-                let throttles = if snoozes { attempted.snoozes } else { 0 };
-                retry::backoff(&policy, generation, retry::step(report.attempt, throttles)).max(asked)
+            _ if command.at_least && self.partition.level >= LEVEL_0_4 => {
+                let throttles = if is_snooze { fired_trigger.snoozes } else { 0 };
+                retry::backoff(&policy, generation, retry::backoff_step(report.attempt, throttles)).max(requested_delay)
             }
             0 => retry::backoff(&policy, generation, report.attempt),
-            _ => asked,
+            _ => requested_delay,
         };
-        let not_before = if command.at_once && snoozes && self.level >= LEVEL_0_4 {
-            let lane = attempted.first.lane;
-            self.earliest_retry(LaneId::new(lane.topic(), lane.class().of_retries()), generation)
+        let not_before = if command.at_once && is_snooze && self.partition.level >= LEVEL_0_4 {
+            let lane = fired_trigger.first_attempt.lane;
+            earliest_retry(self.partition, LaneId::new(lane.topic(), lane.class().of_retries()), generation)
         } else {
-            self.now.after(delay)
+            self.partition.now.after(delay)
         };
-        self.move_after_failure(&report.namespace, found, attempted, failure, Stage::Retry, not_before)
+        self.move_after_failure(&report.namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)
             .map(Reply::Decided)
     }
 
     /// Dead-letters a trigger after a permanent failure.
-    pub(crate) fn fail(&mut self, command: Fail) -> Result<Reply, Stop> {
+    pub(crate) fn fail(&mut self, command: Fail) -> Result<Reply, CommandError> {
         let report = check::report(command.report)?;
-        let found = match self.awaited(&report)? {
-            Ok(found) => found,
-            Err(reply) => return Ok(reply),
+        let lookup = match find_current_attempt(self.partition, &report)? {
+            Precheck::Proceed(lookup) => lookup,
+            Precheck::Answer(reply) => return Ok(reply),
         };
-        let attempted = self.attempted(&found)?;
-        let error = check::kept_error(command.error);
-        let (executor, token, attempt) = (report.executor, report.token, report.attempt);
-        let failure = Failure { error, executor, token, attempt, no_effect: false };
-        self.move_to_dead_lane(&report.namespace, found, attempted, failure).map(Reply::Decided)
+        let fired_trigger = load_fired(self.partition, &lookup)?;
+        let error = check::truncate_error(command.error);
+        let failure = AttemptFailure {
+            error,
+            executor: report.executor,
+            token: report.token,
+            attempt: report.attempt,
+            no_effect: false,
+        };
+        self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided)
     }
 
     /// Dead-letters a fired trigger that was not delivered within its late policy.
-    pub(crate) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, Stop> {
-        let found = self.find(&command.namespace, &command.id)?;
-        super::cancel::expect(&found.record, command.generation)?;
-        match found.state {
+    pub(crate) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, CommandError> {
+        let lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
+        require_generation(&lookup.record, command.generation)?;
+        match lookup.state {
             TriggerState::Fired(_) => {}
             TriggerState::Scheduled => return Err(not_fired()),
-            TriggerState::Retrying => return Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
-            _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
+            TriggerState::Retrying => return Err(Refusal::AlreadyFired(self.partition.receipt(&lookup)?).into()),
+            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt(&lookup)?).into()),
         }
-        let attempted = self.attempted(&found)?;
-        let skip = attempted.trigger.skip_when_later_ms;
-        let late_ms = self.now.since(attempted.first.due).as_millis().saturating_add(attempted.trigger.blocked_ms);
-        if skip == 0 || late_ms <= skip {
+        let fired_trigger = load_fired(self.partition, &lookup)?;
+        let lateness_max_ms = fired_trigger.trigger.skip_when_later_ms;
+        let late_ms = self
+            .partition
+            .now
+            .since(fired_trigger.first_attempt.due)
+            .as_millis()
+            .saturating_add(fired_trigger.trigger.blocked_ms);
+        if lateness_max_ms == 0 || late_ms <= lateness_max_ms {
             let expected = "of a trigger that is later than its policy allows";
-            return Err(Refusal::Invalid { field: "generation", expected }.into());
+            return Err(invalid("generation", expected));
         }
-        let failure = Failure::without_attempt("too late");
-        self.move_to_dead_lane(&command.namespace, found, attempted, failure).map(Reply::Ended)
+        let failure = AttemptFailure::without_attempt("too late");
+        self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
     }
 
     /// Dead-letters a trigger that is due in a paused topic. If the pause held it back, it counts as fired by this
     /// entry.
-    pub(crate) fn skip(&mut self, command: Skip) -> Result<Reply, Stop> {
-        let mut found = self.find(&command.namespace, &command.id)?;
-        super::cancel::expect(&found.record, command.generation)?;
-        match found.state {
+    pub(crate) fn skip(&mut self, command: Skip) -> Result<Reply, CommandError> {
+        let mut lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
+        require_generation(&lookup.record, command.generation)?;
+        match lookup.state {
             TriggerState::Fired(_) | TriggerState::Retrying => {}
-            TriggerState::Scheduled if found.record.position.due > self.now || found.record.stage == Stage::Blocked => {
+            TriggerState::Scheduled
+                if lookup.record.position.due > self.partition.now || lookup.record.stage == Stage::Blocked =>
+            {
                 return Err(not_fired());
             }
-            TriggerState::Scheduled => found.state = TriggerState::Fired(Fired { time: self.now, index: self.index }),
-            _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
-        }
-        if !self.topic_of(found.record.lane)?.is_paused() {
-            return Err(Refusal::Invalid { field: "topic", expected: "paused" }.into());
-        }
-        let attempted = self.attempted(&found)?;
-        let failure = Failure::without_attempt("skipped by an operator");
-        self.move_to_dead_lane(&command.namespace, found, attempted, failure).map(Reply::Ended)
-    }
-
-    /// Finds the trigger if the report is about its current attempt. Otherwise returns the reply as the inner `Err`.
-    fn awaited(&self, report: &Report) -> Result<Result<Found, Reply>, Stop> {
-        let found = self.find(&report.namespace, &report.id)?;
-        let position = found.record.position;
-        if position.generation.number() != report.generation {
-            return Ok(Err(Reply::Superseded));
-        }
-        let failed = match &found.state {
-            TriggerState::Scheduled => return Err(not_fired()),
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
-                return Ok(Err(Reply::AlreadyDecided(self.receipt(&found)?)));
+            TriggerState::Scheduled => {
+                lookup.state = TriggerState::Fired(Fired { time: self.partition.now, index: self.partition.index })
             }
-            TriggerState::Fired(_) => 0,
-            TriggerState::Retrying => {
-                let (_, trigger) = self.row(&found.record)?;
-                let progress = trigger_state::progress(&trigger)?;
-                // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
-                // them.
-                let is_snoozed = progress.snoozes > 0;
-                if (is_snoozed || progress.attempt == report.attempt) && progress.token == report.token {
-                    return Ok(Err(Reply::AlreadyDecided(self.receipt(&found)?)));
-                }
-                if is_snoozed && report.token < progress.token {
-                    return Ok(Err(Reply::Superseded));
-                }
-                if !self.topics.lane(found.record.lane).has_fired(position, self.now) {
-                    return Ok(Err(Reply::Superseded));
-                }
-                progress.attempt
-            }
-        };
-        let awaited = report.attempt == failed.saturating_add(1) || planted::is(Bug::AcceptsOldAttempts);
-        Ok(if awaited { Ok(found) } else { Err(Reply::Superseded) })
-    }
-
-    /// Returns the lane in which a fired trigger had its first attempt.
-    pub(crate) fn first_lane(&self, found: &Found) -> Result<LaneId, Stop> {
-        Ok(self.attempted(found)?.first.lane)
-    }
-
-    fn attempted(&self, found: &Found) -> Result<Attempted, Stop> {
-        let record = &found.record;
-        let (id, trigger) = self.row(record)?;
-        if let TriggerState::Fired(fired) = found.state {
-            return Ok(Attempted {
-                id,
-                trigger,
-                first: First::of(record, fired),
-                failed: 0,
-                snoozes: 0,
-                expired_leases: 0,
-            });
+            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt(&lookup)?).into()),
         }
-        let progress = trigger_state::progress(&trigger)?;
-        let class = Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?;
-        let first = First {
-            lane: LaneId::new(record.lane.topic(), class),
-            due: Timestamp::from_millis(progress.due),
-            fired: first_fired(progress),
-        };
-        let (failed, snoozes, expired_leases) = (progress.attempt, progress.snoozes, progress.expired_leases);
-        Ok(Attempted { id, trigger, first, failed, snoozes, expired_leases })
+        if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
+            return Err(invalid("topic", "paused"));
+        }
+        let fired_trigger = load_fired(self.partition, &lookup)?;
+        let failure = AttemptFailure::without_attempt("skipped by an operator");
+        self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
     }
 
     fn move_to_dead_lane(
         &mut self,
         namespace: &str,
-        found: Found,
-        attempted: Attempted,
-        failure: Failure,
-    ) -> Result<Receipt, Stop> {
-        let now = self.now;
-        self.move_after_failure(namespace, found, attempted, failure, Stage::Dead, now)
+        lookup: IdLookup,
+        fired_trigger: FiredTrigger,
+        failure: AttemptFailure,
+    ) -> Result<Receipt, CommandError> {
+        self.move_after_failure(namespace, lookup, fired_trigger, failure, Stage::Dead, self.partition.now)
     }
 
     /// Moves a trigger to its topic's retry or dead lane.
     fn move_after_failure(
         &mut self,
         namespace: &str,
-        found: Found,
-        attempted: Attempted,
-        failure: Failure,
+        lookup: IdLookup,
+        fired_trigger: FiredTrigger,
+        failure: AttemptFailure,
         stage: Stage,
         due: Timestamp,
-    ) -> Result<Receipt, Stop> {
-        let Attempted { id, mut trigger, first, failed, snoozes, expired_leases } = attempted;
-        let First { lane, due: first_due, fired } = first;
-        let mut record = found.record;
-        keep_origin(&mut record, first_due);
+    ) -> Result<Receipt, CommandError> {
+        let FiredTrigger { id, mut trigger, first_attempt, failed_attempts, snoozes, expired_leases } = fired_trigger;
+        let FirstAttempt { lane, due: first_due, fired } = first_attempt;
+        let mut record = lookup.record;
+        save_first_version(&mut record, first_due);
         if let Some(links) = &trigger.links {
-            self.fail_links(namespace, &id, links, stage)?;
+            self.linker().record_failure(namespace, &id, links, stage)?;
         }
         if stage == Stage::Dead {
-            self.recount(lane, &trigger, Some(Count::Waiting), Count::Dead);
+            self.campaigns.move_trigger(
+                self.partition.cache,
+                lane,
+                &trigger,
+                Some(CampaignCount::Waiting),
+                CampaignCount::Dead,
+            );
         }
-        self.remove_row(record.lane, record.position);
+        self.partition.remove_row(record.lane, record.position);
         let progress = Progress {
             class: lane.class() as u32,
             due: first_due.as_millis(),
             fired_time: fired.time.as_millis(),
             fired_index: fired.index,
-            attempt: failure.attempt.max(failed),
+            attempt: failure.attempt.max(failed_attempts),
             error: failure.error,
             executor: failure.executor,
             token: failure.token,
-            decided: self.now.as_millis(),
-            log_index: self.index,
+            decided: self.partition.now.as_millis(),
+            log_index: self.partition.index,
             snoozes,
             expired_leases,
             no_effect: failure.no_effect,
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, Outcome::DeadLettered),
-            _ if self.level >= LEVEL_0_4 => (lane.class().of_retries(), Outcome::Retrying),
+            _ if self.partition.level >= LEVEL_0_4 => (lane.class().of_retries(), Outcome::Retrying),
             _ => (Class::Retry, Outcome::Retrying),
         };
         record.stage = stage;
@@ -325,14 +296,84 @@ impl ApplyContext<'_, '_> {
         record.position = Position { due, generation: record.position.generation };
         let receipt = trigger_state::progress_receipt(record.position, &progress, outcome);
         trigger.progress = Some(progress);
-        self.hold_with_topic(record.lane)?;
-        self.insert_row(record.lane, record.position, &id, &trigger);
-        self.put_id(found.hash, &record);
-        self.changed(namespace, &id);
+        hold_lane_if_needed(self.partition, record.lane)?;
+        self.partition.insert_row(record.lane, record.position, &id, &trigger);
+        self.partition.put_id(lookup.hash, &record);
+        self.partition.notify_watchers(namespace, &id);
         Ok(receipt)
     }
 }
 
-fn not_fired() -> Stop {
-    Refusal::Invalid { field: "generation", expected: "of a trigger that has fired" }.into()
+/// Finds the trigger if the report is about its current attempt. Answers a duplicate or outdated report.
+fn find_current_attempt(
+    partition: &PartitionWriter<'_, '_>,
+    report: &Report,
+) -> Result<Precheck<IdLookup, Reply>, CommandError> {
+    let lookup = partition.require_trigger(&report.namespace, &report.id)?;
+    let position = lookup.record.position;
+    if position.generation.number() != report.generation {
+        return Ok(Precheck::Answer(Reply::Superseded));
+    }
+    let failed_attempts = match &lookup.state {
+        TriggerState::Scheduled => return Err(not_fired()),
+        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
+            return Ok(Precheck::Answer(Reply::AlreadyDecided(partition.receipt(&lookup)?)));
+        }
+        TriggerState::Fired(_) => 0,
+        TriggerState::Retrying => {
+            let (_, trigger) = partition.read_trigger(&lookup.record)?;
+            let progress = trigger_state::progress(&trigger)?;
+            // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
+            // them.
+            let is_snoozed = progress.snoozes > 0;
+            if (is_snoozed || progress.attempt == report.attempt) && progress.token == report.token {
+                return Ok(Precheck::Answer(Reply::AlreadyDecided(partition.receipt(&lookup)?)));
+            }
+            if is_snoozed && report.token < progress.token {
+                return Ok(Precheck::Answer(Reply::Superseded));
+            }
+            if !partition.topics.lane(lookup.record.lane).has_fired(position, partition.now) {
+                return Ok(Precheck::Answer(Reply::Superseded));
+            }
+            progress.attempt
+        }
+    };
+    let is_current = report.attempt == failed_attempts.saturating_add(1) || planted::is(Bug::AcceptsOldAttempts);
+    Ok(if is_current { Precheck::Proceed(lookup) } else { Precheck::Answer(Reply::Superseded) })
+}
+
+/// Returns the lane in which a fired trigger had its first attempt.
+pub(crate) fn first_attempt_lane(
+    partition: &PartitionWriter<'_, '_>,
+    lookup: &IdLookup,
+) -> Result<LaneId, CommandError> {
+    Ok(load_fired(partition, lookup)?.first_attempt.lane)
+}
+
+fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdLookup) -> Result<FiredTrigger, CommandError> {
+    let record = &lookup.record;
+    let (id, trigger) = partition.read_trigger(record)?;
+    if let TriggerState::Fired(fired) = lookup.state {
+        return Ok(FiredTrigger {
+            id,
+            trigger,
+            first_attempt: FirstAttempt::new(record, fired),
+            failed_attempts: 0,
+            snoozes: 0,
+            expired_leases: 0,
+        });
+    }
+    let progress = trigger_state::progress(&trigger)?;
+    let class = Class::from_priority(progress.class).ok_or_else(|| corrupt("trigger"))?;
+    let first_attempt = FirstAttempt {
+        lane: LaneId::new(record.lane.topic(), class),
+        due: Timestamp::from_millis(progress.due),
+        fired: first_fired(progress),
+    };
+    let Progress { attempt: failed_attempts, snoozes, expired_leases, .. } = *progress;
+    Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })
+}
+
+fn not_fired() -> CommandError {
+    invalid("generation", "of a trigger that has fired")
 }

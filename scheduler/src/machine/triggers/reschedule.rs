@@ -2,111 +2,88 @@
 
 use bytes::Bytes;
 
-use crate::command::{LocalTime, Reschedule, RunNow, When};
+use crate::command::{Reschedule, RunNow, When};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
+use crate::machine::idempotency::RequestKind;
+use crate::machine::links::{move_place_in_key, shift_place_in_key, unfired_lane};
+use crate::machine::writer::save_first_version;
+use crate::machine::{ApplyContext, CommandError, check};
 use crate::record::{IdRecord, Stage, Trigger};
 use crate::reply::{Receipt, Reply};
 use crate::state::trigger_state::scheduled_receipt;
 
-use super::schedule::Due;
-use crate::machine::context::keep_origin;
-use crate::machine::idempotency::RequestKind;
-use crate::machine::{ApplyContext, Stop, check};
+use super::schedule::{ResolvedDue, resolve_due};
+use super::target::{Precheck, require_unfired};
 
 impl ApplyContext<'_, '_> {
     /// Changes the due time of a trigger that has not fired.
-    pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, Stop> {
+    pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, CommandError> {
         let when = check::when(command.when)?;
         check::local(command.local.as_ref())?;
-        self.move_unfired(
-            &command.namespace,
-            &command.id,
-            command.expected_generation,
-            &command.request,
-            RequestKind::Reschedule,
-            when,
-            command.local,
-            command.is_shift,
-        )
+        self.move_unfired(command, when, RequestKind::Reschedule)
     }
 
     /// Makes an unfired trigger due now. It fires with this entry, unless its lane is paused or rate-limited.
-    pub(crate) fn run_now(&mut self, command: RunNow) -> Result<Reply, Stop> {
-        self.move_unfired(
-            &command.namespace,
-            &command.id,
-            command.expected_generation,
-            &command.request,
-            RequestKind::RunNow,
-            When::After(0),
-            None,
-            false,
-        )
+    pub(crate) fn run_now(&mut self, command: RunNow) -> Result<Reply, CommandError> {
+        let RunNow { namespace, id, expected_generation, request } = command;
+        let command = Reschedule { namespace, id, expected_generation, request, ..Reschedule::default() };
+        self.move_unfired(command, When::After(0), RequestKind::RunNow)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the fields that two commands have in common")]
-    fn move_unfired(
-        &mut self,
-        namespace: &str,
-        id: &str,
-        expected_generation: u64,
-        request: &Bytes,
-        kind: RequestKind,
-        when: When,
-        local: Option<LocalTime>,
-        is_shift: bool,
-    ) -> Result<Reply, Stop> {
-        let found = match self.unfired(namespace, id, expected_generation, request, kind)? {
-            Ok(found) => found,
-            Err(answered) => return Ok(Reply::Moved(answered)),
+    fn move_unfired(&mut self, command: Reschedule, when: When, kind: RequestKind) -> Result<Reply, CommandError> {
+        let Reschedule { ref namespace, ref id, expected_generation, ref request, local, is_shift, .. } = command;
+        let lookup = match self.find_target(namespace, id, expected_generation, request, kind)? {
+            Precheck::Proceed(lookup) => require_unfired(self.partition, lookup)?,
+            Precheck::Answer(first_receipt) => return Ok(Reply::Moved(first_receipt)),
         };
-        let due = self.resolve(when)?;
-        let mut record = found.record;
-        let (id, mut trigger) = self.row(&record)?;
-        let (lane, position) = (self.unfired_lane(&record)?, record.position);
-        keep_origin(&mut record, position.due);
+        let due = resolve_due(self.partition.now, when)?;
+        let mut record = lookup.record;
+        let (id, mut trigger) = self.partition.read_trigger(&record)?;
+        let lane = unfired_lane(self.partition, &record)?;
+        let position = record.position;
+        save_first_version(&mut record, position.due);
         trigger.local = local;
         if let Some(links) = &mut trigger.links {
-            self.withdraw(&record, links)?;
-            if is_shift && let When::At(asked) = when {
-                let own_due = position.due.as_millis().saturating_sub(trigger.blocked_ms);
-                self.shift_place(links, own_due, asked);
+            self.linker().withdraw_generation(&record, links)?;
+            if is_shift && let When::At(new_due_ms) = when {
+                let old_due_ms = position.due.as_millis().saturating_sub(trigger.blocked_ms);
+                shift_place_in_key(self.partition, links, old_due_ms, new_due_ms);
             } else {
-                self.move_place(links, due.due);
+                move_place_in_key(self.partition.now, links, due.time);
             }
         }
-        self.remove_row(record.lane, position);
-        let receipt = self.new_version(found.hash, &id, record, trigger, lane, due, request, kind)?;
-        self.changed(namespace, &id);
+        self.partition.remove_row(record.lane, position);
+        let receipt = self.write_new_generation(lookup.hash, &id, record, trigger, lane, due, request, kind)?;
+        self.partition.notify_watchers(namespace, &id);
         Ok(Reply::Moved(receipt))
     }
 
     /// Writes a new generation of a trigger. The caller must have removed the old row.
     #[expect(clippy::too_many_arguments, reason = "everything a version consists of")]
-    pub(crate) fn new_version(
+    pub(crate) fn write_new_generation(
         &mut self,
         hash: IdHash,
         id: &str,
         mut record: IdRecord,
         mut trigger: Trigger,
         lane: LaneId,
-        due: Due,
+        due: ResolvedDue,
         request: &Bytes,
         kind: RequestKind,
-    ) -> Result<Receipt, Stop> {
-        let position = Position { due: due.due, generation: self.generation() };
+    ) -> Result<Receipt, CommandError> {
+        let position = Position { due: due.time, generation: self.partition.generation() };
         trigger.requested_due_plus_one = due.requested_plus_one;
-        trigger.moved_plus_one = self.now.as_millis() + 1;
+        trigger.moved_plus_one = self.partition.now.as_millis() + 1;
         trigger.progress = None;
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
-        self.remember(&mut record.tail, request, kind, &receipt);
+        self.requests.remember(&mut record.extras, request, kind, &receipt);
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;
-        self.insert_version(id, &mut record, &mut trigger)?;
-        self.put_id(hash, &record);
+        self.linker().insert_or_block(id, &mut record, &mut trigger)?;
+        self.partition.put_id(hash, &record);
         Ok(receipt)
     }
 }

@@ -3,15 +3,17 @@
 //! Nearly every scheduled trigger has a new id, and an LSM store must check all its memtables and files to find that a
 //! key is absent. So one Bloom filter over all ids (B. H. Bloom, "Space/time trade-offs in hash coding with allowable
 //! errors", 1970) is checked first. The store is read only if the id may have been used.
+//!
+//! A Bloom filter can neither grow nor forget. When it is full, a new one is built from the id rows, a few rows for
+//! each applied command, and the old one serves until then.
 
 use std::fmt;
-use std::ops::ControlFlow;
 
 use fastbloom::BloomFilter;
 
 use crate::keys::{self, IdHash};
 use crate::record::corrupt;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, break_if, try_scan};
 
 /// Capacity of a partition's first filter, which takes 80 KiB. A full filter is replaced by one for twice
 /// the ids that have rows.
@@ -31,52 +33,52 @@ const ROWS_PER_COMMAND: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct IdFilter {
     /// The filter of all ids that have rows. `None` after a start, until all rows have been read.
-    whole: Option<Filter>,
-    /// The filter being built. It replaces `whole` when it is complete.
-    next: Option<Partial>,
+    current: Option<SizedFilter>,
+    /// The filter being built. It replaces `current` when it is complete.
+    next: Option<FilterBuilder>,
 }
 
 /// A filter under construction, which lacks some of the older ids.
 #[derive(Clone, Debug)]
-struct Partial {
-    filter: Filter,
+struct FilterBuilder {
+    filter: SizedFilter,
     /// The filter contains every id whose hash is below this.
     read_to: IdHash,
     /// Number of rows read so far.
     rows: usize,
     /// Number of rows that may be read, earned by the commands applied since the last read.
-    allowed: usize,
+    row_budget: usize,
 }
 
 #[derive(Clone)]
-struct Filter {
+struct SizedFilter {
     bits: BloomFilter,
     capacity: usize,
     /// Number of ids inserted, excluding those that were false positives at insertion.
     count: usize,
     /// The count at which building the next filter starts.
-    enough: usize,
+    rebuild_at: usize,
 }
 
 impl Default for IdFilter {
     /// Returns the filter of an empty partition.
     fn default() -> Self {
-        IdFilter { whole: Some(Filter::new(CAPACITY_MIN)), next: None }
+        IdFilter { current: Some(SizedFilter::new(CAPACITY_MIN)), next: None }
     }
 }
 
 impl IdFilter {
     /// Starts to build the filter from a store. Reads the first batch of rows, which may be all of them.
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
-        let mut ids = IdFilter { whole: None, next: Some(Partial::new(CAPACITY_MIN)) };
-        ids.read(store)?;
+        let mut ids = IdFilter { current: None, next: Some(FilterBuilder::new(CAPACITY_MIN)) };
+        ids.read_batch(store)?;
         Ok(ids)
     }
 
     /// Returns true if the id is certainly unused.
     pub fn is_new(&self, hash: IdHash) -> bool {
-        let is_new = |filter: &Filter| !filter.bits.contains_hash(source(hash));
-        self.whole.as_ref().is_some_and(is_new)
+        let is_new = |filter: &SizedFilter| !filter.bits.contains_hash(filter_input(hash));
+        self.current.as_ref().is_some_and(is_new)
             || self.next.as_ref().is_some_and(|next| hash < next.read_to && is_new(&next.filter))
     }
 
@@ -84,82 +86,81 @@ impl IdFilter {
         if let Some(next) = &mut self.next {
             next.filter.insert(hash);
         }
-        if let Some(whole) = &mut self.whole {
-            whole.insert(hash);
-            if whole.count >= whole.enough && self.next.is_none() {
-                self.next = Some(Partial::new(CAPACITY_MIN));
+        if let Some(current) = &mut self.current {
+            current.insert(hash);
+            if current.count >= current.rebuild_at && self.next.is_none() {
+                self.next = Some(FilterBuilder::new(CAPACITY_MIN));
             }
         }
     }
 
     /// Continues to build the next filter, in proportion to the number of commands about to be applied.
-    pub fn applying(&mut self, commands: usize, store: &dyn Read) -> Result<(), StoreError> {
+    pub fn continue_rebuild(&mut self, commands: usize, store: &dyn Read) -> Result<(), StoreError> {
         let Some(next) = &mut self.next else { return Ok(()) };
-        next.allowed += commands * ROWS_PER_COMMAND;
-        if next.allowed < ROWS_AT_ONCE { Ok(()) } else { self.read(store) }
+        next.row_budget += commands * ROWS_PER_COMMAND;
+        if next.row_budget < ROWS_AT_ONCE { Ok(()) } else { self.read_batch(store) }
     }
 
-    fn read(&mut self, store: &dyn Read) -> Result<(), StoreError> {
+    fn read_batch(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         let Some(next) = &mut self.next else { return Ok(()) };
-        next.allowed = 0;
-        let (mut rows, mut is_readable) = (0, true);
-        store.scan(&keys::id(next.read_to), &[keys::ID + 1], &mut |key, _| {
-            let Some(hash) = keys::id_hash(key) else {
-                is_readable = false;
-                return ControlFlow::Break(());
-            };
+        next.row_budget = 0;
+        let mut rows = 0;
+        try_scan(store, &keys::id(next.read_to), &[keys::ID + 1], |key, _| {
+            let hash = keys::id_hash(key).ok_or_else(|| corrupt("key of an id"))?;
             next.filter.insert(hash);
             next.read_to = hash;
             next.rows += 1;
             rows += 1;
-            if rows < ROWS_AT_ONCE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            Ok(break_if(rows >= ROWS_AT_ONCE))
         })?;
-        if !is_readable {
-            return Err(corrupt("key of an id"));
-        }
-        let expected = if rows < ROWS_AT_ONCE { next.filter.count } else { next.expected() };
-        if expected >= next.filter.capacity / 4 * 3 && next.filter.capacity < CAPACITY_MAX {
+        let estimated_ids = if rows < ROWS_AT_ONCE { next.filter.count } else { next.estimated_ids() };
+        if estimated_ids >= next.filter.capacity / 4 * 3 && next.filter.capacity < CAPACITY_MAX {
             // The filter is too small, so start again with a larger one.
-            *next = Partial::new(expected.saturating_mul(2));
+            *next = FilterBuilder::new(estimated_ids.saturating_mul(2));
         } else if rows < ROWS_AT_ONCE {
-            self.whole = self.next.take().map(|next| next.filter.whole());
+            self.current = self.next.take().map(|next| next.filter.finish());
         }
         Ok(())
     }
 }
 
-impl Partial {
+impl FilterBuilder {
     fn new(capacity: usize) -> Self {
-        Partial { filter: Filter::new(capacity.min(CAPACITY_MAX)), read_to: IdHash([0; 16]), rows: 0, allowed: 0 }
+        FilterBuilder {
+            filter: SizedFilter::new(capacity.min(CAPACITY_MAX)),
+            read_to: IdHash([0; 16]),
+            rows: 0,
+            row_budget: 0,
+        }
     }
 
     /// Estimates the number of ids from the rows read so far. Hashes are spread evenly.
-    fn expected(&self) -> usize {
+    fn estimated_ids(&self) -> usize {
         let [a, b, c, d, ..] = self.read_to.0;
-        let share = u64::from(u32::from_be_bytes([a, b, c, d])) + 1;
-        usize::try_from((self.rows as u64).saturating_mul(1 << 32) / share).unwrap_or(usize::MAX)
+        let hashes_covered = u64::from(u32::from_be_bytes([a, b, c, d])) + 1;
+        usize::try_from((self.rows as u64).saturating_mul(1 << 32) / hashes_covered).unwrap_or(usize::MAX)
     }
 }
 
-impl Filter {
+impl SizedFilter {
     fn new(capacity: usize) -> Self {
         let bits = BloomFilter::with_num_bits(capacity * BITS_PER_ID).hashes(HASHES);
-        Filter { bits, capacity, count: 0, enough: capacity }
+        SizedFilter { bits, capacity, count: 0, rebuild_at: capacity }
     }
 
     fn insert(&mut self, hash: IdHash) {
-        self.count += usize::from(!self.bits.insert_hash(source(hash)));
+        self.count += usize::from(!self.bits.insert_hash(filter_input(hash)));
     }
 
     /// Marks the filter as complete. However full it is, it is kept until the number of ids doubles. Otherwise the
     /// largest filter would be rebuilt endlessly.
-    fn whole(mut self) -> Self {
-        self.enough = self.capacity.max(2 * self.count);
+    fn finish(mut self) -> Self {
+        self.rebuild_at = self.capacity.max(2 * self.count);
         self
     }
 }
 
-impl fmt::Debug for Filter {
+impl fmt::Debug for SizedFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Filter").field("capacity", &self.capacity).field("count", &self.count).finish_non_exhaustive()
     }
@@ -167,7 +168,7 @@ impl fmt::Debug for Filter {
 
 /// Returns the input for the filter's hash functions. It uses the last bytes of the id's hash, because rows are read in
 /// order of the first bytes.
-fn source(hash: IdHash) -> u64 {
+fn filter_input(hash: IdHash) -> u64 {
     let [.., a, b, c, d, e, f, g, h] = hash.0;
     u64::from_le_bytes([a, b, c, d, e, f, g, h])
 }
@@ -197,13 +198,14 @@ mod tests {
 
     #[test]
     fn a_filter_grows_with_its_partition() {
-        let (mut store, mut ids) = (MemoryStore::default(), IdFilter::default());
+        let mut store = MemoryStore::default();
+        let mut ids = IdFilter::default();
         check(&ids, 0);
         let mut capacities = Vec::new();
         for number in 0..CAPACITY_MIN * 3 / 2 {
-            ids.applying(1, &store).unwrap();
+            ids.continue_rebuild(1, &store).unwrap();
             write(&mut store, &mut ids, number);
-            let capacity = ids.whole.as_ref().unwrap().capacity;
+            let capacity = ids.current.as_ref().unwrap().capacity;
             if capacities.last() != Some(&capacity) {
                 capacities.push(capacity);
                 check(&ids, number + 1);
@@ -215,16 +217,17 @@ mod tests {
 
     #[test]
     fn after_a_start_ids_are_known_as_far_as_the_rows_were_read() {
-        let (mut store, mut ids) = (MemoryStore::default(), IdFilter::default());
+        let mut store = MemoryStore::default();
+        let mut ids = IdFilter::default();
         let used = CAPACITY_MIN + 1_000;
         for number in 0..used {
             write(&mut store, &mut ids, number);
         }
         let mut ids = IdFilter::load(&store).unwrap();
-        assert!(ids.whole.is_none());
+        assert!(ids.current.is_none());
         let mut number = used;
-        while ids.whole.is_none() {
-            ids.applying(100, &store).unwrap();
+        while ids.current.is_none() {
+            ids.continue_rebuild(100, &store).unwrap();
             write(&mut store, &mut ids, number);
             number += 1;
             assert_eq!((0..number).step_by(97).find(|&number| ids.is_new(id(number))), None, "{ids:?}");
@@ -240,13 +243,14 @@ mod tests {
     /// Fails if memory grows with all ids ever used, in a partition that keeps few of them.
     #[test]
     fn ids_without_rows_do_not_enlarge_the_filter() {
-        let (store, mut ids) = (MemoryStore::default(), IdFilter::default());
+        let store = MemoryStore::default();
+        let mut ids = IdFilter::default();
         for number in 0..CAPACITY_MIN * 2 {
-            ids.applying(1, &store).unwrap();
+            ids.continue_rebuild(1, &store).unwrap();
             ids.insert(id(number));
         }
         assert!(ids.is_new(id(0)), "the filter was not rebuilt");
-        assert_eq!(ids.whole.unwrap().capacity, CAPACITY_MIN);
+        assert_eq!(ids.current.unwrap().capacity, CAPACITY_MIN);
     }
 
     /// Fails if a start fills filters that turn out to be too small.
@@ -262,8 +266,8 @@ mod tests {
 
     #[test]
     fn the_largest_filter_is_not_read_anew_for_ever() {
-        let mut full = Filter::new(CAPACITY_MIN);
+        let mut full = SizedFilter::new(CAPACITY_MIN);
         full.count = 3 * full.capacity;
-        assert_eq!(full.whole().enough, 6 * CAPACITY_MIN);
+        assert_eq!(full.finish().rebuild_at, 6 * CAPACITY_MIN);
     }
 }

@@ -9,93 +9,96 @@ mod ids;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
-use self::ids::IdFilter;
 use crate::keys;
 use crate::lane::{LaneId, Position, TopicId};
 use crate::overlay::decode_counter;
 use crate::record::corrupt;
 use crate::reply::Fired;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, first_row};
 use crate::time::Timestamp;
 
+use self::ids::IdFilter;
+
 /// Number of fire records kept in memory. They take 256 KiB, and cover more than a minute of a busy partition.
-const FIRINGS_MAX: usize = 16_384;
+const FIRE_RECORDS_MAX: usize = 16_384;
 
 /// The cache never contradicts the rows, and anything missing from it is read from the store. So replicas reply
 /// identically, whatever their caches hold.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cache {
+pub(crate) struct ApplyCache {
     /// Lanes that may have runs. Other lanes have none.
-    runs: BTreeSet<LaneId>,
+    lanes_with_runs: BTreeSet<LaneId>,
     /// Lanes that may have releases. Other lanes have none.
-    releases: BTreeSet<LaneId>,
+    lanes_with_releases: BTreeSet<LaneId>,
     /// Topics that may have triggers with links. Other topics have none.
-    linked: BTreeSet<TopicId>,
+    topics_with_links: BTreeSet<TopicId>,
     /// Topics that may have unfinished triggers in campaigns. Other topics have none.
-    in_campaigns: BTreeSet<TopicId>,
+    topics_with_campaigns: BTreeSet<TopicId>,
     /// The latest entries that advanced the watermark, in order and without gaps.
-    firings: VecDeque<Fired>,
+    fire_records: VecDeque<Fired>,
     /// For each lane, the first position from which no due row has been removed since the cache was loaded. Raising the
     /// floor does not count.
     intact_from: BTreeMap<LaneId, Position>,
     /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
-    known_from: Position,
+    tracked_from: Position,
     pub ids: IdFilter,
 }
 
-impl Cache {
+impl ApplyCache {
     pub fn load(store: &dyn Read, watermark: Timestamp) -> Result<Self, StoreError> {
-        Ok(Cache {
-            runs: lanes(store, keys::RUN)?,
-            releases: lanes(store, keys::REL)?,
-            linked: counted_topics(store, keys::LINKED)?,
-            in_campaigns: counted_topics(store, keys::IN_CAMPAIGNS)?,
-            firings: VecDeque::new(),
+        Ok(ApplyCache {
+            lanes_with_runs: lanes_with_rows(store, keys::RUN)?,
+            lanes_with_releases: lanes_with_rows(store, keys::RELEASE)?,
+            topics_with_links: topics_with_count(store, keys::LINKED)?,
+            topics_with_campaigns: topics_with_count(store, keys::IN_CAMPAIGNS)?,
+            fire_records: VecDeque::new(),
             intact_from: BTreeMap::new(),
-            known_from: Position::end_of(watermark).next(),
+            tracked_from: Position::end_of(watermark).next(),
             ids: IdFilter::load(store)?,
         })
     }
 
     /// Records that the lane may have runs.
     pub fn record_run(&mut self, lane: LaneId) {
-        self.runs.insert(lane);
+        self.lanes_with_runs.insert(lane);
     }
 
     /// Records that the lane may have releases.
     pub fn record_release(&mut self, lane: LaneId) {
-        self.releases.insert(lane);
+        self.lanes_with_releases.insert(lane);
     }
 
     /// Records that the topic may have triggers with links.
     pub fn record_links(&mut self, topic: TopicId) {
-        self.linked.insert(topic);
+        self.topics_with_links.insert(topic);
     }
 
     /// Records that the topic may have triggers in campaigns.
     pub fn record_campaigns(&mut self, topic: TopicId) {
-        self.in_campaigns.insert(topic);
+        self.topics_with_campaigns.insert(topic);
     }
 
     /// Forgets the topics whose triggers with links, or in campaigns, have all ended. Call it before an entry's
     /// commands, when the counters are complete.
     pub fn refresh_topics(&mut self, store: &dyn Read) -> Result<(), StoreError> {
-        for (topics, tag) in [(&mut self.linked, keys::LINKED), (&mut self.in_campaigns, keys::IN_CAMPAIGNS)] {
+        for (topics, tag) in
+            [(&mut self.topics_with_links, keys::LINKED), (&mut self.topics_with_campaigns, keys::IN_CAMPAIGNS)]
+        {
             if !topics.is_empty() {
-                *topics = counted_topics(store, tag)?;
+                *topics = topics_with_count(store, tag)?;
             }
         }
         Ok(())
     }
 
-    /// Returns true if the topic certainly has no unfinished triggers in campaigns.
-    pub fn without_campaigns(&self, topic: TopicId) -> bool {
-        !self.in_campaigns.contains(&topic)
+    /// Returns false if the topic certainly has no unfinished triggers in campaigns.
+    pub fn may_have_campaigns(&self, topic: TopicId) -> bool {
+        self.topics_with_campaigns.contains(&topic)
     }
 
-    /// Returns true if the topic certainly has no triggers with links.
-    pub fn without_links(&self, topic: TopicId) -> bool {
-        !self.linked.contains(&topic)
+    /// Returns false if the topic certainly has no triggers with links.
+    pub fn may_have_links(&self, topic: TopicId) -> bool {
+        self.topics_with_links.contains(&topic)
     }
 
     /// Records that due rows before this position were removed from the lane.
@@ -106,37 +109,37 @@ impl Cache {
 
     /// Returns the position from which every row that has fired in the lane still exists, unless it is below the floor.
     pub fn intact_from(&self, lane: LaneId) -> Position {
-        self.intact_from.get(&lane).map_or(self.known_from, |from| self.known_from.max(*from))
+        self.intact_from.get(&lane).map_or(self.tracked_from, |from| self.tracked_from.max(*from))
     }
 
     /// Records an entry that advanced the watermark.
     pub fn record_firing(&mut self, fired: Fired) {
-        if self.firings.len() == FIRINGS_MAX {
-            self.firings.pop_front();
+        if self.fire_records.len() == FIRE_RECORDS_MAX {
+            self.fire_records.pop_front();
         }
-        self.firings.push_back(fired);
+        self.fire_records.push_back(fired);
     }
 
-    /// Returns true if the lane certainly has no runs (rows that merge many successes).
-    pub fn without_runs(&self, lane: LaneId) -> bool {
-        !self.runs.contains(&lane)
+    /// Returns false if the lane certainly has no runs (rows that merge many successes).
+    pub fn may_have_runs(&self, lane: LaneId) -> bool {
+        self.lanes_with_runs.contains(&lane)
     }
 
-    /// Returns true if the lane certainly has no releases.
-    pub fn without_releases(&self, lane: LaneId) -> bool {
-        !self.releases.contains(&lane)
+    /// Returns false if the lane certainly has no releases.
+    pub fn may_have_releases(&self, lane: LaneId) -> bool {
+        self.lanes_with_releases.contains(&lane)
     }
 
     /// Returns the first entry that advanced the watermark to `due` or beyond, if it is cached.
     pub fn fired(&self, due: Timestamp) -> Option<Fired> {
         // Before the oldest cached entry, an evicted one may have been the first.
-        self.firings.front().filter(|oldest| oldest.time <= due)?;
-        self.firings.get(self.firings.partition_point(|fired| fired.time < due)).copied()
+        self.fire_records.front().filter(|oldest| oldest.time <= due)?;
+        self.fire_records.get(self.fire_records.partition_point(|fired| fired.time < due)).copied()
     }
 }
 
 /// Returns the topics whose counter in this table is not zero.
-fn counted_topics(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
+fn topics_with_count(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
     let mut topics = Vec::new();
     store.scan(&[tag], &[tag + 1], &mut |key, value| {
         if decode_counter(value) != 0 {
@@ -148,16 +151,12 @@ fn counted_topics(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, StoreE
 }
 
 /// Returns the lanes that have rows with this tag. It costs one seek per lane.
-fn lanes(store: &dyn Read, tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
+fn lanes_with_rows(store: &dyn Read, tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
     let mut lanes = BTreeSet::new();
     let mut from = vec![tag];
     loop {
-        let mut next = None;
-        store.scan(&from, &[tag + 1], &mut |key, _| {
-            next = Some(keys::lane_of(key).ok_or_else(|| corrupt("lane of a row")));
-            ControlFlow::Break(())
-        })?;
-        let Some(lane) = next.transpose()? else { return Ok(lanes) };
+        let read_lane = |key: &[u8], _: &[u8]| keys::lane_of(key).ok_or_else(|| corrupt("lane of a row"));
+        let Some(lane) = first_row(store, &from, &[tag + 1], read_lane)? else { return Ok(lanes) };
         from = keys::lane_end(tag, lane);
         lanes.insert(lane);
     }
@@ -176,8 +175,8 @@ mod tests {
 
     #[test]
     fn the_fire_record_is_the_first_entry_at_or_after_or_unknown() {
-        let mut cache = Cache::default();
-        let at = |cache: &Cache, due| cache.fired(Timestamp::from_millis(due));
+        let mut cache = ApplyCache::default();
+        let at = |cache: &ApplyCache, due| cache.fired(Timestamp::from_millis(due));
         assert_eq!(at(&cache, 0), None);
         for time in [10, 20, 30] {
             cache.record_firing(fired(time));
@@ -188,24 +187,26 @@ mod tests {
             assert_eq!(at(&cache, due), Some(fired(time)), "{due}");
         }
         assert_eq!(at(&cache, 31), None);
-        for time in 0..FIRINGS_MAX as u64 - 1 {
+        for time in 0..FIRE_RECORDS_MAX as u64 - 1 {
             cache.record_firing(fired(31 + time));
         }
-        assert_eq!(cache.firings.len(), FIRINGS_MAX);
+        assert_eq!(cache.fire_records.len(), FIRE_RECORDS_MAX);
         assert_eq!((at(&cache, 29), at(&cache, 30)), (None, Some(fired(30))));
     }
 
     #[test]
     fn lanes_with_rows_are_found_after_a_start() {
         let lane = |topic, class| LaneId::new(TopicId(topic), class);
-        let (first, second, third) = (lane(0, Class::Low), lane(0, Class::High), lane(u32::MAX >> 4, Class::Dead));
+        let first = lane(0, Class::Low);
+        let second = lane(0, Class::High);
+        let third = lane(u32::MAX >> 4, Class::Dead);
         let mut store = MemoryStore::default();
         let put = |key: Vec<u8>| Write::Put { key, value: Vec::new() };
         let run = |lane, index| put(keys::run(lane, Timestamp::from_millis(5), index, index).to_vec());
         store.write(vec![run(first, 1), run(first, 2), run(third, 3)]);
-        store.write(vec![put(keys::released(second, Position::MIN).to_vec())]);
-        let cache = Cache::load(&store, Timestamp::MIN).expect("readable");
-        assert_eq!([first, second, third].map(|lane| cache.without_runs(lane)), [false, true, false]);
-        assert_eq!([first, second, third].map(|lane| cache.without_releases(lane)), [true, false, true]);
+        store.write(vec![put(keys::release(second, Position::MIN).to_vec())]);
+        let cache = ApplyCache::load(&store, Timestamp::MIN).expect("readable");
+        assert_eq!([first, second, third].map(|lane| cache.may_have_runs(lane)), [true, false, true]);
+        assert_eq!([first, second, third].map(|lane| cache.may_have_releases(lane)), [false, true, false]);
     }
 }

@@ -26,8 +26,8 @@ fn wrong_counts_of_campaigns_are_reported() {
         change(&mut row);
         put(key, row.to_value())
     };
-    let expiry = whole.rows().keys().find(|key| key[0] == keys::CAMPAIGN_ENDED).unwrap().clone();
-    let waits = keys::due(mail(Class::Normal), at(1_000, 1, 0));
+    let expiry = whole.rows().keys().find(|key| key[0] == keys::CAMPAIGN_EXPIRY).unwrap().clone();
+    let waits = keys::trigger(mail(Class::Normal), at(1_000, 1, 0));
     let mut unlabelled = decode_trigger(&whole.rows()[&waits[..]]).unwrap().1;
     unlabelled.labels.clear();
     for (write, expected) in [
@@ -39,9 +39,9 @@ fn wrong_counts_of_campaigns_are_reported() {
         (put(&[keys::CAMPAIGN, b'x'], "\x01"), "cannot be read"),
         (Write::Delete { key: expiry }, "has no expiry"),
         (Write::Delete { key: over }, "belongs to no campaign"),
-        (put(&[keys::CAMPAIGN_ENDED, 1], ""), "malformed key"),
-        (put(&keys::in_campaigns(TopicId(0)), encode_counter(0)), "is 0, but 2 triggers"),
-        (put(&keys::in_campaigns(TopicId(9)), encode_counter(0)), "unknown topic"),
+        (put(&[keys::CAMPAIGN_EXPIRY, 1], ""), "malformed key"),
+        (put(&keys::in_campaigns_counter(TopicId(0)), encode_counter(0)), "is 0, but 2 triggers"),
+        (put(&keys::in_campaigns_counter(TopicId(9)), encode_counter(0)), "unknown topic"),
         (put(&waits, encode_trigger("waits", &unlabelled)), "no label names one"),
     ] {
         let mut store = whole.clone();

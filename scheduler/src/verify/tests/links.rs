@@ -1,7 +1,7 @@
 //! Damages the rows of links.
 
 use super::*;
-use crate::record::links::{self, FollowUp, Key, Moves, Parent, Queued, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, Queued, TriggerLinks};
 use crate::record::{decode_history, decode_trigger};
 
 fn hash(id: &str) -> IdHash {
@@ -48,7 +48,7 @@ fn changed<T: Message + Default>(store: &MemoryStore, key: &[u8], change: impl F
 
 fn trigger(store: &MemoryStore, id: &str, change: impl FnOnce(&mut Option<Box<TriggerLinks>>)) -> Write {
     let record = IdRecord::decode(&store.rows()[&id_key(id)]).unwrap();
-    let key = keys::due(record.lane, record.position);
+    let key = keys::trigger(record.lane, record.position);
     let (_, mut trigger) = decode_trigger(&store.rows()[&key[..]]).unwrap();
     change(&mut trigger.links);
     put(&key, encode_trigger(id, &trigger))
@@ -59,7 +59,7 @@ fn follow_ups(store: &MemoryStore, start: u64, end: u64) -> Write {
     put(&keys::meta(), meta.to_value())
 }
 
-fn follow_up(sequence: u64, moves: Option<Moves>) -> Write {
+fn follow_up(sequence: u64, moves: Option<FollowUpMoves>) -> Write {
     put(&keys::follow_up(sequence), links::encode(&FollowUp { namespace: "shop".into(), moves }))
 }
 
@@ -72,7 +72,7 @@ fn problems_after(store: &MemoryStore, writes: Vec<Write>) -> Vec<Problem> {
 #[test]
 fn missing_and_unreadable_rows_of_links_are_reported() {
     let mut whole = partition();
-    whole.write(vec![follow_ups(&whole, 4, 5), follow_up(4, Some(Moves::Key("k".into())))]);
+    whole.write(vec![follow_ups(&whole, 4, 5), follow_up(4, Some(FollowUpMoves::Key("k".into())))]);
     assert_eq!(problems(&whole), []);
     assert_eq!(rows(&whole, &mut |_| ()).unwrap().rows, whole.rows().len() as u64);
     let new: Vec<_> = whole.rows().keys().filter(|key| key[0] >= keys::LINKED).collect();
@@ -91,16 +91,16 @@ fn inconsistent_links_are_reported() {
     let whole = partition();
     let links = |id, change: fn(&mut TriggerLinks)| trigger(&whole, id, |links| change(links.as_mut().unwrap()));
     let parent = |change: fn(&mut Parent)| changed(&whole, &keys::children(hash("p")), change);
-    let key = |change: fn(&mut Key)| changed(&whole, &keys::concurrency_key(hash("k")), change);
+    let key = |change: fn(&mut ConcurrencyKey)| changed(&whole, &keys::concurrency_key(hash("k")), change);
     let third = keys::key_queue(hash("k"), at(3 * MINUTE, 1, 8));
     let copy = |from: &[u8], to: &[u8]| put(to, whole.rows()[from].to_vec());
     let history = keys::history(mail(Class::Normal), at(1_000, 1, 3));
     let output = &whole.rows()[&history[..]];
     assert_eq!(decode_history(output).unwrap().output, "42");
-    let floor = Lane { floor: at(1, 0, 0), ..Lane::default() };
+    let floor = LaneMarks { floor: at(1, 0, 0), ..LaneMarks::default() };
     let cases = [
-        (put(&keys::linked(TopicId(0)), encode_counter(8)), "is 8, but 7 triggers have links"),
-        (put(&keys::linked(TopicId(9)), encode_counter(0)), "unknown topic"),
+        (put(&keys::linked_counter(TopicId(0)), encode_counter(8)), "is 8, but 7 triggers have links"),
+        (put(&keys::linked_counter(TopicId(9)), encode_counter(0)), "unknown topic"),
         (put(&keys::lane(mail(Class::Blocked)), floor.encode()), "must not have a floor"),
         (put(&history, &output[..output.len() - 1]), "cannot be read"),
         (trigger(&whole, "after", |links| *links = None), "is blocked without links"),
@@ -131,7 +131,7 @@ fn inconsistent_links_are_reported() {
         (copy(&third, &keys::key_queue(hash("j"), at(3 * MINUTE, 1, 8))), "does not wait at this place"),
         (follow_ups(&whole, 0, 1), "number 0 is missing"),
         (follow_ups(&whole, 3, 3), "number 3 is missing"),
-        (follow_up(0, Some(Moves::Key("k".into()))), "is not in the sequence"),
+        (follow_up(0, Some(FollowUpMoves::Key("k".into()))), "is not in the sequence"),
         (follow_up(0, None), "no valid move"),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
@@ -143,14 +143,14 @@ fn inconsistent_links_are_reported() {
 #[test]
 fn only_a_follow_up_excuses_a_trigger_without_an_obstacle() {
     let whole = partition();
-    let free_slot = vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut Key| row.limit = 2)];
+    let free_slot = vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut ConcurrencyKey| row.limit = 2)];
     let no_child = vec![
         changed(&whole, &keys::children(hash("p")), |row: &mut Parent| row.counts.pending = 0),
         trigger(&whole, "child", |links| links.as_mut().unwrap().parent.clear()),
     ];
     for (damage, right, wrong) in [
-        (free_slot, Moves::Key("k".into()), Moves::Parent("k".into())),
-        (no_child, Moves::Parent("p".into()), Moves::Parent("q".into())),
+        (free_slot, FollowUpMoves::Key("k".into()), FollowUpMoves::Parent("k".into())),
+        (no_child, FollowUpMoves::Parent("p".into()), FollowUpMoves::Parent("q".into())),
     ] {
         let with = |moves| [damage.clone(), vec![follow_ups(&whole, 0, 1), follow_up(0, Some(moves))]].concat();
         assert_eq!(problems_after(&whole, with(right)), []);

@@ -163,12 +163,12 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
         keys::ID,
         keys::RUN,
         keys::FIRED,
-        keys::REL,
-        keys::COUNT,
-        keys::LIVE,
+        keys::RELEASE,
+        keys::MINUTE_COUNT,
+        keys::UNFINISHED,
         keys::ENDED,
         keys::HISTORY,
-        keys::DONE,
+        keys::COMPLETIONS,
     ];
     assert_eq!(tags, all.into(), "the test means every kind");
     let summary = rows(&store, &mut |_| ()).unwrap();
@@ -182,13 +182,13 @@ fn missing_rows_are_reported() {
     for (key, value) in whole.rows() {
         let mut store = whole.clone();
         store.write(vec![Write::Delete { key: key.clone() }]);
-        let row = describe::of(key, &[]);
+        let row = describe::row(key, &[]);
         // No other row can confirm these: releases, old fire records, and the counter of the watermark's minute.
-        let now = keys::fired(Timestamp::from_millis(3_000));
+        let now = keys::fire_record(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
-            keys::REL => true,
+            keys::RELEASE => true,
             keys::FIRED => key[..] != now,
-            keys::COUNT => keys::count_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
+            keys::MINUTE_COUNT => keys::minute_counter_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
             _ => false,
         };
         // Initial marks and a zero counter are equivalent to an absent row.
@@ -208,7 +208,7 @@ fn unreadable_rows_are_reported() {
             let mut store = whole.clone();
             store.write(vec![put(key, value)]);
             // Describe the key without topic names, because the damaged row may be the topic's.
-            assert!(!problems(&store).is_empty(), "{} is {value:?}", describe::of(key, &[]));
+            assert!(!problems(&store).is_empty(), "{} is {value:?}", describe::row(key, &[]));
         }
     }
 }
@@ -229,9 +229,10 @@ fn inconsistent_rows_are_reported() {
         change(&mut run);
         put(&run_key, run.encode())
     };
-    let marks = |lane: LaneId, change: &dyn Fn(&mut Lane)| {
+    let marks = |lane: LaneId, change: &dyn Fn(&mut LaneMarks)| {
         let key = keys::lane(lane);
-        let mut marks = whole.rows().get(&key[..]).map_or_else(Lane::default, |value| Lane::decode(value).unwrap());
+        let mut marks =
+            whole.rows().get(&key[..]).map_or_else(LaneMarks::default, |value| LaneMarks::decode(value).unwrap());
         change(&mut marks);
         put(&key, marks.encode())
     };
@@ -269,30 +270,33 @@ fn inconsistent_rows_are_reported() {
         (marks(slow(), &|marks| marks.released = Some(at(9_000, 1, 0))), "released mark is after the watermark"),
         (marks(mail(Class::Dead), &|marks| marks.floor = at(1, 0, 0)), "must not have a floor"),
         (marks(mail(Class::Retry), &|marks| marks.forgotten = at(1, 0, 0)), "only a first-attempt lane"),
-        (put(&keys::lane(LaneId::new(TopicId(5), Class::High)), Lane::default().encode()), "unknown topic or lane"),
-        (put(&keys::fired(Timestamp::from_millis(2_500)), encode_fired(1)), "the earlier record"),
-        (put(&keys::fired(Timestamp::from_millis(4_000)), encode_fired(4)), "newer than the last applied entry"),
+        (
+            put(&keys::lane(LaneId::new(TopicId(5), Class::High)), LaneMarks::default().encode()),
+            "unknown topic or lane",
+        ),
+        (put(&keys::fire_record(Timestamp::from_millis(2_500)), encode_fired(1)), "the earlier record"),
+        (put(&keys::fire_record(Timestamp::from_millis(4_000)), encode_fired(4)), "newer than the last applied entry"),
         (
             put(
-                &keys::released(slow(), at(1_500, 1, 10)),
+                &keys::release(slow(), at(1_500, 1, 10)),
                 encode_release(at(1_600, 1, 0), Fired { time: minute(0), index: 2 }),
             ),
             "has an empty range",
         ),
         (
             put(
-                &keys::released(mail(Class::Retry), at(1_500, 1, 10)),
+                &keys::release(mail(Class::Retry), at(1_500, 1, 10)),
                 encode_release(Position::MIN, Fired { time: minute(0), index: 2 }),
             ),
             "stores no releases",
         ),
-        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("x")), "\"x\", but the row of that id is missing"),
-        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("far")), "that id has the stage Live"),
-        (put(&keys::due(normal, at(1_000, 1, 2)), trigger("b")), "its run has the id \"c\""),
-        (put(&keys::due(normal, at(8 * MINUTE, 1, 20)), trigger("y")), "\"y\", but the row of that id is missing"),
-        (put(&keys::due(normal, at(8 * MINUTE, 9, 0)), trigger("z")), "was created after the last applied entry"),
-        (put(&keys::due(LaneId::new(TopicId(4), Class::High), at(1, 1, 0)), trigger("z")), "unknown topic or lane"),
-        (put(&keys::due(mail(Class::Dead), at(2_000, 1, 6)), trigger("dead")), "no failed attempt"),
+        (put(&keys::trigger(normal, at(1_000, 1, 1)), trigger("x")), "\"x\", but the row of that id is missing"),
+        (put(&keys::trigger(normal, at(1_000, 1, 1)), trigger("far")), "that id has the stage Live"),
+        (put(&keys::trigger(normal, at(1_000, 1, 2)), trigger("b")), "its run has the id \"c\""),
+        (put(&keys::trigger(normal, at(8 * MINUTE, 1, 20)), trigger("y")), "\"y\", but the row of that id is missing"),
+        (put(&keys::trigger(normal, at(8 * MINUTE, 9, 0)), trigger("z")), "was created after the last applied entry"),
+        (put(&keys::trigger(LaneId::new(TopicId(4), Class::High), at(1, 1, 0)), trigger("z")), "unknown topic or lane"),
+        (put(&keys::trigger(mail(Class::Dead), at(2_000, 1, 6)), trigger("dead")), "no failed attempt"),
         (put(&[keys::DUE, 0, 0, 0, 1, 9], trigger("z")), "has a malformed key"),
         (id_row(&whole, "b", |record| record.position = at(1_000, 1, 20)), "refers to a missing trigger"),
         (id_row(&whole, "b", |record| record.position = at(1_000, 1, 2)), "refers to the trigger of another id"),
@@ -305,7 +309,7 @@ fn inconsistent_rows_are_reported() {
             "a lane of an unknown topic",
         ),
         (id_row(&whole, "gone", |record| record.visible_until = far), "history row or expiry row is missing"),
-        (id_row(&whole, "gone", |record| record.tail.ended = None), "its final receipt"),
+        (id_row(&whole, "gone", |record| record.extras.ended = None), "its final receipt"),
         (id_row(&whole, "gone", |record| record.position = at(5 * MINUTE, 1, 4)), "has a receipt that does not match"),
         (
             id_row(&whole, "dead", |record| (record.stage, record.lane) = (Stage::Live, normal)),
@@ -328,20 +332,26 @@ fn inconsistent_rows_are_reported() {
         ),
         (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b", &History::default())), "a different id"),
         (
-            put(&keys::ended(far, IdHash::of("shop", "b")), keys::history(normal, at(5 * MINUTE, 1, 3)).to_vec()),
+            put(&keys::expiry(far, IdHash::of("shop", "b")), keys::history(normal, at(5 * MINUTE, 1, 3)).to_vec()),
             "a different id",
         ),
-        (put(&keys::ended(far, IdHash::of("shop", "x")), keys::history(normal, at(1, 1, 3)).to_vec()), "a missing row"),
-        (put(&keys::ended(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
-        (counter(&keys::live(normal), 4), "is 4 but should be 3: the lane has 4 rows, of which 1 are completed"),
-        (counter(&keys::live(mail(Class::Retry)), 0), "is 0 but should be 1"),
-        (counter(&keys::done(normal), 2), "is 2, but 3 completions are still stored"),
-        (put(&keys::done(normal), "short"), "has 5 bytes"),
-        (counter(&keys::count(far, normal), 1), "is 1, but 2 triggers are due"),
-        (counter(&keys::count(minute(11), normal), 1), "no trigger is due"),
-        (counter(&keys::count(minute(11), normal), -1), "is negative: -1"),
-        (counter(&keys::count(minute(11), mail(Class::Dead)), 1), "a dead lane"),
-        (counter(&keys::count(Timestamp::from_millis(61_000), normal), 1), "does not start at a whole minute"),
+        (
+            put(&keys::expiry(far, IdHash::of("shop", "x")), keys::history(normal, at(1, 1, 3)).to_vec()),
+            "a missing row",
+        ),
+        (put(&keys::expiry(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
+        (
+            counter(&keys::unfinished_counter(normal), 4),
+            "is 4 but should be 3: the lane has 4 rows, of which 1 are completed",
+        ),
+        (counter(&keys::unfinished_counter(mail(Class::Retry)), 0), "is 0 but should be 1"),
+        (counter(&keys::completions_counter(normal), 2), "is 2, but 3 completions are still stored"),
+        (put(&keys::completions_counter(normal), "short"), "has 5 bytes"),
+        (counter(&keys::minute_counter(far, normal), 1), "is 1, but 2 triggers are due"),
+        (counter(&keys::minute_counter(minute(11), normal), 1), "no trigger is due"),
+        (counter(&keys::minute_counter(minute(11), normal), -1), "is negative: -1"),
+        (counter(&keys::minute_counter(minute(11), mail(Class::Dead)), 1), "a dead lane"),
+        (counter(&keys::minute_counter(Timestamp::from_millis(61_000), normal), 1), "does not start at a whole minute"),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let mut store = whole.clone();
@@ -357,14 +367,17 @@ fn inconsistent_rows_are_reported() {
 #[test]
 fn keys_are_described() {
     let mut store = partition();
-    store.write(vec![put(&keys::due(mail(Class::Normal), at(1_000, 1, 1)), encode_trigger("x", &Default::default()))]);
+    store.write(vec![put(
+        &keys::trigger(mail(Class::Normal), at(1_000, 1, 1)),
+        encode_trigger("x", &Default::default()),
+    )]);
     let row = "trigger of shop/mail, normal, due 1000 ms, generation 4097 (entry 1, place 1)";
     assert!(problems(&store).iter().any(|problem| problem.row == row), "{:#?}", problems(&store));
     // Any key can be described.
     for tag in 0..=0xffu8 {
         for length in 0..40 {
             let key: Vec<u8> = std::iter::once(tag).chain((0..length).map(|byte| byte ^ tag)).collect();
-            assert!(!describe::of(&key, &[]).is_empty());
+            assert!(!describe::row(&key, &[]).is_empty());
         }
     }
 }

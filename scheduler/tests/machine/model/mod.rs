@@ -382,7 +382,7 @@ impl Model {
         trigger.topic = self.topic(&command.topic);
         trigger.campaign = campaigns::campaign_of(command);
         self.campaign(&trigger);
-        trigger.class = Class::first_attempt(command.priority).unwrap();
+        trigger.class = Class::from_priority(command.priority).unwrap();
         trigger.skip = command.skip_when_later_ms;
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
@@ -406,7 +406,7 @@ impl Model {
             };
         }
         let due = self.due(command.when)?;
-        let class = Class::first_attempt(command.priority).unwrap();
+        let class = Class::from_priority(command.priority).unwrap();
         let mut trigger = Trigger {
             topic: self.topic(&command.topic),
             class,

@@ -206,7 +206,7 @@ fn shown_template(template: Template, partition: &Partition, namespace: &str) ->
         unreadable: payload.is_err(),
         payload: payload.unwrap_or_default(),
         labels: template.labels.into_iter().map(|label| (label.key, label.value)).collect(),
-        priority: priority(Class::first_attempt(template.priority).unwrap_or(Class::Normal)).into(),
+        priority: priority(Class::from_priority(template.priority).unwrap_or(Class::Normal)).into(),
         retry,
     }
 }

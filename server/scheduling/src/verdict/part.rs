@@ -313,7 +313,7 @@ fn narrow(rows: &dyn Read, dues: &Dues, topics: &mut [(&Topic, TopicPart)]) -> R
 /// Returns the due time of the first row of a lane in a range.
 fn first_due(rows: &dyn Read, lane: LaneId, from: Position, to: Position) -> Result<Option<u64>, StoreError> {
     let mut first = None;
-    rows.scan(&keys::due(lane, from.min(to)), &keys::due(lane, to), &mut |key, _| {
+    rows.scan(&keys::trigger(lane, from.min(to)), &keys::trigger(lane, to), &mut |key, _| {
         first = keys::position_of(key).map(|position| position.due.as_millis());
         ControlFlow::Break(())
     })?;

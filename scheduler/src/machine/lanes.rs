@@ -1,0 +1,113 @@
+//! The leader's commands that move the marks of a lane and delete its ended rows: RaiseFloor, Clear and Release.
+//! [`crate::lane`] explains the marks.
+
+use crate::command::{Clear, RaiseFloor, Release};
+use crate::keys;
+use crate::lane::{Class, LaneId, Position};
+use crate::planted::{self, Bug};
+use crate::read;
+use crate::record::{LaneMarks, encode_release};
+use crate::reply::{Fired, Reply};
+use crate::upgrade::LEVEL_0_4;
+
+use super::{CommandError, PartitionWriter, invalid};
+
+/// Maximum number of rows that one RaiseFloor or Clear may cover.
+const FLOOR_ROWS_MAX: usize = 100_000;
+
+/// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
+pub(super) fn require_lane(
+    partition: &PartitionWriter<'_, '_>,
+    number: u32,
+) -> Result<(LaneId, LaneMarks), CommandError> {
+    let lane = LaneId::from_number(number).filter(|lane| partition.topics.topic(lane.topic()).is_some());
+    let lane = lane.filter(|lane| partition.level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
+    let lane = lane.filter(|lane| lane.class() != Class::Blocked);
+    let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
+    Ok((lane, partition.topics.lane(lane)))
+}
+
+/// Raises a lane's floor, after checking that every row before the new floor has ended.
+pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: RaiseFloor) -> Result<Reply, CommandError> {
+    let (lane, marks) = require_lane(partition, command.lane)?;
+    if lane.class() == Class::Dead {
+        return Err(invalid("lane", "one that is delivered"));
+    }
+    let floor = Position::from_numbers(command.due, command.generation);
+    if floor <= marks.floor {
+        return Ok(Reply::Done);
+    }
+    // Later commands must be able to insert rows at or after the floor.
+    if floor > partition.current_position() {
+        return Err(invalid("due", "not after the watermark"));
+    }
+    let must_check = !planted::is(Bug::RaisesFloorTooFar);
+    if must_check && !read::all_ended(partition.overlay, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
+        return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
+    }
+    partition.overlay.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
+    if read::has_key_between(partition.overlay, &keys::release(lane, Position::MIN), &keys::release(lane, floor))? {
+        partition.overlay.delete_range(&keys::release(lane, Position::MIN), &keys::release(lane, floor));
+    }
+    partition.set_marks(lane, LaneMarks { floor, ..marks });
+    Ok(Reply::Done)
+}
+
+/// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
+pub(super) fn clear_completed(partition: &mut PartitionWriter<'_, '_>, command: Clear) -> Result<Reply, CommandError> {
+    let (lane, marks) = require_lane(partition, command.lane)?;
+    if !lane.class().is_first_attempt() {
+        return Err(invalid("lane", "of first attempts"));
+    }
+    let from = Position::from_numbers(command.from_due, command.from_generation).max(marks.floor);
+    let to = Position::from_numbers(command.due, command.generation);
+    if to > partition.current_position() {
+        return Err(invalid("due", "not after the watermark"));
+    }
+    let rows = read::positions_between(partition.overlay, lane, from, to, FLOOR_ROWS_MAX)?;
+    let rows = rows.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
+    let is_completed = read::completed_in_runs(partition.overlay, lane, &rows)?;
+    let rows: Vec<_> = rows.into_iter().zip(is_completed).collect();
+    for stretch in rows.chunk_by(|(_, is_completed), (_, next)| is_completed == next) {
+        let (first, is_completed) = stretch[0];
+        let (last, _) = stretch[stretch.len() - 1];
+        if is_completed && stretch.len() >= command.together_min as usize {
+            partition.overlay.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
+            partition.cache.record_removal(lane, last.next());
+        }
+    }
+    Ok(Reply::Done)
+}
+
+/// Lets a rate-limited lane fire up to a position.
+pub(super) fn release_lane(partition: &mut PartitionWriter<'_, '_>, command: Release) -> Result<Reply, CommandError> {
+    let (lane, marks) = require_lane(partition, command.lane)?;
+    let topic = partition.topic_of(lane)?;
+    let old_mark = marks.released.filter(|_| topic.settings.rate_milli_per_second > 0 && !topic.is_paused());
+    let old_mark = old_mark.ok_or_else(|| invalid("lane", "rate-limited and not paused"))?;
+    if command.due > partition.now.as_millis() {
+        return Err(invalid("due", "not after the watermark"));
+    }
+    // Stop at this point of the log, so that triggers created later in this millisecond are not released.
+    let new_mark = Position::from_numbers(command.due, command.generation).min(partition.current_position());
+    if new_mark > old_mark {
+        record_release(partition, lane, old_mark, new_mark);
+        partition.set_marks(lane, LaneMarks { released: Some(new_mark), ..marks });
+    }
+    Ok(Reply::Done)
+}
+
+/// Records that this entry fired the held-back positions after `old_mark`, up to and including `new_mark`.
+pub(super) fn record_release(
+    partition: &mut PartitionWriter<'_, '_>,
+    lane: LaneId,
+    old_mark: Position,
+    new_mark: Position,
+) {
+    // Rows in a retry lane store their first firing themselves.
+    if !lane.class().is_retry() {
+        let fired = Fired { time: partition.now, index: partition.index };
+        partition.overlay.put(&keys::release(lane, new_mark), encode_release(old_mark, fired));
+        partition.cache.record_release(lane);
+    }
+}

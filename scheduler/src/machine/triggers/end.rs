@@ -1,0 +1,46 @@
+//! The last step of a trigger that ends individually, that is outside a run.
+
+use crate::keys::IdHash;
+use crate::lane::{LaneId, Position};
+use crate::machine::ApplyContext;
+use crate::machine::campaigns::CampaignCount;
+use crate::record::{History, IdRecord, Stage, StoredReceipt, encode_history};
+use crate::reply::Receipt;
+use crate::state::trigger_state;
+use crate::store::StoreError;
+
+impl ApplyContext<'_, '_> {
+    /// Ends a trigger individually: removes its row, and stores its receipt and history. `lane` is the lane of its
+    /// first attempt.
+    pub(crate) fn end_individually(
+        &mut self,
+        hash: IdHash,
+        id: &str,
+        mut record: IdRecord,
+        lane: LaneId,
+        receipt: &Receipt,
+        mut history: History,
+    ) -> Result<(), StoreError> {
+        self.linker().record_end(id, &record, receipt.outcome, &mut history)?;
+        self.campaigns.move_stored_trigger(
+            self.partition,
+            &record,
+            Some(CampaignCount::after_outcome(receipt.outcome)),
+        )?;
+        self.partition.remove_row(record.lane, record.position);
+        let position = Position { due: receipt.due, generation: receipt.generation };
+        let mut visible_until =
+            trigger_state::visible_until(self.partition.now, self.partition.topic_of(lane)?.settings.retention_ms);
+        if record.extras.restarted {
+            visible_until = self.partition.unused_expiry_time(visible_until, hash)?;
+        }
+        record.stage = Stage::Ended;
+        record.lane = lane;
+        record.position = position;
+        record.visible_until = visible_until;
+        record.extras.ended = Some(StoredReceipt::from(receipt));
+        self.partition.put_id(hash, &record);
+        self.partition.put_history(hash, encode_history(id, &history), lane, position, visible_until);
+        Ok(())
+    }
+}

@@ -1,0 +1,58 @@
+//! Finds the trigger that a command names, and checks that the command may change it.
+
+use bytes::Bytes;
+
+use crate::machine::idempotency::RequestKind;
+use crate::machine::writer::IdLookup;
+use crate::machine::{ApplyContext, CommandError, PartitionWriter};
+use crate::planted::{self, Bug};
+use crate::record::IdRecord;
+use crate::reply::{Receipt, Refusal};
+use crate::state::trigger_state::TriggerState;
+
+/// The result of the checks before a command changes anything.
+pub(crate) enum Precheck<T, A> {
+    Proceed(T),
+    /// The command is a duplicate or is outdated. It gets this answer, and changes nothing.
+    Answer(A),
+}
+
+impl ApplyContext<'_, '_> {
+    /// Finds the trigger of a request, and checks its generation. Answers a duplicate with its original receipt.
+    pub(crate) fn find_target(
+        &self,
+        namespace: &str,
+        id: &str,
+        expected_generation: u64,
+        request: &Bytes,
+        kind: RequestKind,
+    ) -> Result<Precheck<IdLookup, Receipt>, CommandError> {
+        self.requests.validate(request)?;
+        let lookup = self.partition.require_trigger(namespace, id)?;
+        if let Some(first_receipt) = self.requests.first_receipt(&lookup.record, request, kind)? {
+            return Ok(Precheck::Answer(first_receipt));
+        }
+        require_generation(&lookup.record, expected_generation)?;
+        Ok(Precheck::Proceed(lookup))
+    }
+}
+
+/// Returns the trigger, or a rejection if it has fired or ended.
+pub(crate) fn require_unfired(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Result<IdLookup, CommandError> {
+    match lookup.state {
+        TriggerState::Scheduled => Ok(lookup),
+        TriggerState::Fired(_) if planted::is(Bug::CancelsFired) => Ok(lookup),
+        TriggerState::Fired(_) | TriggerState::Retrying => {
+            Err(Refusal::AlreadyFired(partition.receipt(&lookup)?).into())
+        }
+        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
+            Err(Refusal::AlreadyEnded(partition.receipt(&lookup)?).into())
+        }
+    }
+}
+
+/// Rejects the command if the caller expects another generation. 0 matches any.
+pub(crate) fn require_generation(record: &IdRecord, expected: u64) -> Result<(), Refusal> {
+    let actual = record.position.generation.number();
+    if expected == 0 || expected == actual { Ok(()) } else { Err(Refusal::VersionMismatch { expected, found: actual }) }
+}

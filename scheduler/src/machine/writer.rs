@@ -1,0 +1,265 @@
+//! Reads and writes a partition's rows while an entry is applied.
+//!
+//! A change to a row usually needs changes to a counter, a cache and the list of effects too. The methods here make
+//! them together.
+
+use bytes::Bytes;
+
+use crate::keys::{self, IdHash};
+use crate::lane::{Class, Generation, LaneId, Position};
+use crate::overlay::{self, Overlay};
+use crate::record::{FirstVersion, IdRecord, LaneMarks, Topic, Trigger, corrupt, encode_trigger};
+use crate::reply::{Effect, Receipt, Refusal};
+use crate::state::cache::ApplyCache;
+use crate::state::topics::Topics;
+use crate::state::trigger_state::{self, PartitionState, TriggerState};
+use crate::store::{Read, StoreError};
+use crate::time::Timestamp;
+
+use super::CommandError;
+
+/// A partition's rows and their in-memory copies, with the time and index of the entry that changes them.
+pub(crate) struct PartitionWriter<'s, 'o> {
+    pub overlay: &'s mut Overlay<'o>,
+    pub topics: &'s mut Topics,
+    pub cache: &'s mut ApplyCache,
+    /// The time of the entry, which is the new watermark.
+    pub now: Timestamp,
+    /// The log index of the entry.
+    pub index: u64,
+    /// The feature level in force.
+    pub level: u32,
+    effects: &'s mut Vec<Effect>,
+    /// The number within the entry that a generation created now gets. See [`Generation::place`].
+    place: usize,
+    next_place: usize,
+    /// The number of commands after the current one. A place must stay free for each.
+    commands_left: usize,
+}
+
+/// The state to restore if a command is rejected.
+pub(crate) struct Savepoint {
+    overlay: overlay::Savepoint,
+    topics: usize,
+    effects: usize,
+    next_place: usize,
+}
+
+/// The result of looking up an id: its row, and the present state of its trigger.
+pub(crate) struct IdLookup {
+    pub hash: IdHash,
+    pub record: IdRecord,
+    pub state: TriggerState,
+}
+
+impl<'s, 'o> PartitionWriter<'s, 'o> {
+    pub fn new(
+        overlay: &'s mut Overlay<'o>,
+        topics: &'s mut Topics,
+        cache: &'s mut ApplyCache,
+        effects: &'s mut Vec<Effect>,
+        now: Timestamp,
+        index: u64,
+        level: u32,
+    ) -> Self {
+        PartitionWriter {
+            overlay,
+            topics,
+            cache,
+            now,
+            index,
+            level,
+            effects,
+            place: 0,
+            next_place: 0,
+            commands_left: 0,
+        }
+    }
+
+    /// Gives the next command its generation.
+    pub(super) fn begin_command(&mut self, commands_left: usize) {
+        self.place = self.next_place;
+        self.next_place += 1;
+        self.commands_left = commands_left;
+    }
+
+    /// Moves to a new generation, for a further trigger of the same command. Returns false if the entry has none left.
+    pub(crate) fn next_generation(&mut self) -> bool {
+        let has_room = self.next_place + self.commands_left < Generation::COMMANDS_PER_ENTRY_MAX;
+        if has_room {
+            self.place = self.next_place;
+            self.next_place += 1;
+        }
+        has_room
+    }
+
+    /// Returns the generation that this command creates.
+    pub(crate) fn generation(&self) -> Generation {
+        Generation::new(self.index, self.place)
+    }
+
+    /// Returns the position of a trigger that this command would create, due now. It is after every trigger that was
+    /// due so far.
+    pub(super) fn current_position(&self) -> Position {
+        Position { due: self.now, generation: self.generation() }
+    }
+
+    pub(super) fn savepoint(&mut self) -> Savepoint {
+        Savepoint {
+            overlay: self.overlay.savepoint(),
+            topics: self.topics.savepoint(),
+            effects: self.effects.len(),
+            next_place: self.next_place,
+        }
+    }
+
+    pub(super) fn rollback(&mut self, savepoint: Savepoint) {
+        self.overlay.rollback(savepoint.overlay);
+        self.topics.rollback(savepoint.topics);
+        self.effects.truncate(savepoint.effects);
+        self.next_place = savepoint.next_place;
+    }
+
+    /// Keeps the changes since the savepoint.
+    pub(super) fn release_savepoint(&mut self, savepoint: Savepoint) {
+        self.overlay.release(savepoint.overlay);
+    }
+
+    pub(crate) fn push_effect(&mut self, effect: Effect) {
+        self.effects.push(effect);
+    }
+
+    pub(super) fn reserve_effects(&mut self, count: usize) {
+        self.effects.reserve(count);
+    }
+
+    pub(super) fn notify_watchers(&mut self, namespace: &str, id: &str) {
+        self.effects.push(Effect::Changed { namespace: namespace.into(), id: id.to_owned() });
+    }
+
+    /// Returns the topic of a lane that a row refers to. A missing topic means corruption.
+    pub(super) fn topic_of(&self, lane: LaneId) -> Result<&Topic, StoreError> {
+        self.topics.topic(lane.topic()).ok_or_else(|| corrupt("topic"))
+    }
+
+    /// Sets the marks of a lane.
+    pub(super) fn set_marks(&mut self, lane: LaneId, marks: LaneMarks) {
+        self.overlay.put(&keys::lane(lane), marks.encode());
+        self.topics.change(lane.topic(), |topic| topic.lanes[lane.class() as usize] = marks);
+        self.push_effect(Effect::LaneChanged { lane });
+    }
+
+    /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
+    pub(super) fn look_up(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
+        if self.cache.ids.is_new(hash) {
+            return Ok(None);
+        }
+        self.decode_lookup(hash, self.overlay.get(&keys::id(hash))?)
+    }
+
+    /// Like [`look_up`](Self::look_up), for an id that cannot have been used before this entry. It reads only the
+    /// overlay.
+    pub(super) fn look_up_in_overlay(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
+        self.decode_lookup(hash, self.overlay.written(&keys::id(hash)))
+    }
+
+    fn decode_lookup(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<IdLookup>, StoreError> {
+        let Some(value) = value else { return Ok(None) };
+        let record = IdRecord::decode(&value)?;
+        let partition =
+            PartitionState { watermark: self.now, lane: self.topics.lane(record.lane), cache: Some(self.cache) };
+        let state = trigger_state::state_of(self.overlay, partition, &record)?;
+        Ok(state.map(|state| IdLookup { hash, record, state }))
+    }
+
+    /// Returns the trigger with this id, or rejects the command with `NotFound`.
+    pub(super) fn require_trigger(&self, namespace: &str, id: &str) -> Result<IdLookup, CommandError> {
+        self.look_up(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
+    }
+
+    /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist.
+    pub(crate) fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
+        let lookup = self.look_up(IdHash::of(namespace, id))?;
+        Ok(lookup.map(|lookup| lookup.state.has_ended_or_is_dead()))
+    }
+
+    /// Returns whether a trigger is in the dead lane.
+    pub(crate) fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, StoreError> {
+        Ok(self.look_up(IdHash::of(namespace, id))?.is_some_and(|lookup| matches!(lookup.state, TriggerState::Dead)))
+    }
+
+    pub(super) fn receipt(&self, lookup: &IdLookup) -> Result<Receipt, StoreError> {
+        trigger_state::receipt(self.overlay, &lookup.record, &lookup.state)
+    }
+
+    /// Reads the id and the content of the trigger that an id row points to.
+    pub(super) fn read_trigger(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
+        trigger_state::row(self.overlay, record.lane, record.position)
+    }
+
+    /// Inserts a trigger's row into a lane, and updates the counters.
+    pub(super) fn insert_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
+        self.insert_encoded(lane, position, encode_trigger(id, trigger));
+    }
+
+    /// Like [`insert_row`](Self::insert_row), for a row that is already encoded.
+    pub(super) fn insert_encoded(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
+        self.overlay.put(&keys::trigger(lane, position), row);
+        self.overlay.add(&keys::unfinished_counter(lane), 1);
+        if position.due > self.now && lane.class() != Class::Dead {
+            self.overlay.add(&keys::minute_counter(keys::minute_of(position.due), lane), 1);
+        }
+        self.push_effect(Effect::Inserted { lane, position });
+    }
+
+    /// Removes a trigger's row from its lane, and updates the counters.
+    pub(super) fn remove_row(&mut self, lane: LaneId, position: Position) {
+        self.overlay.delete(&keys::trigger(lane, position));
+        self.overlay.add(&keys::unfinished_counter(lane), -1);
+        // A minute that has passed no longer has a counter.
+        if position.due > self.now && lane.class() != Class::Dead {
+            self.overlay.add(&keys::minute_counter(keys::minute_of(position.due), lane), -1);
+        }
+        if position.due <= self.now {
+            self.cache.record_removal(lane, position.next());
+        }
+        let has_fired = lane.class() != Class::Blocked && self.topics.lane(lane).has_fired(position, self.now);
+        self.push_effect(if has_fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
+    }
+
+    pub(super) fn put_id(&mut self, hash: IdHash, record: &IdRecord) {
+        self.cache.ids.insert(hash);
+        self.overlay.put(&keys::id(hash), record.encode());
+    }
+
+    /// Writes a history row, and the row by which it is swept at `until`.
+    pub(super) fn put_history(
+        &mut self,
+        hash: IdHash,
+        row: Vec<u8>,
+        lane: LaneId,
+        position: Position,
+        until: Timestamp,
+    ) {
+        self.overlay.put(&keys::history(lane, position), row);
+        self.overlay.put(&keys::expiry(until, hash), keys::history(lane, position).to_vec());
+    }
+
+    /// Returns the first time from `time` on for which this id has no expiry row. Such a row is keyed by time and id,
+    /// and a restarted id may need several.
+    pub(super) fn unused_expiry_time(&self, mut time: Timestamp, hash: IdHash) -> Result<Timestamp, StoreError> {
+        while self.overlay.get(&keys::expiry(time, hash))?.is_some() {
+            time = time.next();
+        }
+        Ok(time)
+    }
+}
+
+/// Saves the trigger's first generation and due time, which are needed to answer a duplicate of the request that
+/// created it.
+pub(super) fn save_first_version(record: &mut IdRecord, due: Timestamp) {
+    record
+        .extras
+        .first_version
+        .get_or_insert(FirstVersion { generation: record.position.generation.number(), due: due.as_millis() });
+}
