@@ -12,7 +12,7 @@ use scheduler::record::EVERY_NAMESPACE;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_3;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, stored};
@@ -101,39 +101,40 @@ impl Business for Calendars {
     type Command = Command;
     type Answer = Calendar;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Calendar>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Calendar>, DomainError> {
         let before = row(cx, cx.namespace(), &command.id)?;
         let empty = Calendar { id: command.id, version: before.version, ..Calendar::default() };
         let after = match command.kind {
             Some(Kind::Put(put)) => {
                 let after = Calendar { days: put.days, ..empty };
-                // Equal content may be a duplicate of the request that raised the version.
+                // A retry of a successful request expects the old version. So a request that changes nothing passes
+                // with any version.
                 if after != before && put.expected_version != 0 && put.expected_version != before.version {
                     return Err(Refusal::version(before.version).into());
                 }
                 if before.is_deleted {
-                    check_room(cx)?;
+                    check_calendar_limit(cx)?;
                 }
-                checked("days", after)?
+                check_size("days", after)?
             }
             Some(Kind::Update(_)) if before.is_deleted => return Err(Refusal::not_found("calendar").into()),
-            Some(Kind::Update(update)) => checked("add", updated(before.clone(), update))?,
+            Some(Kind::Update(update)) => check_size("add", apply_update(before.clone(), update))?,
             Some(Kind::Delete(())) => Calendar { is_deleted: empty.id != KOREAN, ..empty },
-            Some(Kind::Copy(copy)) if copy.version > before.version => return store(cx, copy),
-            Some(Kind::Copy(_)) => return Ok(Answered::again(before)),
+            Some(Kind::Copy(copy)) if copy.version > before.version => return save(cx, copy),
+            Some(Kind::Copy(_)) => return Ok(CommandOutcome::replayed(before)),
             None => return Err(DomainError::Halt("a calendar command that this build does not know".into())),
         };
         if after == before {
-            return Ok(Answered::again(before));
+            return Ok(CommandOutcome::replayed(before));
         }
-        store(cx, Calendar { version: before.version + 1, ..after })
+        save(cx, Calendar { version: before.version + 1, ..after })
     }
 }
 
 /// Returns the row of a calendar. One that never existed is deleted, or unchanged if it is built in, and has version 0.
 pub fn row(rows: &dyn Read, namespace: &str, id: &str) -> Result<Calendar, StoreError> {
-    let found = stored::read(rows, "calendar", &keys::calendar(namespace, id))?;
-    Ok(found.unwrap_or_else(|| Calendar { id: id.to_owned(), is_deleted: id != KOREAN, ..Calendar::default() }))
+    let calendar = stored::read(rows, "calendar", &keys::calendar(namespace, id))?;
+    Ok(calendar.unwrap_or_else(|| Calendar { id: id.to_owned(), is_deleted: id != KOREAN, ..Calendar::default() }))
 }
 
 /// Returns the rows of a namespace in the order of their ids, including deleted calendars.
@@ -149,15 +150,15 @@ pub fn changes(rows: &dyn Read, namespace: &str) -> Result<u64, StoreError> {
 
 /// Returns [`changes`] for every namespace that has had a calendar.
 pub fn all_changes(rows: &dyn Read) -> Result<BTreeMap<String, u64>, StoreError> {
-    let mut found = Vec::new();
+    let mut counts = Vec::new();
     rows.scan(&[keys::CALENDAR_CHANGES], &[keys::CALENDAR_CHANGES + 1], &mut |key, value| {
-        found.push(stored::decode::<u64>("calendar changes", value).map(|count| (keys::namespace_of(key), count)));
+        counts.push(stored::decode::<u64>("calendar changes", value).map(|count| (keys::namespace_of(key), count)));
         ControlFlow::Continue(())
     })?;
-    found.into_iter().collect()
+    counts.into_iter().collect()
 }
 
-fn updated(mut calendar: Calendar, update: Update) -> Calendar {
+fn apply_update(mut calendar: Calendar, update: Update) -> Calendar {
     let mut removed: BTreeSet<String> = std::mem::take(&mut calendar.removed).into_iter().collect();
     let built_in: BTreeSet<String> = update.built_in.into_iter().collect();
     for (date, name) in update.add {
@@ -177,7 +178,7 @@ fn updated(mut calendar: Calendar, update: Update) -> Calendar {
     Calendar { removed: removed.into_iter().collect(), ..calendar }
 }
 
-fn checked(field: &str, calendar: Calendar) -> Result<Calendar, Refusal> {
+fn check_size(field: &str, calendar: Calendar) -> Result<Calendar, Refusal> {
     match (calendar.days.len() + calendar.removed.len(), calendar.encoded_len()) {
         (..=DAYS_MAX, ..=BYTES_MAX) => Ok(calendar),
         (days, bytes) => Err(Refusal::invalid(
@@ -187,18 +188,19 @@ fn checked(field: &str, calendar: Calendar) -> Result<Calendar, Refusal> {
     }
 }
 
-fn check_room(cx: &Context) -> Result<(), DomainError> {
-    let count = rows(cx, cx.namespace())?.iter().filter(|one| !one.is_deleted && one.id != KOREAN).count();
+fn check_calendar_limit(cx: &Context) -> Result<(), DomainError> {
+    let count =
+        rows(cx, cx.namespace())?.iter().filter(|calendar| !calendar.is_deleted && calendar.id != KOREAN).count();
     if count >= CALENDARS_MAX {
         return Err(Refusal::invalid("id", format!("at most {CALENDARS_MAX} calendars in a namespace")).into());
     }
     Ok(())
 }
 
-fn store(cx: &mut Context, calendar: Calendar) -> Result<Answered<Calendar>, DomainError> {
+fn save(cx: &mut Context, calendar: Calendar) -> Result<CommandOutcome<Calendar>, DomainError> {
     let count = changes(cx, cx.namespace())? + 1;
     cx.put(&keys::calendar_changes(cx.namespace()), &count)?;
     cx.put(&keys::calendar(cx.namespace(), &calendar.id), &calendar)?;
-    cx.changed_in(WATCHED.0, WATCHED.1);
-    Ok(Answered::now(calendar))
+    cx.notify_watchers_in(WATCHED.0, WATCHED.1);
+    Ok(CommandOutcome::applied(calendar))
 }

@@ -39,6 +39,16 @@
 //!   rows that it will read. [`results`] and [`remote`] are for the leader. They turn executors' results and
 //!   cross-partition steps into commands.
 //! - [`split`] has the rule by which each table is divided among new partitions.
+//!
+//! # Terms
+//!
+//! - *Apply* is the code that every replica runs for a command in the log. *The server* is the code that builds the
+//!   command, before it is proposed.
+//! - A command's *generation* ([`Context::generation`]) is a number that is unique in its partition, and grows with the
+//!   log. Gifts and orders use it as their version.
+//! - A time in a `u64` is replicated time, in milliseconds since 1970. Amounts are in Korean won.
+//! - Feature level N came with release 0.N.0, so `LEVEL_0_4` is level 4.
+//! - `planted::is(Bug::...)` guards a bug that tests inject, to prove that their checks find it.
 
 #![expect(elided_lifetimes_in_paths, reason = "the four lifetimes of `Context` say nothing in a signature")]
 
@@ -65,7 +75,7 @@ pub mod wallet;
 mod base;
 mod routing;
 
-pub use base::business::{Answered, Business, Own};
+pub use base::business::{Business, BusinessCommand, CommandOutcome};
 pub use base::context::Context;
 pub use base::refusal::{Detail, Reason, Refusal};
 pub use base::user_id::check_user;
@@ -86,43 +96,45 @@ pub struct Domains;
 
 impl Domain for Domains {
     fn apply(&self, cx: &mut DomainContext, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError> {
-        let (kind, cx) = (decoded(namespace, body)?, &mut Context::new(cx, namespace));
+        let kind = decode_command(namespace, body)?;
+        let cx = &mut Context::new(cx, namespace);
         match kind {
             // A `Reply` takes kilobytes, because it has room for every record. These commands do not need one.
-            Kind::Own(own) => Ok(reply::encode_own(registry::apply(cx, own)?).into()),
+            Kind::Own(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
             kind => Ok(command::apply(cx, kind)?.encode_to_vec().into()),
         }
     }
 
     fn apply_reported(&self, cx: &mut DomainContext, namespace: &str, body: &Bytes) -> Result<(), DomainError> {
-        let (kind, cx) = (decoded(namespace, body)?, &mut Context::new(cx, namespace));
+        let kind = decode_command(namespace, body)?;
+        let cx = &mut Context::new(cx, namespace);
         match kind {
-            Kind::Own(own) => registry::apply(cx, own).map(drop),
+            Kind::Own(envelope) => registry::apply(cx, envelope).map(drop),
             kind => command::apply(cx, kind).map(drop),
         }
     }
 
-    fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
+    fn reads(&self, namespace: &str, body: &Bytes, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         // Apply reports a command that cannot be decoded.
         if let Ok(Command { kind: Some(kind) }) = Command::decode(body.clone()) {
-            prefetch::of(&kind, namespace, call);
+            prefetch::list_keys(&kind, namespace, prefetch_key);
         }
     }
 
     fn dead_lettered(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
         let mut cx = Context::for_dead_letter(cx, namespace);
-        match (triggers::Business::of(id), triggers::parse(id)) {
-            (Some(triggers::Business::Gift), Some(trigger)) => gift::dead_lettered(&mut cx, id, &trigger),
-            (Some(triggers::Business::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
-            (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
+        match (triggers::TriggerOwner::of(id), triggers::parse(id)) {
+            (Some(triggers::TriggerOwner::Gift), Some(trigger)) => gift::dead_lettered(&mut cx, id, &trigger),
+            (Some(triggers::TriggerOwner::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
+            (Some(triggers::TriggerOwner::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
             (None, _) => series::dead_lettered(&mut cx, id),
             // If the alert about a locked terminal is lost, operators still see the lock in the list of terminals.
             (
                 Some(
-                    triggers::Business::Gift
-                    | triggers::Business::Order
-                    | triggers::Business::Sale
-                    | triggers::Business::Shop,
+                    triggers::TriggerOwner::Gift
+                    | triggers::TriggerOwner::Order
+                    | triggers::TriggerOwner::Sale
+                    | triggers::TriggerOwner::Shop,
                 ),
                 _,
             ) => Ok(()),
@@ -130,15 +142,16 @@ impl Domain for Domains {
     }
 }
 
-fn decoded(namespace: &str, body: &Bytes) -> Result<Kind, DomainError> {
+fn decode_command(namespace: &str, body: &Bytes) -> Result<Kind, DomainError> {
     let command = Command::decode(body.clone())
         .map_err(|error| DomainError::Halt(format!("business command cannot be decoded: {error}")))?;
     let Some(kind) = command.kind else {
         return Err(DomainError::Halt("business command of a kind this build does not know".to_owned()));
     };
     // Reject invalid namespaces: their keys could collide with others, and they could not have triggers.
-    let allowed = namespace.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-    if !allowed || !(1..=64).contains(&namespace.len()) {
+    let has_valid_chars =
+        namespace.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+    if !has_valid_chars || !(1..=64).contains(&namespace.len()) {
         return Err(Refusal::invalid("namespace", "1..64 characters of [a-z0-9-]").into());
     }
     Ok(kind)

@@ -1,17 +1,20 @@
 //! The commands and queries that backups and restores need from the businesses.
+//!
+//! The *lost cluster* is the one that was backed up. It ran on after the backup, so it may have sent or redeemed gifts
+//! that the restored cluster does not know about.
 
 use std::ops::ControlFlow;
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_4};
+use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::gift::prepared::{self, Prepared};
-use crate::gift::{self, Draw, Gift, State};
+use crate::gift::prepared::{self, PreparedGift};
+use crate::gift::{self, Gift, GiftSecrets, State};
 
 /// The business of backups and restores.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +36,7 @@ pub struct Command {
     /// With a gift: its first link and code as feature level 3 derived them, if the lost cluster may have sent those.
     /// Ignored below feature level 4.
     #[prost(message, optional, tag = "4")]
-    pub former: Option<Draw>,
+    pub former: Option<GiftSecrets>,
     /// With a gift: true if the gift key is lost. Ignored below feature level 4.
     #[prost(bool, tag = "5")]
     pub is_key_lost: bool,
@@ -66,42 +69,42 @@ impl Business for Recovery {
     type Command = Command;
     type Answer = ();
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<()>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<()>, DomainError> {
         let at = command.backup_at.min(cx.now().as_millis());
         if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.level() >= LEVEL_0_4) {
-            gift::record_use(cx, &command.gift, shop, by)?;
-        } else if command.is_key_lost && cx.level() >= LEVEL_0_4 {
+        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.has_level_4()) {
+            gift::record_lost_use(cx, &command.gift, shop, by)?;
+        } else if command.is_key_lost && cx.has_level_4() {
             gift::mark_key_lost(cx, &command.gift, command.restored_at)?;
         } else if !command.gift.is_empty() {
             gift::mark_restored(cx, &command.gift, command.restored_at, command.former)?;
         }
-        Ok(Answered::now(()))
+        Ok(CommandOutcome::applied(()))
     }
 }
 
 /// Returns the time of the newest complete backup. `rows` are those of partition 0.
 pub fn last_backup(rows: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
-    let found: Option<LastBackup> = stored::read(rows, "last backup", &[keys::LAST_BACKUP])?;
-    Ok(found.map(|backup| Timestamp::from_millis(backup.at)))
+    let row: Option<LastBackup> = stored::read(rows, "last backup", &[keys::LAST_BACKUP])?;
+    Ok(row.map(|backup| Timestamp::from_millis(backup.at)))
 }
 
 /// Returns the namespace and id of every gift that is due at `now` and not sent.
 pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, String)>, StoreError> {
-    let mut found = Vec::new();
-    each(rows, keys::GIFT, |namespace, gift: Gift| {
+    let mut due = Vec::new();
+    for_each_record(rows, keys::GIFT, |namespace, gift: Gift| {
         if matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending)
             && gift.send_at <= now.as_millis()
         {
-            found.push((namespace, gift.id));
+            due.push((namespace, gift.id));
         }
         ControlFlow::Continue(())
     })?;
-    let mut unsent = Vec::with_capacity(found.len());
-    for (namespace, id) in found {
-        if Prepared::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent.is_none()) {
+    let mut unsent = Vec::with_capacity(due.len());
+    for (namespace, id) in due {
+        if PreparedGift::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent.is_none()) {
             unsent.push((namespace, id));
         }
     }
@@ -110,19 +113,19 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
 
 /// Returns the namespace and id of every gift whose link a recipient has or may have, except for the [`unsent_gifts`].
 pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> {
-    let mut found = Vec::new();
-    each(rows, keys::GIFT, |namespace, gift: Gift| {
+    let mut gifts = Vec::new();
+    for_each_record(rows, keys::GIFT, |namespace, gift: Gift| {
         if gift.state().is_held() || gift.state() == State::SendUnknown {
-            found.push((namespace, gift.id));
+            gifts.push((namespace, gift.id));
         }
         ControlFlow::Continue(())
     })?;
-    found.extend(prepared::unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift)));
-    Ok(found)
+    gifts.extend(prepared::unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift)));
+    Ok(gifts)
 }
 
 /// Visits the records of a table in all namespaces, each with its namespace.
-pub fn each<M: prost::Message + Default>(
+pub fn for_each_record<M: prost::Message + Default>(
     rows: &dyn Read,
     table: u8,
     mut visit: impl FnMut(String, M) -> ControlFlow<()>,
@@ -139,7 +142,7 @@ pub fn each<M: prost::Message + Default>(
 }
 
 /// Returns the namespaces that have ledger entries, in order.
-pub fn ledgers(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
+pub fn ledger_namespaces(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
     let mut namespaces: Vec<String> =
         stored::counters(rows, keys::DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
     namespaces.dedup();
@@ -156,12 +159,17 @@ mod tests {
     fn stored_bytes_keep_their_meaning() {
         let command = Command { backup_at: 1, gift: "g".into(), restored_at: 2, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [8, 1, 18, 1, b'g', 24, 2]);
-        let command = Command { former: Some(Draw::default()), is_key_lost: true, ..Command::default() };
+        let command = Command { former: Some(GiftSecrets::default()), is_key_lost: true, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [34, 0, 40, 1]);
         let command = Command { lost_use: Some(LostUse { shop: "s".into(), by: "b".into() }), ..Command::default() };
         assert_eq!(command.encode_to_vec(), [50, 6, 10, 1, b's', 18, 1, b'b']);
-        let (former_link, former_code) = ("l".into(), "c".into());
-        let marks = gift::Restored { former_link, former_code, is_link_lost: true, sent_anew_at: 2, renewed_holder: 3 };
+        let marks = gift::RestoreMarks {
+            former_link: "l".into(),
+            former_code: "c".into(),
+            is_link_lost: true,
+            sent_anew_at: 2,
+            renewed_holder: 3,
+        };
         assert_eq!(
             Gift { restored: Some(Box::new(marks)), ..Gift::default() }.encode_to_vec(),
             [0xe2, 3, 12, 10, 1, b'l', 18, 1, b'c', 24, 1, 32, 2, 40, 3]

@@ -1,12 +1,14 @@
-//! The rules that gifts and vouchers share for the uses of a code, and for their returns.
+//! The rules that gifts and vouchers share for the uses of a code. A *return* undoes a use.
 //!
-//! Every request id of a use or a return is remembered, so their number is limited for each code and shop. A shop that
-//! has reached a limit can no longer use the code. A return that overtakes its use then needs no row, because that use
-//! is rejected anyway. Other shops are not affected, and a new code starts anew.
+//! Every use and return stores its request id, so a shop could fill the storage with one code. Each shop therefore has
+//! an *allowance* of calls for each code, after which it can no longer use that code. Other shops are not affected, and
+//! a new code starts anew.
+//!
+//! A return that arrives before its use is normally stored, so that the use can be rejected. That is not needed once
+//! the allowance is spent, because the use is rejected anyway.
 
 use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 use sha2::{Digest, Sha256};
 
 use crate::base::context::Context;
@@ -36,47 +38,47 @@ impl ShopKey {
 }
 
 /// Returns the rejection of a shop key that returns the use of another shop.
-pub(crate) fn not_own() -> Refusal {
+pub(crate) fn foreign_use_error() -> Refusal {
     Refusal::named("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
 }
 
-pub(crate) fn use_returned(at: u64) -> Refusal {
+pub(crate) fn use_returned_error(at: u64) -> Refusal {
     let text = "the use with this request id was returned: a new use needs a new id";
     Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
 }
 
 /// The calls of one shop with one code. A key that is bound to no shop counts as a shop of its own.
-pub(crate) struct Allowance {
+pub(crate) struct ShopAllowance {
     /// The key of the row; `None` if the caller has no limits.
     key: Option<Vec<u8>>,
-    calls: Calls,
+    calls: CallCounts,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Calls {
+struct CallCounts {
     #[prost(uint32, tag = "1")]
     uses: u32,
     #[prost(uint32, tag = "2")]
     returns: u32,
 }
 
-impl Allowance {
+impl ShopAllowance {
     /// Reads the counts for the hash of a code. `request_key` returns the key of a request id of the code's record.
-    pub fn of(
+    pub fn load(
         cx: &Context,
         code: &[u8],
         caller: Option<&ShopKey>,
         request_key: impl FnOnce(&[u8]) -> Vec<u8>,
     ) -> Result<Self, DomainError> {
-        let Some(caller) = caller.filter(|_| cx.level() >= LEVEL_0_4) else {
-            return Ok(Allowance { key: None, calls: Calls::default() });
+        let Some(caller) = caller.filter(|_| cx.has_level_4()) else {
+            return Ok(ShopAllowance { key: None, calls: CallCounts::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
         let shop = ShopKey { id, shop: caller.shop.clone() }.encode_to_vec();
         // The digest is longer than a request id, so both fit into one table.
         let digest = Sha256::new().chain_update(code).chain_update(shop).finalize();
         let key = request_key(&digest);
-        Ok(Allowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), key: Some(key) })
+        Ok(ShopAllowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), key: Some(key) })
     }
 
     pub fn is_spent(&self) -> bool {
@@ -86,7 +88,7 @@ impl Allowance {
     /// Counts a new use, or rejects it with the advice `remedy`.
     pub fn count_use(mut self, cx: &mut Context, remedy: &str) -> Result<(), DomainError> {
         if self.is_spent() {
-            let Calls { uses, returns } = self.calls;
+            let CallCounts { uses, returns } = self.calls;
             let text =
                 format!("this shop has reached its limit for the code (uses: {uses}, returns: {returns}): {remedy}");
             let details = [Detail::text("uses", uses), Detail::text("returns", returns)];

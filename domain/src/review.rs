@@ -1,11 +1,10 @@
 //! Counts the gifts and orders that need manual review.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use scheduler::store::{Read, StoreError};
 
-use crate::base::keys;
+use crate::base::{keys, stored};
 
 /// A list of records that need manual review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +21,11 @@ impl ReviewList {
             ReviewList::Orders => keys::ORDER_ATTENTION,
         };
         let mut counts = BTreeMap::new();
-        let mut seen = 0;
+        let mut total = 0;
         rows.scan(&[table], &[table + 1], &mut |key, _| {
             *counts.entry(keys::namespace_of(key)).or_default() += 1;
-            seen += 1;
-            if seen >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            total += 1;
+            stored::continue_if(total < max)
         })?;
         Ok(counts)
     }

@@ -1,5 +1,7 @@
-//! Shifts: the recent bulk shifts of a namespace. Unlike other bulk changes, a shift has a second effect if it is
-//! previewed and applied anew, so a preview reports these.
+//! The recent bulk shifts of a namespace. A *shift* moves the due times of many triggers.
+//!
+//! Repeating another bulk change is harmless, but a shift that is previewed and applied again moves the triggers twice.
+//! So shifts are remembered, and a preview reports them.
 //!
 //! A shift goes through the partitions in order. The first partition records its start, and the last one its end.
 
@@ -9,7 +11,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::LEVEL_0_4;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
@@ -36,7 +38,7 @@ pub struct Shift {
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Row {
+struct ShiftsRow {
     /// Oldest first.
     #[prost(message, repeated, tag = "1")]
     shifts: Vec<Shift>,
@@ -63,8 +65,9 @@ impl Business for Shifts {
     type Command = Command;
     type Answer = ();
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<()>, DomainError> {
-        let (Command { token, change, is_finished }, now) = (command, cx.now().as_millis());
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<()>, DomainError> {
+        let Command { token, change, is_finished } = command;
+        let now = cx.now().as_millis();
         let mut shifts = recent(cx, cx.namespace(), cx.now())?;
         let finished = is_finished.then_some(now);
         match shifts.iter_mut().find(|shift| shift.token == token) {
@@ -72,14 +75,14 @@ impl Business for Shifts {
             None => shifts.push(Shift { token, change, recorded: now, finished }),
         }
         shifts.drain(..shifts.len().saturating_sub(SHIFTS_MAX));
-        cx.put(&keys::shifts(cx.namespace()), &Row { shifts })?;
-        Ok(Answered::now(()))
+        cx.put(&keys::shifts(cx.namespace()), &ShiftsRow { shifts })?;
+        Ok(CommandOutcome::applied(()))
     }
 }
 
 /// Returns the shifts that a partition remembers at this time, oldest first.
 pub fn recent(rows: &dyn Read, namespace: &str, now: Timestamp) -> Result<Vec<Shift>, StoreError> {
-    let mut shifts = stored::read::<Row>(rows, "shifts", &keys::shifts(namespace))?.unwrap_or_default().shifts;
+    let mut shifts = stored::read::<ShiftsRow>(rows, "shifts", &keys::shifts(namespace))?.unwrap_or_default().shifts;
     shifts.retain(|shift| Timestamp::from_millis(shift.recorded).after(KEPT_FOR) > now);
     Ok(shifts)
 }

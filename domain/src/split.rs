@@ -2,25 +2,27 @@
 //!
 //! All rows of a gift, a sale, a shop, a wallet, a user, a series or a debounce id have that record's slot, and so do
 //! its triggers. Links, codes and session tokens contain the slot. So they stay together in any number of partitions.
+//!
+//! The partition that is split is the *parent*, and the new partitions are its *children*.
 
 use scheduler::split::{Children, Owner, Split};
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored, subject};
-use crate::gift::prepared::Unsettled;
+use crate::gift::prepared::UnsettledGift;
 use crate::users::Erasure;
 use crate::wallet::Wallet;
 
 /// Divides all rows of a partition among its children.
 pub fn partition(parent: &dyn Read, children: &mut dyn Children) -> Result<(), StoreError> {
-    scheduler::split::partition(parent, children, table)
+    scheduler::split::partition(parent, children, split_table)
 }
 
 /// How a table is divided.
 #[derive(Clone, Copy)]
-enum Rule {
+enum SplitRule {
     /// A row goes to the child that serves its record.
-    BySlot(Record),
+    BySlot(IdLocation),
     /// Every child gets every row.
     Copied,
     /// The child with the parent's partition number gets every row.
@@ -29,9 +31,9 @@ enum Rule {
     WalletTotal,
 }
 
-/// Where a row names its record.
+/// Where a row has the id of the record that it belongs to.
 #[derive(Clone, Copy)]
-enum Record {
+enum IdLocation {
     /// The first field of the key is the record's id.
     Key,
     /// The first field of the key is a [`subject`]. An order belongs to its sale.
@@ -48,7 +50,7 @@ enum Record {
     UserInValue,
     /// The value is an [`Erasure`].
     ErasedUser,
-    /// The value is an [`Unsettled`].
+    /// The value is an [`UnsettledGift`].
     UnsettledGift,
 }
 
@@ -60,44 +62,45 @@ struct OrderIndex {
 }
 
 #[rustfmt::skip]
-fn rule(tag: u8) -> Option<Rule> {
+fn rule(tag: u8) -> Option<SplitRule> {
     use keys::*;
     Some(match tag {
         PRODUCT | GIFT | ATTENTION | NOTIFICATIONS | GIFT_UNKNOWN | PREPARED | SHOP | TERMINAL
         | SALE | ITEM | COUNTS | ORDER | UNPAID | BUYER | SEAT | ORDER_ATTENTION | ORDER_UNKNOWN
         | LINE | PLACE | LEAVERS
         | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
-        | SERIES | SERIES_SKIPPING | DEBOUNCE => Rule::BySlot(Record::Key),
-        PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE | VOUCHER_REQUEST => Rule::BySlot(Record::SubjectInKey),
-        GIFT_OF_SENDER | LINK | CODE => Rule::BySlot(Record::GiftInValue),
-        GIFT_OF_DAY | GIFT_OF_PHONE => Rule::BySlot(Record::GiftInIndex),
-        ORDER_OF_USER | VOUCHER => Rule::BySlot(Record::SaleInValue),
-        USER => Rule::BySlot(Record::UserInKey),
-        LOGIN => Rule::BySlot(Record::UserInValue),
-        ERASURE => Rule::BySlot(Record::ErasedUser),
-        UNSETTLED => Rule::BySlot(Record::UnsettledGift),
-        CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => Rule::Copied,
+        | SERIES | SERIES_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
+        PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE
+        | VOUCHER_REQUEST => SplitRule::BySlot(IdLocation::SubjectInKey),
+        GIFT_OF_SENDER | LINK | CODE => SplitRule::BySlot(IdLocation::GiftInValue),
+        GIFT_OF_DAY | GIFT_OF_PHONE => SplitRule::BySlot(IdLocation::GiftInIndex),
+        ORDER_OF_USER | VOUCHER => SplitRule::BySlot(IdLocation::SaleInValue),
+        USER => SplitRule::BySlot(IdLocation::UserInKey),
+        LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
+        ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
+        UNSETTLED => SplitRule::BySlot(IdLocation::UnsettledGift),
+        CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => SplitRule::Copied,
         // These are only read as sums over all partitions. The movement of a wallet does not name its user.
-        JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => Rule::LeftWithParent,
+        JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
         // These belong to partition 0.
-        AUDIT | LAST_BACKUP | GIFT_RETENTION => Rule::LeftWithParent,
+        AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
         // Their tokens are for the former number of partitions, so previews ignore them.
-        SHIFTS => Rule::LeftWithParent,
-        WALLET_TOTAL => Rule::WalletTotal,
+        SHIFTS => SplitRule::LeftWithParent,
+        WALLET_TOTAL => SplitRule::WalletTotal,
         _ => return None,
     })
 }
 
-fn table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
+fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
     match rule(tag) {
-        Some(Rule::BySlot(record)) => split.each_row(tag, |split, key, value| {
-            let child = child_of_row(split, record, key, value)?;
+        Some(SplitRule::BySlot(id_location)) => split.each_row(tag, |split, key, value| {
+            let child = child_of_row(split, id_location, key, value)?;
             split.put(child, key, value)
         }),
-        Some(Rule::Copied) => split.copy_to_all(tag),
-        Some(Rule::LeftWithParent) => split.leave_with_parent(tag),
-        Some(Rule::WalletTotal) => split.each_row(keys::WALLET, |split, key, value| {
-            let child = child_of_row(split, Record::Key, key, value)?;
+        Some(SplitRule::Copied) => split.copy_to_all(tag),
+        Some(SplitRule::LeftWithParent) => split.leave_with_parent(tag),
+        Some(SplitRule::WalletTotal) => split.each_row(keys::WALLET, |split, key, value| {
+            let child = child_of_row(split, IdLocation::Key, key, value)?;
             let wallet: Wallet = stored::decode("wallet", value)?;
             split.add(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
         }),
@@ -105,24 +108,24 @@ fn table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
     }
 }
 
-fn child_of_row(split: &Split<'_>, record: Record, key: &[u8], value: &[u8]) -> Result<usize, StoreError> {
-    let of_id = |id: &str| split.child_of(Owner::Id { namespace: &keys::namespace_of(key), id });
-    let of_user = |id: &str| split.child_of(Owner::Slot(slot_of_user(id)?));
-    let first_field = || keys::pair_of(key).0;
-    match record {
-        Record::Key => of_id(&first_field()),
-        Record::SubjectInKey => {
+fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &[u8]) -> Result<usize, StoreError> {
+    let child_of_id = |id: &str| split.child_of(Owner::Id { namespace: &keys::namespace_of(key), id });
+    let child_of_user = |id: &str| split.child_of(Owner::Slot(slot_of_user(id)?));
+    let first_field = || keys::text_fields(key).0;
+    match id_location {
+        IdLocation::Key => child_of_id(&first_field()),
+        IdLocation::SubjectInKey => {
             let subject = first_field();
-            of_id(subject::order_of(&subject).map_or(subject.as_str(), |(sale, _)| sale))
+            child_of_id(subject::parse_order(&subject).map_or(subject.as_str(), |(sale, _)| sale))
         }
-        Record::GiftInIndex => of_id(keys::gift_index_fields(key).unwrap_or_default().1),
-        Record::GiftInValue => of_id(&String::from_utf8_lossy(value)),
-        Record::SaleInValue => of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
-        Record::UserInKey => of_user(&first_field()),
-        Record::UserInValue => of_user(&stored::decode::<String>("login", value)?),
-        Record::ErasedUser => of_user(&stored::decode::<Erasure>("erasure", value)?.user),
-        Record::UnsettledGift => {
-            let Unsettled { namespace, gift } = &stored::decode("unsettled gift", value)?;
+        IdLocation::GiftInIndex => child_of_id(keys::gift_index_fields(key).unwrap_or_default().1),
+        IdLocation::GiftInValue => child_of_id(&String::from_utf8_lossy(value)),
+        IdLocation::SaleInValue => child_of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
+        IdLocation::UserInKey => child_of_user(&first_field()),
+        IdLocation::UserInValue => child_of_user(&stored::decode::<String>("login", value)?),
+        IdLocation::ErasedUser => child_of_user(&stored::decode::<Erasure>("erasure", value)?.user),
+        IdLocation::UnsettledGift => {
+            let UnsettledGift { namespace, gift } = &stored::decode("unsettled gift", value)?;
             split.child_of(Owner::Id { namespace, id: gift })
         }
     }
@@ -195,7 +198,9 @@ mod tests {
     /// Returns the rows that only one child gets, by child.
     fn own_rows() -> [Vec<Row>; 5] {
         // Binary fields may contain the byte that separates texts.
-        let (hash, made, time) = ([7, 0, 7], Generation::new(9, 0), Timestamp::from_millis(5));
+        let hash = [7, 0, 7];
+        let made = Generation::new(9, 0);
+        let time = Timestamp::from_millis(5);
         let rows = |value: &[u8], keys: Vec<Vec<u8>>| -> Vec<Row> {
             keys.into_iter().map(|key| (key, value.to_vec())).collect()
         };
@@ -223,7 +228,7 @@ mod tests {
             keys::request(NS, "gift", &hash),
         ];
         let gift_indexes = vec![keys::gift_of_sender(NS, "kim", made), keys::link(NS, &hash), keys::code(NS, &hash)];
-        let unsettled = stored::encode(&Unsettled { namespace: NS.into(), gift: "gift".into() });
+        let unsettled = stored::encode(&UnsettledGift { namespace: NS.into(), gift: "gift".into() });
         let sale = vec![
             keys::sale(NS, "sale"),
             keys::item_of_sale(NS, "sale", "item"),

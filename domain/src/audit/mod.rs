@@ -1,17 +1,20 @@
 //! The audit log. It is in partition 0 and belongs to no namespace.
+//!
+//! A call is written twice: once when it starts, and again with its outcome. An entry that its node could not store at
+//! the time of the call is *late*.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
 /// The most expired entries that one new entry deletes.
-const DELETED_MAX: usize = 100;
+const DELETIONS_PER_WRITE_MAX: usize = 100;
 /// The most entries of one millisecond that are searched for an earlier copy of a late entry.
-const COMPARED_MAX: usize = 100;
+const DUPLICATE_SEARCH_MAX: usize = 100;
 
 /// The business of the audit log.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +26,7 @@ pub struct Entry {
     /// The start of the call, in replicated time. For an entry that was stored late, it is the time of its node.
     #[prost(uint64, tag = "1")]
     pub time: u64,
-    /// The number of the command that added the entry; 0 for an entry that is not stored yet.
+    /// The generation of the command that added the entry; 0 for an entry that is not stored yet.
     #[prost(uint64, tag = "2")]
     pub number: u64,
     /// The caller's API key.
@@ -66,40 +69,43 @@ pub struct Write {
 
 impl Business for Audit {
     const NUMBER: u32 = 4;
-    const LEVEL: u32 = 2;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Write;
     type Answer = Entry;
 
-    fn apply(cx: &mut Context, Write { entry, retention_ms }: Write) -> Result<Answered<Entry>, DomainError> {
+    fn apply(cx: &mut Context, Write { entry, retention_ms }: Write) -> Result<CommandOutcome<Entry>, DomainError> {
         let now = cx.now().as_millis();
-        let is_late = entry.number == 0 && entry.time > 0 && cx.level() >= LEVEL_0_4;
-        let begun = match entry.number {
+        let is_late = entry.number == 0 && entry.time > 0 && cx.has_level_4();
+        let stored_entry = match entry.number {
             0 if is_late => earlier_copy(cx, &entry)?,
             0 => None,
             number => cx.get::<Entry>("audit", &keys::audit(entry.time, number))?,
         };
-        let entry = match begun {
-            Some(begun) if begun.outcome.is_empty() => Entry { outcome: entry.outcome, ..begun },
+        let entry = match stored_entry {
+            Some(stored_entry) if stored_entry.outcome.is_empty() => Entry { outcome: entry.outcome, ..stored_entry },
             None if entry.number == 0 => {
-                let kept_from = keys::audit(now.saturating_sub(retention_ms), 0);
-                for old in stored::scan::<Entry>(cx, "audit", &[keys::AUDIT], &kept_from, DELETED_MAX)? {
-                    cx.delete(&keys::audit(old.time, old.number))?;
+                let first_kept_key = keys::audit(now.saturating_sub(retention_ms), 0);
+                for expired in
+                    stored::scan::<Entry>(cx, "audit", &[keys::AUDIT], &first_kept_key, DELETIONS_PER_WRITE_MAX)?
+                {
+                    cx.delete(&keys::audit(expired.time, expired.number))?;
                 }
                 Entry { time: if is_late { entry.time } else { now }, number: cx.generation().number(), ..entry }
             }
-            _ => return Ok(Answered::again(entry)),
+            _ => return Ok(CommandOutcome::replayed(entry)),
         };
         cx.put(&keys::audit(entry.time, entry.number), &entry)?;
-        Ok(Answered::now(entry))
+        Ok(CommandOutcome::applied(entry))
     }
 }
 
 /// Returns the stored entry for the same call as a late one.
-fn earlier_copy(rows: &dyn Read, late: &Entry) -> Result<Option<Entry>, StoreError> {
-    let (from, to) = (keys::audit(late.time, 0), keys::audit(late.time, u64::MAX));
-    let call = |entry: &Entry| Entry { number: 0, outcome: String::new(), ..entry.clone() };
-    let found = stored::scan::<Entry>(rows, "audit", &from, &to, COMPARED_MAX)?;
-    Ok(found.into_iter().find(|stored| call(stored) == call(late)))
+fn earlier_copy(rows: &dyn Read, late_entry: &Entry) -> Result<Option<Entry>, StoreError> {
+    let from = keys::audit(late_entry.time, 0);
+    let to = keys::audit(late_entry.time, u64::MAX);
+    let call_fields = |entry: &Entry| Entry { number: 0, outcome: String::new(), ..entry.clone() };
+    let candidates = stored::scan::<Entry>(rows, "audit", &from, &to, DUPLICATE_SEARCH_MAX)?;
+    Ok(candidates.into_iter().find(|candidate| call_fields(candidate) == call_fields(late_entry)))
 }
 
 /// Returns at most `max` entries from this time and number on, oldest first.

@@ -24,12 +24,12 @@ pub trait Business {
     ///
     /// The error is [`DomainError::Refused`] with a [`Refusal`](crate::Refusal), or [`DomainError::Halt`] for input
     /// that this build does not understand.
-    fn apply(cx: &mut Context, command: Self::Command) -> Result<Answered<Self::Answer>, DomainError>;
+    fn apply(cx: &mut Context, command: Self::Command) -> Result<CommandOutcome<Self::Answer>, DomainError>;
 
-    /// Passes the keys that this command will read to `call`, so that the rows of a whole entry are fetched in one
-    /// batch. A row that is left out is read on demand.
-    fn reads(command: &Self::Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        let _ = (command, namespace, call);
+    /// Passes the keys that this command will read to `prefetch_key`, so that the rows of a whole entry are fetched in
+    /// one batch. A row that is left out is read on demand.
+    fn reads(command: &Self::Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        let _ = (command, namespace, prefetch_key);
     }
 
     /// Returns how many triggers a command about many records may schedule, so that its log entry has room for them.
@@ -40,9 +40,9 @@ pub trait Business {
     }
 }
 
-/// An answer with the data of its receipt.
+/// The answer to a successful command, and the log entry that decided it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answered<A> {
+pub struct CommandOutcome<A> {
     pub answer: A,
     /// True if the request was a duplicate, or had nothing left to do.
     pub replayed: bool,
@@ -52,26 +52,31 @@ pub struct Answered<A> {
     pub time: u64,
 }
 
-impl<A> Answered<A> {
+impl<A> CommandOutcome<A> {
     /// Returns an answer that the current entry decided.
-    pub(crate) fn now(answer: A) -> Answered<A> {
-        Answered { answer, replayed: false, log_index: 0, time: 0 }
+    pub(crate) fn applied(answer: A) -> CommandOutcome<A> {
+        CommandOutcome { answer, replayed: false, log_index: 0, time: 0 }
     }
 
     /// Returns an answer to a request that had nothing left to do.
-    pub(crate) fn again(answer: A) -> Answered<A> {
-        Answered { replayed: true, ..Answered::now(answer) }
+    pub(crate) fn replayed(answer: A) -> CommandOutcome<A> {
+        CommandOutcome { replayed: true, ..CommandOutcome::applied(answer) }
     }
 
     /// Converts the answer and keeps the receipt.
-    pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> Answered<B> {
-        Answered { answer: convert(self.answer), replayed: self.replayed, log_index: self.log_index, time: self.time }
+    pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> CommandOutcome<B> {
+        CommandOutcome {
+            answer: convert(self.answer),
+            replayed: self.replayed,
+            log_index: self.log_index,
+            time: self.time,
+        }
     }
 }
 
 /// The envelope in which the log stores the command of a business.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Own {
+pub struct BusinessCommand {
     /// [`Business::NUMBER`].
     #[prost(uint32, tag = "1")]
     pub business: u32,
@@ -80,14 +85,15 @@ pub struct Own {
     pub command: Bytes,
 }
 
-impl Own {
+impl BusinessCommand {
     /// Wraps a command of the business `B`.
-    pub fn of<B: Business>(command: &B::Command) -> Own {
-        Own { business: B::NUMBER, command: command.encode_to_vec().into() }
+    pub fn of<B: Business>(command: &B::Command) -> BusinessCommand {
+        BusinessCommand { business: B::NUMBER, command: command.encode_to_vec().into() }
     }
 
     /// Returns the encoded [`Command`](crate::Command) that holds this one.
     pub(crate) fn to_log_command(&self) -> Vec<u8> {
-        stored::command(28, self)
+        // 28 is the field number of `Kind::Own`.
+        stored::encode_command(28, self)
     }
 }

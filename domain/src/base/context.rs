@@ -7,34 +7,35 @@ use prost::Message;
 use scheduler::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use scheduler::domain::{DomainContext, DomainError};
 use scheduler::lane::Generation;
-use scheduler::reply::{Receipt, Refusal as Refused, Reply};
+use scheduler::reply::{Receipt, Refusal as SchedulerRefusal, Reply};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5};
 
 use crate::base::refusal::Refusal;
-use crate::base::stored;
+use crate::base::{stored, text};
 
 /// The context of one command.
 pub struct Context<'a, 'c, 's, 'o> {
     cx: &'a mut DomainContext<'c, 's, 'o>,
     namespace: &'a str,
     /// The number of ledger movements that this command has posted.
-    pub(crate) movements: u32,
+    pub(crate) ledger_movements: u32,
     /// Set while a dead letter is handled, which cannot be rejected. A trigger that cannot be scheduled then leads to
     /// manual review.
     cannot_reject: bool,
     /// The number of triggers that could not be scheduled.
-    unscheduled: u32,
+    skipped_triggers: u32,
 }
 
 impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Creates the context of a command in `namespace`.
     pub fn new(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
-        Context { cx, namespace, movements: 0, cannot_reject: false, unscheduled: 0 }
+        Context { cx, namespace, ledger_movements: 0, cannot_reject: false, skipped_triggers: 0 }
     }
 
-    /// Creates a context that skips triggers for which there is no room. [`Context::take_unscheduled`] reports them.
+    /// Creates a context that skips triggers for which there is no room. [`Context::take_has_skipped_trigger`] reports
+    /// them.
     pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
@@ -45,13 +46,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether a trigger was skipped since the last call.
-    pub(crate) fn take_unscheduled(&mut self) -> bool {
-        std::mem::take(&mut self.unscheduled) > 0
+    pub(crate) fn take_has_skipped_trigger(&mut self) -> bool {
+        std::mem::take(&mut self.skipped_triggers) > 0
     }
 
-    /// Returns the number of triggers skipped since the last [`Context::take_unscheduled`].
-    pub(crate) fn left_out(&self) -> u32 {
-        self.unscheduled
+    /// Returns the number of triggers skipped since the last [`Context::take_has_skipped_trigger`].
+    pub(crate) fn skipped_trigger_count(&self) -> u32 {
+        self.skipped_triggers
     }
 
     pub fn namespace(&self) -> &'a str {
@@ -74,44 +75,57 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
-    pub(crate) fn has_level_0_2(&self) -> bool {
+    pub(crate) fn has_level_2(&self) -> bool {
         self.level() >= LEVEL_0_2
     }
 
-    /// Returns whether feature level 3 is in force.
-    pub(crate) fn has_level_0_3(&self) -> bool {
+    /// Returns whether feature level 3, or a later one, is in force.
+    pub(crate) fn has_level_3(&self) -> bool {
         self.level() >= LEVEL_0_3
+    }
+
+    /// Returns whether feature level 4, or a later one, is in force.
+    pub(crate) fn has_level_4(&self) -> bool {
+        self.level() >= LEVEL_0_4
+    }
+
+    /// Returns whether feature level 5, or a later one, is in force.
+    pub(crate) fn has_level_5(&self) -> bool {
+        self.level() >= LEVEL_0_5
     }
 
     /// Cuts a name or note to its stored length. A text that passed the server's limit of `chars_max` stays whole.
     pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
-        crate::base::text::cut(
-            text,
-            chars_max * if self.has_level_0_2() { crate::base::text::CODE_POINTS_PER_CHAR } else { 1 },
-        )
+        let code_points_per_char = if self.has_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
+        text::truncate(text, chars_max * code_points_per_char)
     }
 
-    /// Returns the number of the current command, which is unique in the partition.
+    /// Returns the generation of the current command, which is unique in the partition.
     pub fn generation(&self) -> Generation {
         self.cx.generation()
     }
 
-    pub(crate) fn get<M: Message + Default>(&self, row: &'static str, key: &[u8]) -> Result<Option<M>, DomainError> {
-        stored::of_value(row, self.cx.get(key)?)
+    /// Reads and decodes a record. `row_name` names its kind in the error for a damaged row.
+    pub(crate) fn get<M: Message + Default>(
+        &self,
+        row_name: &'static str,
+        key: &[u8],
+    ) -> Result<Option<M>, DomainError> {
+        stored::decode_optional(row_name, self.cx.get(key)?)
     }
 
-    pub(crate) fn raw(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
+    pub(crate) fn get_raw(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
         self.cx.get(key)
     }
 
     /// Returns the first `max` keys of a range.
-    pub(crate) fn keys(&self, (from, to): (Vec<u8>, Vec<u8>), max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
-        let mut found = Vec::new();
+    pub(crate) fn first_keys(&self, (from, to): (Vec<u8>, Vec<u8>), max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
+        let mut keys = Vec::new();
         self.scan(&from, &to, &mut |key, _| {
-            found.push(key.to_vec());
-            if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            keys.push(key.to_vec());
+            stored::continue_if(keys.len() < max)
         })?;
-        Ok(found)
+        Ok(keys)
     }
 
     pub(crate) fn put(&mut self, key: &[u8], record: &impl Message) -> Result<(), DomainError> {
@@ -126,32 +140,34 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.delete(key)
     }
 
+    /// Adds `delta` to the counter at `key`.
     pub(crate) fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         self.cx.add(key, delta)
     }
 
-    /// Records that this command has removed personal data. See [`DomainContext::erased`].
-    pub(crate) fn erased(&mut self) -> Result<(), DomainError> {
+    /// Records that this command has removed personal data, so that the nodes remove it from their files too.
+    pub(crate) fn request_scrub(&mut self) -> Result<(), DomainError> {
         self.cx.erased();
         Ok(())
     }
 
-    pub(crate) fn changed(&mut self, id: &str) {
+    /// Notifies the watchers of the record with this watch id.
+    pub(crate) fn notify_watchers(&mut self, id: &str) {
         self.cx.changed(self.namespace, id);
     }
 
     /// Notifies the watchers of a record that does not belong to the command's namespace.
-    pub(crate) fn changed_in(&mut self, namespace: &str, id: &str) {
+    pub(crate) fn notify_watchers_in(&mut self, namespace: &str, id: &str) {
         self.cx.changed(namespace, id);
     }
 
-    /// Schedules a trigger of a business. Its id must contain the number of the command ([`Context::generation`]). Such
-    /// triggers are always valid, but may need a topic for which there is no room.
+    /// Schedules a trigger of a business. Its id must contain the generation of the command ([`Context::generation`]).
+    /// Such triggers are always valid, but may need a topic for which there is no room.
     pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
         match self.cx.schedule_numbered(schedule)? {
             Ok(_) => Ok(()),
             Err(_) if self.cannot_reject => {
-                self.unscheduled += 1;
+                self.skipped_triggers += 1;
                 Ok(())
             }
             Err(refusal) => Err(scheduling_error(&refusal)),
@@ -163,7 +179,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         match self.cx.schedule(schedule)? {
             Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
-            Err(refusal) => Err(of_caller(&refusal)),
+            Err(refusal) => Err(caller_scheduling_error(&refusal)),
         }
     }
 
@@ -172,8 +188,10 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         match self.cx.replace(schedule)? {
             Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
-            Err(Refused::NotFound | Refused::AlreadyFired(_) | Refused::AlreadyEnded(_)) => Ok(None),
-            Err(refusal) => Err(of_caller(&refusal)),
+            Err(SchedulerRefusal::NotFound | SchedulerRefusal::AlreadyFired(_) | SchedulerRefusal::AlreadyEnded(_)) => {
+                Ok(None)
+            }
+            Err(refusal) => Err(caller_scheduling_error(&refusal)),
         }
     }
 
@@ -183,7 +201,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
-    /// See [`DomainContext::has_ended`].
+    /// Returns whether a trigger has ended, or `None` if it is unknown. See [`DomainContext::has_ended`].
     pub(crate) fn has_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended(self.namespace, id)
     }
@@ -203,11 +221,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Cancels a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
     pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
-        decided(self.cx.cancel(cancel)?)
+        receipt_or_too_late(self.cx.cancel(cancel)?)
     }
 
     /// Cancels a trigger if that is still possible.
-    pub(crate) fn drop_trigger(&mut self, id: &str) -> Result<(), DomainError> {
+    pub(crate) fn cancel_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         // It does not matter whether the trigger has fired, has ended or is past its retention.
         let _ = self.cx.cancel(cancel)?;
@@ -230,16 +248,16 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.redact(self.namespace, id, payload)
     }
 
-    /// Moves a trigger.
+    /// Moves a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
     pub(crate) fn reschedule(&mut self, reschedule: Reschedule) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
-        decided(self.cx.reschedule(reschedule)?)
+        receipt_or_too_late(self.cx.reschedule(reschedule)?)
     }
 }
 
 /// Lets commands use the same read functions as queries.
 impl Read for Context<'_, '_, '_, '_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.cx.get(key).map_err(unreadable)
+        self.cx.get(key).map_err(to_store_error)
     }
 
     fn scan(
@@ -248,31 +266,34 @@ impl Read for Context<'_, '_, '_, '_> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        self.cx.scan(from, to, visit).map_err(unreadable)
+        self.cx.scan(from, to, visit).map_err(to_store_error)
     }
 }
 
 /// Converts an error of a read. Reads are never rejected.
-fn unreadable(error: DomainError) -> StoreError {
+fn to_store_error(error: DomainError) -> StoreError {
     match error {
         DomainError::Halt(reason) => StoreError(reason),
         DomainError::Refused(_) => StoreError("a row was refused".to_owned()),
     }
 }
 
-fn decided(answer: Result<Reply, Refused>) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
+/// Converts the scheduler's reply to a cancellation or a move. The inner error means that it came too late.
+fn receipt_or_too_late(answer: Result<Reply, SchedulerRefusal>) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
     match answer {
         Ok(Reply::Ended(receipt) | Reply::Moved(receipt)) => Ok(Ok(receipt)),
-        Err(Refused::AlreadyFired(receipt) | Refused::AlreadyEnded(receipt)) => Ok(Err(Box::new(receipt))),
+        Err(SchedulerRefusal::AlreadyFired(receipt) | SchedulerRefusal::AlreadyEnded(receipt)) => {
+            Ok(Err(Box::new(receipt)))
+        }
         Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
         Err(refusal) => Err(scheduling_error(&refusal)),
     }
 }
 
 /// Converts the rejection of a caller's trigger. Too many topics is a permanent error here, because a retry frees none.
-fn of_caller(refusal: &Refused) -> DomainError {
+fn caller_scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     match refusal {
-        Refused::TooManyTopics { max } | Refused::TooManyNamespaces { max } => {
+        SchedulerRefusal::TooManyTopics { max } | SchedulerRefusal::TooManyNamespaces { max } => {
             Refusal::named("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
         }
         _ => scheduling_error(refusal),
@@ -280,9 +301,10 @@ fn of_caller(refusal: &Refused) -> DomainError {
 }
 
 /// Converts the rejection of a trigger. A business's own trigger can only lack room, in the entry or among the topics.
-fn scheduling_error(refusal: &Refused) -> DomainError {
-    let lacks_topic = matches!(refusal, Refused::TooManyTopics { .. } | Refused::TooManyNamespaces { .. });
-    if lacks_topic || matches!(refusal, Refused::Invalid { field: "entry", .. }) {
+fn scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
+    let lacks_topic =
+        matches!(refusal, SchedulerRefusal::TooManyTopics { .. } | SchedulerRefusal::TooManyNamespaces { .. });
+    if lacks_topic || matches!(refusal, SchedulerRefusal::Invalid { field: "entry", .. }) {
         return Refusal::no_room(refusal.to_string()).into();
     }
     Refusal::invalid("trigger", refusal.to_string()).into()

@@ -6,13 +6,13 @@ use scheduler::lane::Class;
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// An event to be scheduled.
-pub(crate) struct Event<'a> {
+pub(crate) struct SellerEvent<'a> {
     /// The value of the label `event`, such as `gift.sent`.
     pub name: &'a str,
-    /// See [`triggers::id`].
+    /// The gift, order or sale that the event is about, as a [subject](crate::subject).
     pub subject: &'a str,
     pub purpose: Purpose,
     pub topic: &'a str,
@@ -20,13 +20,14 @@ pub(crate) struct Event<'a> {
 }
 
 /// Schedules an event that is due at once. It has its label from feature level 3 on.
-pub(crate) fn schedule(cx: &mut Context, event: Event<'_>) -> Result<(), DomainError> {
-    let Event { name, subject, purpose, topic, payload } = event;
+pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), DomainError> {
+    let SellerEvent { name, subject, purpose, topic, payload } = event;
     // With pauses that grow to an hour, this covers a day in which the seller's handler fails.
-    let retry = triggers::retry(36, 1_000, 3_600_000);
-    let planned = Planned { subject, purpose, topic, due: cx.now(), local: None, payload, class: Class::Normal, retry };
-    let mut trigger = triggers::prepare(cx, planned);
-    if cx.has_level_0_3() {
+    let retry = triggers::retry_policy(36, 1_000, 3_600_000);
+    let plan =
+        TriggerPlan { subject, purpose, topic, due: cx.now(), local: None, payload, class: Class::Normal, retry };
+    let mut trigger = triggers::to_command(cx, plan);
+    if cx.has_level_3() {
         // Labels are sorted by key, and this one precedes those of the subject.
         trigger.labels.insert(0, Label { key: "event".to_owned(), value: name.to_owned() });
     }
@@ -38,22 +39,21 @@ pub(crate) fn check_topic(field: &str, topic: &str) -> Result<(), Refusal> {
     if topic.len() > 64 || !topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
         return Err(Refusal::invalid(field, "1 to 64 characters of [A-Za-z0-9_.-]"));
     }
-    if ["bosingak.", "payment.", "gift.", "notify."].iter().any(|ours| topic.starts_with(ours)) {
+    if ["bosingak.", "payment.", "gift.", "notify."].iter().any(|reserved_prefix| topic.starts_with(reserved_prefix)) {
         return Err(Refusal::invalid(field, "one that does not begin with bosingak., payment., gift. or notify."));
     }
     Ok(())
 }
 
 /// Encodes a payload. Fields are written in the order of their declaration, so all replicas write the same bytes.
-pub(crate) fn json(payload: &impl serde::Serialize) -> Result<Vec<u8>, DomainError> {
+pub(crate) fn encode_json(payload: &impl serde::Serialize) -> Result<Vec<u8>, DomainError> {
     serde_json::to_vec(payload).map_err(|error| DomainError::Halt(format!("an event cannot be encoded: {error}")))
 }
 
 /// Formats a timestamp as the HTTP API does.
 pub(crate) fn rfc3339(ms: u64) -> String {
-    // Both fit: timestamps end in the year 10000.
-    let (seconds, nanos) = ((ms / 1_000) as i64, (ms % 1_000) as i32 * 1_000_000);
-    prost_types::Timestamp { seconds, nanos }.to_string()
+    // The casts lose nothing, because timestamps end in the year 10000.
+    prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }.to_string()
 }
 
 #[cfg(test)]

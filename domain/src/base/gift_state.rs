@@ -11,7 +11,7 @@ pub enum State {
     PendingPayment = 1,
     /// Paid, and waiting for its time.
     Reserved = 2,
-    /// The gifticon is generated, and an executor is sending it.
+    /// The link and code are generated, and an executor is sending it.
     Sending = 3,
     /// The recipient has the link.
     Sent = 4,

@@ -1,23 +1,31 @@
-//! Duplicate requests. A duplicate changes nothing and gets the receipt of the first request, from any caller and at
-//! any time.
+//! Recognizes duplicate requests by their request id. A duplicate changes nothing, and gets the receipt of the
+//! original.
+//!
+//! A gift or an order remembers a request in one of two ways:
+//!
+//! - In a *request row*, which has a digest of the request's content, and lasts as long as the record. This is the rule
+//!   from feature level 3 on.
+//! - In the record's *inline list*, which keeps only the newest ids and no content. This is the older way.
+//!
+//! A sender can edit a gift any number of times. So once a gift has many request rows, its edits and cancellations go
+//! to the inline list. A duplicate of one that was forgotten moves no money.
 
 use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 use sha2::{Digest, Sha256};
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 
 /// The most requests that a record lists itself. When the list is full, the oldest is dropped.
-const REQUESTS_MAX: usize = 8;
+const INLINE_REQUESTS_MAX: usize = 8;
 /// The number of a record's request rows from which a sender's requests get no row.
 const ROWS_MAX: usize = 100;
 /// The length of a request id.
-const REQUEST_BYTES: usize = 16;
+const REQUEST_ID_BYTES: usize = 16;
 
 /// The commands that take a request id. The numbers are stored; up to 27 they match those in [`Kind`](crate::Kind).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,34 +49,32 @@ pub(crate) enum RequestKind {
 
 /// The index and time of the log entry that applied a request. Zeros stand for the current entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Decided {
+pub(crate) struct OriginalReceipt {
     log_index: u64,
     time: u64,
 }
 
-impl Decided {
-    pub fn by(log_index: u64, time: u64) -> Decided {
-        Decided { log_index, time }
+impl OriginalReceipt {
+    pub fn new(log_index: u64, time: u64) -> OriginalReceipt {
+        OriginalReceipt { log_index, time }
     }
 
     /// Returns the answer to a duplicate: the current record with the receipt of the first request.
-    pub fn again<A>(self, answer: A) -> Answered<A> {
-        Answered { answer, replayed: true, log_index: self.log_index, time: self.time }
+    pub fn replay<A>(self, answer: A) -> CommandOutcome<A> {
+        CommandOutcome { answer, replayed: true, log_index: self.log_index, time: self.time }
     }
 }
 
-/// A request with an id. From feature level 3 on it gets a row of its own, which lasts as long as its record. Before,
-/// the record listed only its newest requests. That list also takes the edits and cancellations of a gift that has
-/// [`ROWS_MAX`] rows, because a user can make any number of them, and a late duplicate moves no money.
+/// A request id, with the kind and a digest of the request that uses it.
 pub(crate) struct Request {
-    asked: RequestKind,
+    kind: RequestKind,
     id: Bytes,
     digest: Bytes,
 }
 
 /// The row of a [`Request`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Remembered {
+struct RequestRow {
     #[prost(bytes = "bytes", tag = "1")]
     digest: Bytes,
     #[prost(uint64, tag = "2")]
@@ -78,62 +84,68 @@ struct Remembered {
 }
 
 impl Request {
-    /// `content` holds the fields that a repeat must not change.
-    pub fn new(asked: RequestKind, id: &Bytes, content: &impl Message) -> Request {
-        let digest = Sha256::new().chain_update([asked as u8]).chain_update(content.encode_to_vec()).finalize();
-        Request { asked, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
+    /// Describes a request. `content` holds the fields that a duplicate must not change.
+    pub fn new(kind: RequestKind, id: &Bytes, content: &impl Message) -> Request {
+        let digest = Sha256::new().chain_update([kind as u8]).chain_update(content.encode_to_vec()).finalize();
+        Request { kind, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
     }
 
     /// Returns the entry that applied the request, if one did. Rejects an id that was used with other content.
-    /// `listed` is the record's own list of requests.
-    pub fn decided(&self, cx: &Context, subject: &str, listed: &[Bytes]) -> Result<Option<Decided>, DomainError> {
-        match cx.get::<Remembered>("request", &keys::request(cx.namespace(), subject, &self.id))? {
-            Some(first) if first.digest == self.digest => Ok(Some(Decided::by(first.log_index, first.time))),
+    /// `inline_list` is the record's own list of requests.
+    pub fn find_original(
+        &self,
+        cx: &Context,
+        subject: &str,
+        inline_list: &[Bytes],
+    ) -> Result<Option<OriginalReceipt>, DomainError> {
+        match cx.get::<RequestRow>("request", &keys::request(cx.namespace(), subject, &self.id))? {
+            Some(row) if row.digest == self.digest => Ok(Some(OriginalReceipt::new(row.log_index, row.time))),
             Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),
-            None => Ok(decided(listed, self.asked, &self.id)?),
+            None => Ok(find_inline(inline_list, self.kind, &self.id)?),
         }
     }
 
-    /// Returns the time at which this very request was applied. Unlike [`Self::decided`], it ignores other content.
+    /// Returns the time at which this very request was applied. Unlike [`Self::find_original`], it returns `None` if
+    /// the id was used with other content.
     pub fn applied_at(&self, cx: &Context, subject: &str) -> Result<Option<u64>, DomainError> {
-        let row = cx.get::<Remembered>("request", &keys::request(cx.namespace(), subject, &self.id))?;
+        let row = cx.get::<RequestRow>("request", &keys::request(cx.namespace(), subject, &self.id))?;
         Ok(row.filter(|row| row.digest == self.digest).map(|row| row.time))
     }
 
     /// Returns whether any request has used its id.
-    pub fn is_id_known(&self, cx: &Context, subject: &str, listed: &[Bytes]) -> Result<bool, DomainError> {
-        let is_listed = listed.iter().filter_map(read).any(|(_, id, _)| id == self.id);
-        Ok(is_listed || cx.raw(&keys::request(cx.namespace(), subject, &self.id))?.is_some())
+    pub fn is_id_known(&self, cx: &Context, subject: &str, inline_list: &[Bytes]) -> Result<bool, DomainError> {
+        let is_listed = inline_list.iter().filter_map(parse_inline_item).any(|(_, id, _)| id == self.id);
+        Ok(is_listed || cx.get_raw(&keys::request(cx.namespace(), subject, &self.id))?.is_some())
     }
 
     /// Records that the current entry applies the request.
-    pub fn remember(&self, cx: &mut Context, subject: &str, listed: &mut Vec<Bytes>) -> Result<(), DomainError> {
-        let is_limited = cx.level() >= LEVEL_0_4 && matches!(self.asked, RequestKind::Edit | RequestKind::Cancel);
-        let is_full = is_limited && rows(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
-        if is_full || !cx.has_level_0_3() || self.id.len() != REQUEST_BYTES {
-            return Ok(remember(cx, listed, self.asked, &self.id)?);
+    pub fn remember(&self, cx: &mut Context, subject: &str, inline_list: &mut Vec<Bytes>) -> Result<(), DomainError> {
+        let is_limited = cx.has_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
+        let is_full = is_limited && row_keys(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
+        if is_full || !cx.has_level_3() || self.id.len() != REQUEST_ID_BYTES {
+            return Ok(remember_inline(cx, inline_list, self.kind, &self.id)?);
         }
-        let row = Remembered { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
+        let row = RequestRow { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
         cx.put(&keys::request(cx.namespace(), subject, &self.id), &row)
     }
 }
 
 /// Deletes up to `max` of a record's request rows, and returns their number. `max` must not be 0.
-pub(crate) fn forget(cx: &mut Context, subject: &str, max: usize) -> Result<usize, DomainError> {
-    let found = rows(cx, subject, max)?;
-    found.iter().try_for_each(|key| cx.delete(key))?;
-    Ok(found.len())
+pub(crate) fn delete_rows(cx: &mut Context, subject: &str, max: usize) -> Result<usize, DomainError> {
+    let keys = row_keys(cx, subject, max)?;
+    keys.iter().try_for_each(|key| cx.delete(key))?;
+    Ok(keys.len())
 }
 
 /// Returns the keys of up to `max` of a record's request rows.
-fn rows(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
-    cx.keys(keys::within_sale(keys::REQUEST, cx.namespace(), subject), max)
+fn row_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
+    cx.first_keys(keys::first_field_range(keys::REQUEST, cx.namespace(), subject), max)
 }
 
 /// Looks a request up in a record's own list, and returns the entry that applied it.
-fn decided(requests: &[Bytes], asked: RequestKind, request: &Bytes) -> Result<Option<Decided>, Refusal> {
-    match requests.iter().filter_map(read).find(|(_, known, _)| known == request) {
-        Some((kind, _, decided)) if kind == asked as u8 => Ok(Some(decided)),
+fn find_inline(requests: &[Bytes], kind: RequestKind, request: &Bytes) -> Result<Option<OriginalReceipt>, Refusal> {
+    match requests.iter().filter_map(parse_inline_item).find(|(_, stored_id, _)| stored_id == request) {
+        Some((stored_kind, _, receipt)) if stored_kind == kind as u8 => Ok(Some(receipt)),
         // The caller would mistake the answer to another command for the answer to this one.
         Some(_) => Err(Refusal::invalid("request_id", "one that no other command has used")),
         None => Ok(None),
@@ -141,29 +153,30 @@ fn decided(requests: &[Bytes], asked: RequestKind, request: &Bytes) -> Result<Op
 }
 
 /// Adds a request to a record's own list, which keeps the newest ids and no content.
-fn remember(cx: &Context, requests: &mut Vec<Bytes>, asked: RequestKind, request: &Bytes) -> Result<(), Refusal> {
+fn remember_inline(cx: &Context, requests: &mut Vec<Bytes>, kind: RequestKind, request: &Bytes) -> Result<(), Refusal> {
     if request.is_empty() {
         return Ok(());
     }
-    if request.len() != REQUEST_BYTES {
+    if request.len() != REQUEST_ID_BYTES {
         return Err(Refusal::invalid("request_id", "16 bytes"));
     }
-    if requests.len() >= REQUESTS_MAX {
+    if requests.len() >= INLINE_REQUESTS_MAX {
         requests.remove(0);
     }
-    let (log_index, time) = (cx.index().to_be_bytes(), cx.now().as_millis().to_be_bytes());
-    requests.push([&[asked as u8], &request[..], &log_index, &time].concat().into());
+    let log_index = cx.index().to_be_bytes();
+    let time = cx.now().as_millis().to_be_bytes();
+    requests.push([&[kind as u8], &request[..], &log_index, &time].concat().into());
     Ok(())
 }
 
 /// Parses an item of the list into kind, request id and log entry. The older, shorter format has no entry and yields
 /// zeros.
-fn read(kept: &Bytes) -> Option<(u8, &[u8], Decided)> {
-    let (kind, rest) = kept.split_first()?;
-    let (request, rest) = rest.split_at_checked(REQUEST_BYTES)?;
+fn parse_inline_item(item: &Bytes) -> Option<(u8, &[u8], OriginalReceipt)> {
+    let (kind, rest) = item.split_first()?;
+    let (request, rest) = rest.split_at_checked(REQUEST_ID_BYTES)?;
     let mut numbers = rest.as_chunks::<8>().0.iter().map(|bytes| u64::from_be_bytes(*bytes));
-    let mut number = || numbers.next().unwrap_or_default();
-    Some((*kind, request, Decided { log_index: number(), time: number() }))
+    let mut next_number = || numbers.next().unwrap_or_default();
+    Some((*kind, request, OriginalReceipt { log_index: next_number(), time: next_number() }))
 }
 
 #[cfg(test)]
@@ -173,17 +186,19 @@ mod tests {
     /// Fails if a request in one of the two stored formats is no longer recognized.
     #[test]
     fn requests_in_both_stored_formats_are_recognized() {
-        let request = Bytes::from(vec![7; REQUEST_BYTES]);
+        let request = Bytes::from(vec![7; REQUEST_ID_BYTES]);
         let short = [&[5][..], &request].concat();
         let whole = [&short[..], &9_u64.to_be_bytes(), &1_000_u64.to_be_bytes()].concat();
-        for (kept, expected) in [(short, Decided::default()), (whole, Decided { log_index: 9, time: 1_000 })] {
-            let requests = [kept.into()];
-            assert_eq!(decided(&requests, RequestKind::Edit, &request), Ok(Some(expected)));
-            assert_eq!(decided(&requests, RequestKind::Edit, &Bytes::from(vec![8; REQUEST_BYTES])), Ok(None));
-            assert_eq!(decided(&requests, RequestKind::Edit, &Bytes::new()), Ok(None));
-            assert!(decided(&requests, RequestKind::Cancel, &request).is_err());
+        for (item, expected) in
+            [(short, OriginalReceipt::default()), (whole, OriginalReceipt { log_index: 9, time: 1_000 })]
+        {
+            let requests = [item.into()];
+            assert_eq!(find_inline(&requests, RequestKind::Edit, &request), Ok(Some(expected)));
+            assert_eq!(find_inline(&requests, RequestKind::Edit, &Bytes::from(vec![8; REQUEST_ID_BYTES])), Ok(None));
+            assert_eq!(find_inline(&requests, RequestKind::Edit, &Bytes::new()), Ok(None));
+            assert!(find_inline(&requests, RequestKind::Cancel, &request).is_err());
         }
         let requests = [Bytes::new(), Bytes::from_static(&[5, 7])];
-        assert_eq!(decided(&requests, RequestKind::Edit, &request), Ok(None));
+        assert_eq!(find_inline(&requests, RequestKind::Edit, &request), Ok(None));
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! A key is a table tag, the namespace, a zero byte, and fields whose bytes sort in the order of their meaning. A
 //! released tag keeps its meaning forever. `0x80` is reserved for upgrade tests.
+//!
+//! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
+//! command is stored with its bits inverted, so that higher numbers sort first.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -15,7 +18,7 @@ pub const GIFT: u8 = 0x82;
 pub const GIFT_OF_SENDER: u8 = 0x83;
 /// (namespace, hash of the link's token) → gift.
 pub const LINK: u8 = 0x84;
-/// (namespace, hash of the gifticon's code) → gift.
+/// (namespace, hash of the code) → gift.
 pub const CODE: u8 = 0x85;
 /// (namespace, payment) → payment.
 pub const PAYMENT: u8 = 0x86;
@@ -122,16 +125,16 @@ pub const GIFT_OF_PHONE: u8 = 0xc2;
 /// (namespace) → its recent bulk shifts. In the first and the last partition, from feature level 4 on.
 pub const SHIFTS: u8 = 0xd0;
 
-fn table(tag: u8, namespace: &str) -> Vec<u8> {
+fn table_prefix(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
     key.push(tag);
-    text(&mut key, namespace);
+    push_text(&mut key, namespace);
     key
 }
 
 /// Appends a text and a terminating zero byte. The bytes 0 and 1 are escaped, so that no text ends early. Valid names
 /// contain neither.
-fn text(key: &mut Vec<u8>, text: &str) {
+fn push_text(key: &mut Vec<u8>, text: &str) {
     for byte in text.bytes() {
         match byte {
             0 | 1 => key.extend_from_slice(&[1, byte + 1]),
@@ -141,14 +144,14 @@ fn text(key: &mut Vec<u8>, text: &str) {
     key.push(0);
 }
 
-fn named(tag: u8, namespace: &str, name: &[u8]) -> Vec<u8> {
-    let mut key = table(tag, namespace);
+fn one_field_key(tag: u8, namespace: &str, name: &[u8]) -> Vec<u8> {
+    let mut key = table_prefix(tag, namespace);
     key.extend_from_slice(name);
     key
 }
 
 /// Returns the half-open range of all keys that begin with `from`, which must end with a zero byte.
-fn range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
+fn prefix_range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     let mut to = from.clone();
     if let Some(last) = to.last_mut() {
         *last = 1;
@@ -158,7 +161,7 @@ fn range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
 
 /// Returns the half-open range of a namespace's keys in a table.
 pub fn namespace_range(tag: u8, namespace: &str) -> (Vec<u8>, Vec<u8>) {
-    range(table(tag, namespace))
+    prefix_range(table_prefix(tag, namespace))
 }
 
 /// Returns the namespace of a key in any table.
@@ -168,30 +171,31 @@ pub(crate) fn namespace_of(key: &[u8]) -> String {
 }
 
 pub fn product(namespace: &str, id: &str) -> Vec<u8> {
-    named(PRODUCT, namespace, id.as_bytes())
+    one_field_key(PRODUCT, namespace, id.as_bytes())
 }
 
 pub fn gift(namespace: &str, id: &str) -> Vec<u8> {
-    named(GIFT, namespace, id.as_bytes())
+    one_field_key(GIFT, namespace, id.as_bytes())
 }
 
 /// Returns the prefix of a sender's gifts, which sort newest first.
 pub fn gifts_of_sender(namespace: &str, sender: &str) -> Vec<u8> {
-    let mut key = table(GIFT_OF_SENDER, namespace);
-    text(&mut key, sender);
+    let mut key = table_prefix(GIFT_OF_SENDER, namespace);
+    push_text(&mut key, sender);
     key
 }
 
-/// Returns the key of a gift in its sender's index. `made` is the number of the command that created it.
-pub fn gift_of_sender(namespace: &str, sender: &str, made: Generation) -> Vec<u8> {
+/// Returns the key of a gift in its sender's index. `created_generation` is the generation of the command that created
+/// it.
+pub fn gift_of_sender(namespace: &str, sender: &str, created_generation: Generation) -> Vec<u8> {
     let mut key = gifts_of_sender(namespace, sender);
-    key.extend_from_slice(&(!made.number()).to_be_bytes());
+    key.extend_from_slice(&(!created_generation.number()).to_be_bytes());
     key
 }
 
 /// Returns the key of a gift in the index of send times. `day` is a [`Day`](crate::ledger::Day).
 pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
-    let mut key = named(GIFT_OF_DAY, namespace, &day.to_be_bytes());
+    let mut key = one_field_key(GIFT_OF_DAY, namespace, &day.to_be_bytes());
     key.extend_from_slice(id.as_bytes());
     key
 }
@@ -199,7 +203,7 @@ pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
 /// Returns the key of a gift in the index of phone numbers. It has four bytes of the number's hash, which other numbers
 /// may share. That keeps numbers out of messages that quote a key, but it is not encryption.
 pub fn gift_of_phone(namespace: &str, phone: &str, id: &str) -> Vec<u8> {
-    let mut key = named(GIFT_OF_PHONE, namespace, &Sha256::digest(phone)[..4]);
+    let mut key = one_field_key(GIFT_OF_PHONE, namespace, &Sha256::digest(phone)[..4]);
     key.extend_from_slice(id.as_bytes());
     key
 }
@@ -213,26 +217,27 @@ pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
 
 /// Returns the key of a gift's preparation.
 pub fn prepared(namespace: &str, id: &str) -> Vec<u8> {
-    named(PREPARED, namespace, id.as_bytes())
+    one_field_key(PREPARED, namespace, id.as_bytes())
 }
 
-/// Returns the key of a gift that waits to be settled. `version` is the number of the command that reported it as sent.
+/// Returns the key of a gift that waits to be settled. `version` is the generation of the command that reported it as
+/// sent.
 pub fn unsettled(version: u64) -> Vec<u8> {
     [&[UNSETTLED][..], &version.to_be_bytes()].concat()
 }
 
 /// Returns the key that maps a link to its gift.
 pub fn link(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    named(LINK, namespace, hash)
+    one_field_key(LINK, namespace, hash)
 }
 
 /// Returns the key that maps a code to its gift.
 pub fn code(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    named(CODE, namespace, hash)
+    one_field_key(CODE, namespace, hash)
 }
 
 pub fn payment(namespace: &str, id: &str) -> Vec<u8> {
-    named(PAYMENT, namespace, id.as_bytes())
+    one_field_key(PAYMENT, namespace, id.as_bytes())
 }
 
 /// Returns the key of a ledger movement.
@@ -245,7 +250,7 @@ pub fn journal(namespace: &str, time: Timestamp, generation: Generation, number:
 
 /// Returns the lowest key of the movements at or after this time.
 pub fn journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
-    named(JOURNAL, namespace, &time.as_millis().to_be_bytes())
+    one_field_key(JOURNAL, namespace, &time.as_millis().to_be_bytes())
 }
 
 /// Returns the key of an account's net change on a ledger day.
@@ -257,7 +262,7 @@ pub fn day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
 
 /// Returns the lowest key of a ledger day.
 pub fn day_from(namespace: &str, day: u32) -> Vec<u8> {
-    named(DAY, namespace, &day.to_be_bytes())
+    one_field_key(DAY, namespace, &day.to_be_bytes())
 }
 
 /// Returns the day and the account number in a key of [`day`].
@@ -269,57 +274,57 @@ pub fn day_fields(key: &[u8]) -> Option<(u32, u8)> {
 
 /// Returns the key that marks a gift for manual review.
 pub fn attention(namespace: &str, id: &str) -> Vec<u8> {
-    named(ATTENTION, namespace, id.as_bytes())
+    one_field_key(ATTENTION, namespace, id.as_bytes())
 }
 
 /// Returns the key of a gift's notifications.
 pub fn notifications(namespace: &str, gift: &str) -> Vec<u8> {
-    named(NOTIFICATIONS, namespace, gift.as_bytes())
+    one_field_key(NOTIFICATIONS, namespace, gift.as_bytes())
 }
 
 pub fn shop(namespace: &str, id: &str) -> Vec<u8> {
-    named(SHOP, namespace, id.as_bytes())
+    one_field_key(SHOP, namespace, id.as_bytes())
 }
 
 pub fn terminal(namespace: &str, shop: &str, id: &str) -> Vec<u8> {
-    let mut key = table(TERMINAL, namespace);
-    text(&mut key, shop);
+    let mut key = table_prefix(TERMINAL, namespace);
+    push_text(&mut key, shop);
     key.extend_from_slice(id.as_bytes());
     key
 }
 
 /// Returns the half-open range of a shop's terminals.
 pub fn terminals(namespace: &str, shop: &str) -> (Vec<u8>, Vec<u8>) {
-    range(terminal(namespace, shop, ""))
+    prefix_range(terminal(namespace, shop, ""))
 }
 
 pub fn sale(namespace: &str, id: &str) -> Vec<u8> {
-    named(SALE, namespace, id.as_bytes())
+    one_field_key(SALE, namespace, id.as_bytes())
 }
 
-fn pair(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
-    let mut key = table(tag, namespace);
-    text(&mut key, owner);
+fn two_field_key(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
+    let mut key = table_prefix(tag, namespace);
+    push_text(&mut key, owner);
     key.extend_from_slice(name.as_bytes());
     key
 }
 
-/// Returns the half-open range of a sale's keys in a table whose first field is the sale, or a subject.
-pub fn within_sale(tag: u8, namespace: &str, sale: &str) -> (Vec<u8>, Vec<u8>) {
-    range(pair(tag, namespace, sale, ""))
+/// Returns the half-open range of the keys in a table whose first field is `owner`: a sale, or a subject.
+pub fn first_field_range(tag: u8, namespace: &str, owner: &str) -> (Vec<u8>, Vec<u8>) {
+    prefix_range(two_field_key(tag, namespace, owner, ""))
 }
 
 pub fn item_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
-    pair(ITEM, namespace, sale, item)
+    two_field_key(ITEM, namespace, sale, item)
 }
 
 /// Returns the key of an item's counters, or of the sale's newest tally if `item` is empty.
 pub fn counts_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
-    pair(COUNTS, namespace, sale, item)
+    two_field_key(COUNTS, namespace, sale, item)
 }
 
 pub fn order(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    pair(ORDER, namespace, sale, id)
+    two_field_key(ORDER, namespace, sale, id)
 }
 
 /// Returns the key of an unpaid order whose hold ends at `end`.
@@ -331,8 +336,8 @@ pub fn unpaid(namespace: &str, sale: &str, item: &str, end: Timestamp, order: &s
 
 /// Returns the lowest key of an item's unpaid orders whose holds end at or after `end`.
 pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> Vec<u8> {
-    let mut key = pair(UNPAID, namespace, sale, "");
-    text(&mut key, item);
+    let mut key = two_field_key(UNPAID, namespace, sale, "");
+    push_text(&mut key, item);
     key.extend_from_slice(&end.as_millis().to_be_bytes());
     key
 }
@@ -345,38 +350,40 @@ pub fn end_of_unpaid(key: &[u8], from: &[u8]) -> Option<Timestamp> {
 
 /// Returns the key that marks an order for manual review.
 pub fn order_attention(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    pair(ORDER_ATTENTION, namespace, sale, id)
+    two_field_key(ORDER_ATTENTION, namespace, sale, id)
 }
 
-/// Returns the two texts after the namespace in a key of [`order_attention`] or [`payment_outcomes`].
-pub fn pair_of(key: &[u8]) -> (String, String) {
+/// Returns the first two texts after the namespace in a key, such as the sale and the order in one of
+/// [`order_attention`]. A missing text is empty.
+pub fn text_fields(key: &[u8]) -> (String, String) {
     let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
     // Neither text contains an escaped byte.
-    let mut part = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
-    (part(), part())
+    let mut next_field = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
+    (next_field(), next_field())
 }
 
 /// Returns the key of the units that a user has of an item.
 pub fn buyer(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
-    let mut key = pair(BUYER, namespace, sale, "");
-    text(&mut key, item);
+    let mut key = two_field_key(BUYER, namespace, sale, "");
+    push_text(&mut key, item);
     key.extend_from_slice(user.as_bytes());
     key
 }
 
-/// Returns the key of an order in its user's index. `made` is the number of the command that created it.
-pub fn order_of_user(namespace: &str, user: &str, made: Generation) -> Vec<u8> {
-    let mut key = table(ORDER_OF_USER, namespace);
-    text(&mut key, user);
-    key.extend_from_slice(&(!made.number()).to_be_bytes());
+/// Returns the key of an order in its user's index. `created_generation` is the generation of the command that created
+/// it.
+pub fn order_of_user(namespace: &str, user: &str, created_generation: Generation) -> Vec<u8> {
+    let mut key = table_prefix(ORDER_OF_USER, namespace);
+    push_text(&mut key, user);
+    key.extend_from_slice(&(!created_generation.number()).to_be_bytes());
     key
 }
 
 /// Returns the half-open range of a user's orders, newest first. Unless `before` is 0, they were created before the
-/// command with that number.
+/// command with that generation.
 pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec<u8>) {
-    let mut from = table(ORDER_OF_USER, namespace);
-    text(&mut from, user);
+    let mut from = table_prefix(ORDER_OF_USER, namespace);
+    push_text(&mut from, user);
     let mut to = from.clone();
     // Raise the zero byte that terminates the user.
     if let Some(last) = to.last_mut() {
@@ -390,97 +397,97 @@ pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec
 
 /// Returns the key that maps a code to its voucher.
 pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    named(VOUCHER, namespace, hash)
+    one_field_key(VOUCHER, namespace, hash)
 }
 
 /// Returns the key of a request that has changed a gift or an order.
 pub fn request(namespace: &str, subject: &str, request: &[u8]) -> Vec<u8> {
-    [&pair(REQUEST, namespace, subject, ""), request].concat()
+    [&two_field_key(REQUEST, namespace, subject, ""), request].concat()
 }
 
 /// Returns the key of an archived use of an order's voucher.
 pub fn voucher_use(namespace: &str, subject: &str, voucher: u32, number: u32) -> Vec<u8> {
-    [&pair(VOUCHER_USE, namespace, subject, "")[..], &voucher.to_be_bytes(), &number.to_be_bytes()].concat()
+    [&two_field_key(VOUCHER_USE, namespace, subject, "")[..], &voucher.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
 /// Returns the key of a request id of an order's voucher.
 pub fn voucher_request(namespace: &str, subject: &str, voucher: u32, request: &[u8]) -> Vec<u8> {
-    [&pair(VOUCHER_REQUEST, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
+    [&two_field_key(VOUCHER_REQUEST, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
 }
 
 /// Returns the key of a seat that is held or sold.
 pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
-    let mut key = pair(SEAT, namespace, sale, "");
-    text(&mut key, item);
+    let mut key = two_field_key(SEAT, namespace, sale, "");
+    push_text(&mut key, item);
     key.extend_from_slice(seat.as_bytes());
     key
 }
 
 /// Returns the half-open range of an item's seats.
 pub fn seats(namespace: &str, sale: &str, item: &str) -> (Vec<u8>, Vec<u8>) {
-    range(seat(namespace, sale, item, ""))
+    prefix_range(seat(namespace, sale, item, ""))
 }
 
 /// Returns the key of a line's counters.
 pub fn line(namespace: &str, sale: &str) -> Vec<u8> {
-    named(LINE, namespace, sale.as_bytes())
+    one_field_key(LINE, namespace, sale.as_bytes())
 }
 
 /// Returns the key of a user's place in a line.
 pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
-    pair(PLACE, namespace, sale, user)
+    two_field_key(PLACE, namespace, sale, user)
 }
 
 /// Returns the key of a block of the numbers that have left one queue of a line.
 pub fn leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u8> {
-    [&pair(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
+    [&two_field_key(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
 }
 
 /// Returns the key that marks an order's payment as UNKNOWN.
 pub fn order_unknown(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    pair(ORDER_UNKNOWN, namespace, sale, id)
+    two_field_key(ORDER_UNKNOWN, namespace, sale, id)
 }
 
 /// Returns the key of the counter of gifts whose sending ended in this state.
 pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
-    named(SEND_OUTCOMES, namespace, state.as_bytes())
+    one_field_key(SEND_OUTCOMES, namespace, state.as_bytes())
 }
 
 /// Returns the key of the counter of order payments with this outcome.
 pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
-    pair(PAYMENT_OUTCOMES, namespace, provider, outcome)
+    two_field_key(PAYMENT_OUTCOMES, namespace, provider, outcome)
 }
 
 pub fn series(namespace: &str, id: &str) -> Vec<u8> {
-    named(SERIES, namespace, id.as_bytes())
+    one_field_key(SERIES, namespace, id.as_bytes())
 }
 
 /// Returns the key that marks a series that keeps skipping.
 pub fn series_skipping(namespace: &str, id: &str) -> Vec<u8> {
-    named(SERIES_SKIPPING, namespace, id.as_bytes())
+    one_field_key(SERIES_SKIPPING, namespace, id.as_bytes())
 }
 
 /// Returns the key of the counter of occurrences that did not run for this reason.
 pub fn series_not_run(namespace: &str, reason: &str) -> Vec<u8> {
-    named(SERIES_NOT_RUN, namespace, reason.as_bytes())
+    one_field_key(SERIES_NOT_RUN, namespace, reason.as_bytes())
 }
 
 pub fn calendar(namespace: &str, id: &str) -> Vec<u8> {
-    named(CALENDAR, namespace, id.as_bytes())
+    one_field_key(CALENDAR, namespace, id.as_bytes())
 }
 
 /// Returns the key of the number of changes of a namespace's calendars.
 pub fn calendar_changes(namespace: &str) -> Vec<u8> {
-    table(CALENDAR_CHANGES, namespace)
+    table_prefix(CALENDAR_CHANGES, namespace)
 }
 
 pub fn user(namespace: &str, id: &str) -> Vec<u8> {
-    named(USER, namespace, id.as_bytes())
+    one_field_key(USER, namespace, id.as_bytes())
 }
 
 /// Returns the key that maps a login to its user.
 pub fn login(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    named(LOGIN, namespace, hash)
+    one_field_key(LOGIN, namespace, hash)
 }
 
 /// Returns the key of an erasure that is due at this time.
@@ -494,50 +501,51 @@ pub fn audit(time: u64, number: u64) -> Vec<u8> {
 
 /// Returns the key of the newest round of the calls with this id.
 pub fn debounce(namespace: &str, id: &str) -> Vec<u8> {
-    named(DEBOUNCE, namespace, id.as_bytes())
+    one_field_key(DEBOUNCE, namespace, id.as_bytes())
 }
 
 pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
-    named(WALLET, namespace, user.as_bytes())
+    one_field_key(WALLET, namespace, user.as_bytes())
 }
 
 pub fn wallet_movement(namespace: &str, user: &str, id: &str) -> Vec<u8> {
-    pair(WALLET_MOVEMENT, namespace, user, id)
+    two_field_key(WALLET_MOVEMENT, namespace, user, id)
 }
 
-/// Returns the key of an entry in a wallet's history. `made` is the number of the command that made it.
-pub fn wallet_history(namespace: &str, user: &str, made: u64) -> Vec<u8> {
-    [&pair(WALLET_HISTORY, namespace, user, "")[..], &(!made).to_be_bytes()].concat()
+/// Returns the key of an entry in a wallet's history. `created_generation` is the generation of the command that made
+/// it.
+pub fn wallet_history(namespace: &str, user: &str, created_generation: u64) -> Vec<u8> {
+    [&two_field_key(WALLET_HISTORY, namespace, user, "")[..], &(!created_generation).to_be_bytes()].concat()
 }
 
 /// Returns the range of a user's keys in [`WALLET_MOVEMENT`] or [`WALLET_HISTORY`].
 pub fn within_wallet(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>) {
-    range(pair(tag, namespace, user, ""))
+    prefix_range(two_field_key(tag, namespace, user, ""))
 }
 
 /// Returns the key that marks a gift's payment as UNKNOWN.
 pub fn gift_unknown(namespace: &str, id: &str) -> Vec<u8> {
-    named(GIFT_UNKNOWN, namespace, id.as_bytes())
+    one_field_key(GIFT_UNKNOWN, namespace, id.as_bytes())
 }
 
 /// Returns the key of a namespace's retention of ended gifts.
 pub fn gift_retention(namespace: &str) -> Vec<u8> {
-    table(GIFT_RETENTION, namespace)
+    table_prefix(GIFT_RETENTION, namespace)
 }
 
 /// Returns the key of a namespace's recent bulk shifts.
 pub fn shifts(namespace: &str) -> Vec<u8> {
-    table(SHIFTS, namespace)
+    table_prefix(SHIFTS, namespace)
 }
 
 /// Returns the key of a deleted payment's summary.
 pub fn archived_payment(namespace: &str, id: &str) -> Vec<u8> {
-    named(ARCHIVED_PAYMENT, namespace, id.as_bytes())
+    one_field_key(ARCHIVED_PAYMENT, namespace, id.as_bytes())
 }
 
 /// Returns the key of the total balance of all wallets.
 pub fn wallet_total(namespace: &str) -> Vec<u8> {
-    table(WALLET_TOTAL, namespace)
+    table_prefix(WALLET_TOTAL, namespace)
 }
 
 #[cfg(test)]
@@ -567,7 +575,8 @@ mod tests {
         assert!((from..to).contains(&gift("a", "x")));
         let orders = [order_of_user("a", "kim", made(9)), order_of_user("a", "kim", made(2))];
         assert!(orders.is_sorted());
-        let (all, before) = (orders_of_user("a", "kim", 0), orders_of_user("a", "kim", made(9).number()));
+        let all = orders_of_user("a", "kim", 0);
+        let before = orders_of_user("a", "kim", made(9).number());
         assert!(orders.iter().all(|key| (&all.0..&all.1).contains(&key)));
         assert!(!(&before.0..&before.1).contains(&&orders[0]) && (&before.0..&before.1).contains(&&orders[1]));
     }

@@ -109,34 +109,38 @@ impl Detail {
 }
 
 impl Refusal {
-    fn of(reason: Reason) -> Refusal {
+    fn new(reason: Reason) -> Refusal {
         Refusal { reason: reason.into(), ..Refusal::default() }
     }
 
     /// Rejects an invalid field.
     pub fn invalid(field: impl Into<String>, expected: impl Into<String>) -> Refusal {
-        Refusal { field: field.into(), expected: expected.into(), ..Refusal::of(Reason::Invalid) }
+        Refusal { field: field.into(), expected: expected.into(), ..Refusal::new(Reason::Invalid) }
     }
 
     /// Rejects a command about a missing record.
-    pub fn not_found(what: &str) -> Refusal {
-        Refusal { field: what.to_owned(), ..Refusal::of(Reason::NotFound) }
+    pub fn not_found(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::NotFound) }
     }
 
     /// Rejects an id that is in use.
-    pub fn already_exists(what: &str) -> Refusal {
-        Refusal { field: what.to_owned(), ..Refusal::of(Reason::AlreadyExists) }
+    pub fn already_exists(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::AlreadyExists) }
     }
 
     /// Rejects an invalid transition of a gift.
     pub fn wrong_state(state: State, wanted: State) -> Refusal {
-        Refusal { state: state.into(), wanted: wanted.into(), ..Refusal::of(Reason::WrongState) }
+        Refusal { state: state.into(), wanted: wanted.into(), ..Refusal::new(Reason::WrongState) }
     }
 
     /// Rejects an operator's command about a payment or refund that is still handled automatically, or has ended.
-    pub fn no_review_needed(what: &str, found: &str, sought: &str) -> Refusal {
-        let (found, sought) = (found.to_owned(), sought.to_owned());
-        Refusal { field: what.to_owned(), found, sought, ..Refusal::of(Reason::WrongState) }
+    pub fn no_review_needed(name: &str, found: &str, sought: &str) -> Refusal {
+        Refusal {
+            field: name.to_owned(),
+            found: found.to_owned(),
+            sought: sought.to_owned(),
+            ..Refusal::new(Reason::WrongState)
+        }
     }
 
     /// Rejects a command about a gift after its deadline.
@@ -152,41 +156,45 @@ impl Refusal {
         Refusal { log_index, decided: at.as_millis(), ..self }
     }
 
-    /// Rejects an unexpected version. `found` is the current one.
-    pub fn version(found: u64) -> Refusal {
-        Refusal { version: found, ..Refusal::of(Reason::VersionMismatch) }
+    /// Rejects an unexpected version. `current_version` is the current one.
+    pub fn version(current_version: u64) -> Refusal {
+        Refusal { version: current_version, ..Refusal::new(Reason::VersionMismatch) }
     }
 
     /// Rejects a generated code or link that is in use.
-    pub fn collision(what: &str) -> Refusal {
-        Refusal { field: what.to_owned(), ..Refusal::of(Reason::Collision) }
+    pub fn collision(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::Collision) }
     }
 
     /// Rejects a command because there is no room for its triggers.
-    pub fn no_room(why: impl Into<String>) -> Refusal {
-        Refusal { field: "trigger".to_owned(), expected: why.into(), ..Refusal::of(Reason::NoRoom) }
+    pub fn no_room(cause: impl Into<String>) -> Refusal {
+        Refusal { field: "trigger".to_owned(), expected: cause.into(), ..Refusal::new(Reason::NoRoom) }
     }
 
     /// Rejects a request without a terminal, or with wrong credentials.
     pub fn not_authenticated() -> Refusal {
-        Refusal { field: "terminal".to_owned(), ..Refusal::of(Reason::NotAuthenticated) }
+        Refusal { field: "terminal".to_owned(), ..Refusal::new(Reason::NotAuthenticated) }
     }
 
     /// Rejects a terminal that is locked after too many failures.
     pub fn locked(until: Timestamp, now: Timestamp) -> Refusal {
-        let (until, left_ms) = (until.as_millis(), until.since(now).as_millis());
-        Refusal { field: "terminal".to_owned(), until, left_ms, ..Refusal::of(Reason::Locked) }
+        let left_ms = until.since(now).as_millis();
+        Refusal { field: "terminal".to_owned(), until: until.as_millis(), left_ms, ..Refusal::new(Reason::Locked) }
     }
 
     /// Rejects with a public reason, a message for people and details for programs.
     pub fn named(name: &str, text: impl Into<String>, details: impl IntoIterator<Item = Detail>) -> Refusal {
-        let (name, details) = (name.to_owned(), details.into_iter().collect());
-        Refusal { name, details, expected: text.into(), ..Refusal::of(Reason::Named) }
+        Refusal {
+            name: name.to_owned(),
+            details: details.into_iter().collect(),
+            expected: text.into(),
+            ..Refusal::new(Reason::Named)
+        }
     }
 
     /// Rejects the link or nonce of an earlier holder.
-    pub fn stale(what: &str) -> Refusal {
-        Refusal { field: what.to_owned(), ..Refusal::of(Reason::Stale) }
+    pub fn stale(name: &str) -> Refusal {
+        Refusal { field: name.to_owned(), ..Refusal::new(Reason::Stale) }
     }
 
     /// Returns the names of the current and the wanted state.

@@ -1,4 +1,6 @@
 //! The encoding of records: a format byte, followed by Protobuf.
+//!
+//! The parameter `row_name` names the kind of record in the error for a damaged row.
 
 use std::ops::ControlFlow;
 
@@ -20,38 +22,43 @@ pub fn encode(record: &impl Message) -> Vec<u8> {
 }
 
 /// Decodes a record. Fails if the row is damaged or has an unknown format; the replica must then halt.
-pub fn decode<M: Message + Default>(row: &'static str, value: &[u8]) -> Result<M, StoreError> {
+pub fn decode<M: Message + Default>(row_name: &'static str, value: &[u8]) -> Result<M, StoreError> {
     match value {
-        [FORMAT, rest @ ..] => M::decode(rest).map_err(|_| corrupt(row)),
-        _ => Err(corrupt(row)),
+        [FORMAT, rest @ ..] => M::decode(rest).map_err(|_| corrupt_row_error(row_name)),
+        _ => Err(corrupt_row_error(row_name)),
     }
 }
 
 /// Reads a record. Returns `None` if there is no row.
-pub fn read<M: Message + Default>(rows: &dyn Read, row: &'static str, key: &[u8]) -> Result<Option<M>, StoreError> {
-    rows.get(key)?.map(|value| decode(row, &value)).transpose()
+pub fn read<M: Message + Default>(
+    rows: &dyn Read,
+    row_name: &'static str,
+    key: &[u8],
+) -> Result<Option<M>, StoreError> {
+    rows.get(key)?.map(|value| decode(row_name, &value)).transpose()
 }
 
 /// Returns at most `max` records of a key range, in order.
 pub(crate) fn scan<M: Message + Default>(
     rows: &dyn Read,
-    row: &'static str,
+    row_name: &'static str,
     from: &[u8],
     to: &[u8],
     max: usize,
 ) -> Result<Vec<M>, StoreError> {
-    let (mut found, mut broken) = (Vec::new(), None);
+    let mut records = Vec::new();
+    let mut decode_error = None;
     if max == 0 {
-        return Ok(found);
+        return Ok(records);
     }
     rows.scan(from, to, &mut |_, value| {
-        match decode(row, value) {
-            Ok(record) => found.push(record),
-            Err(error) => broken = Some(error),
+        match decode(row_name, value) {
+            Ok(record) => records.push(record),
+            Err(error) => decode_error = Some(error),
         }
-        if broken.is_some() || found.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        continue_if(decode_error.is_none() && records.len() < max)
     })?;
-    broken.map_or(Ok(found), Err)
+    decode_error.map_or(Ok(records), Err)
 }
 
 /// Records with their namespaces, and the key to continue at if there may be more.
@@ -60,49 +67,55 @@ pub type Page<M> = (Vec<(String, M)>, Option<Vec<u8>>);
 /// Returns at most `max` records of a table in all namespaces, from the key `from` or from the start.
 pub fn page<M: Message + Default>(
     rows: &dyn Read,
-    row: &'static str,
+    row_name: &'static str,
     table: u8,
     from: Option<&[u8]>,
     max: usize,
 ) -> Result<Page<M>, StoreError> {
-    let (mut found, mut end) = (Vec::new(), Ok(None));
+    let mut records = Vec::new();
+    let mut next_key = Ok(None);
     rows.scan(from.unwrap_or(&[table]), &[table + 1], &mut |key, value| {
-        end = decode(row, value).map(|record| {
-            found.push((crate::base::keys::namespace_of(key), record));
-            (found.len() >= max).then(|| [key, &[0]].concat())
+        next_key = decode(row_name, value).map(|record| {
+            records.push((crate::base::keys::namespace_of(key), record));
+            (records.len() >= max).then(|| [key, &[0]].concat())
         });
-        if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        continue_if(matches!(next_key, Ok(None)))
     })?;
-    Ok((found, end?))
+    Ok((records, next_key?))
 }
 
 /// Returns all counters of a table, with their keys.
 pub(crate) fn counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
-    let mut found = Vec::new();
+    let mut counters = Vec::new();
     rows.scan(&[table], &[table + 1], &mut |key, value| {
-        found.push((key.to_vec(), scheduler::overlay::decode_counter(value)));
+        counters.push((key.to_vec(), scheduler::overlay::decode_counter(value)));
         ControlFlow::Continue(())
     })?;
-    Ok(found)
+    Ok(counters)
 }
 
-pub(crate) fn of_value<M: Message + Default>(
-    row: &'static str,
+pub(crate) fn decode_optional<M: Message + Default>(
+    row_name: &'static str,
     value: Option<Bytes>,
 ) -> Result<Option<M>, DomainError> {
-    Ok(value.map(|value| decode(row, &value)).transpose()?)
+    Ok(value.map(|value| decode(row_name, &value)).transpose()?)
 }
 
-fn corrupt(row: &'static str) -> StoreError {
-    StoreError(format!("{row} row cannot be read: damaged, or of a format this build does not know"))
+fn corrupt_row_error(row_name: &'static str) -> StoreError {
+    StoreError(format!("{row_name} row cannot be read: damaged, or of a format this build does not know"))
 }
 
 /// Encodes a [`Command`](crate::Command) from the field number and content of its kind. This spares a business an
 /// import of `command`, which would be a cycle.
-pub(crate) fn command(number: u32, command: &impl Message) -> Vec<u8> {
+pub(crate) fn encode_command(field_number: u32, command: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
-    prost::encoding::message::encode(number, command, &mut bytes);
+    prost::encoding::message::encode(field_number, command, &mut bytes);
     bytes
+}
+
+/// Returns the result of a scan's visitor: continue with the next row, or stop.
+pub(crate) fn continue_if(wants_more: bool) -> ControlFlow<()> {
+    if wants_more { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
 }
 
 #[cfg(test)]

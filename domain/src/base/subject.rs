@@ -1,4 +1,7 @@
 //! Subjects: one text that identifies a gift or an order. It is the id of the payment, and a part of the trigger ids.
+//!
+//! The gift `g-1` has the subject `g-1`. The order `o-2` of the sale `s-1` has `s-1=o-2`, and the sale itself has
+//! `s-1=`.
 
 /// The separator between the sale and the order. Gift ids cannot contain it.
 const SEPARATOR: char = '=';
@@ -14,6 +17,6 @@ pub fn of_sale(sale: &str) -> String {
 }
 
 /// Returns the sale and the order of a subject, or `None` for a gift, whose subject is its id.
-pub fn order_of(subject: &str) -> Option<(&str, &str)> {
+pub fn parse_order(subject: &str) -> Option<(&str, &str)> {
     subject.split_once(SEPARATOR)
 }

@@ -5,12 +5,12 @@
 pub const CODE_POINTS_PER_CHAR: usize = 4;
 
 /// Returns whether a text has few enough code points for `chars_max` characters.
-pub(crate) fn fits(text: &str, chars_max: usize) -> bool {
+pub(crate) fn fits_code_point_limit(text: &str, chars_max: usize) -> bool {
     text.chars().count() <= chars_max * CODE_POINTS_PER_CHAR
 }
 
 /// Cuts a text to at most `chars_max` code points.
-pub(crate) fn cut(mut text: String, chars_max: usize) -> String {
+pub(crate) fn truncate(mut text: String, chars_max: usize) -> String {
     if let Some((end, _)) = text.char_indices().nth(chars_max) {
         text.truncate(end);
     }

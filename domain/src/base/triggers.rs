@@ -31,7 +31,7 @@ pub const GIFT_FIND: &str = "gift.find";
 /// The owner of a trigger. Clients cannot create these ids. The part in braces puts the trigger into the partition of
 /// its subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Business {
+pub enum TriggerOwner {
     /// `bosingak.gift.{GIFT}.PURPOSE.NUMBER`.
     Gift,
     /// `bosingak.shop.{SHOP}.PURPOSE.NUMBER`: the alert about a locked terminal.
@@ -42,21 +42,22 @@ pub enum Business {
     Sale,
 }
 
-impl Business {
-    pub const ALL: [Business; 4] = [Business::Gift, Business::Shop, Business::Order, Business::Sale];
+impl TriggerOwner {
+    pub const ALL: [TriggerOwner; 4] =
+        [TriggerOwner::Gift, TriggerOwner::Shop, TriggerOwner::Order, TriggerOwner::Sale];
 
     /// Returns the owner of a trigger, or `None` for a trigger of a client or of the server itself.
-    pub fn of(id: &str) -> Option<Business> {
-        Business::ALL.into_iter().find(|business| id.starts_with(business.prefix()))
+    pub fn of(id: &str) -> Option<TriggerOwner> {
+        TriggerOwner::ALL.into_iter().find(|owner| id.starts_with(owner.prefix()))
     }
 
     /// Returns the prefix of its trigger ids.
     fn prefix(self) -> &'static str {
         match self {
-            Business::Gift => "bosingak.gift.{",
-            Business::Shop => "bosingak.shop.{",
-            Business::Order => "bosingak.order.{",
-            Business::Sale => "bosingak.sale.{",
+            TriggerOwner::Gift => "bosingak.gift.{",
+            TriggerOwner::Shop => "bosingak.shop.{",
+            TriggerOwner::Order => "bosingak.order.{",
+            TriggerOwner::Sale => "bosingak.sale.{",
         }
     }
 }
@@ -135,7 +136,7 @@ impl Purpose {
 
 /// A parsed trigger id.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct ParsedTriggerId {
     /// The [`subject`] of the gift, order or sale.
     pub subject: String,
     pub purpose: Purpose,
@@ -146,40 +147,40 @@ pub struct Named {
 /// Returns the id of a trigger for a [`subject`].
 pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     let purpose = purpose.name();
-    match subject::order_of(subject) {
-        Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", Business::Sale.prefix()),
-        Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", Business::Order.prefix()),
-        None => format!("{}{subject}}}.{purpose}.{number}", Business::Gift.prefix()),
+    match subject::parse_order(subject) {
+        Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", TriggerOwner::Sale.prefix()),
+        Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", TriggerOwner::Order.prefix()),
+        None => format!("{}{subject}}}.{purpose}.{number}", TriggerOwner::Gift.prefix()),
     }
 }
 
 /// Returns the id of a trigger that alerts operators about a shop. The braces put it into the shop's partition.
 pub fn id_of_shop(shop: &str, number: u64) -> String {
-    format!("{}{shop}}}.notify.{number}", Business::Shop.prefix())
+    format!("{}{shop}}}.notify.{number}", TriggerOwner::Shop.prefix())
 }
 
 /// Parses an id that [`id`] returned. Returns `None` for any other id.
-pub fn parse(id: &str) -> Option<Named> {
-    let business = Business::of(id)?;
-    let (first, rest) = id.strip_prefix(business.prefix())?.split_once("}.")?;
-    let (subject, rest) = match business {
-        Business::Gift => (first.to_owned(), rest),
-        Business::Order => {
+pub fn parse(id: &str) -> Option<ParsedTriggerId> {
+    let owner = TriggerOwner::of(id)?;
+    let (tag, rest) = id.strip_prefix(owner.prefix())?.split_once("}.")?;
+    let (subject, rest) = match owner {
+        TriggerOwner::Gift => (tag.to_owned(), rest),
+        TriggerOwner::Order => {
             let (order, rest) = rest.split_once('.')?;
-            (subject::of_order(first, order), rest)
+            (subject::of_order(tag, order), rest)
         }
-        Business::Sale => (subject::of_sale(first), rest),
-        Business::Shop => return None,
+        TriggerOwner::Sale => (subject::of_sale(tag), rest),
+        TriggerOwner::Shop => return None,
     };
     let (name, number) = rest.split_once('.')?;
     let purpose = Purpose::ALL.into_iter().find(|purpose| purpose.name() == name)?;
-    Some(Named { subject, purpose, number: number.parse().ok()? })
+    Some(ParsedTriggerId { subject, purpose, number: number.parse().ok()? })
 }
 
 /// Checks that an operator may requeue the dead letter of a business. The error is advice for the operator: the gift or
 /// order has changed since, so a requeue could move money or send twice.
 pub fn check_requeue(id: &str) -> Result<(), &'static str> {
-    match parse(id).map(|named| named.purpose) {
+    match parse(id).map(|parsed_id| parsed_id.purpose) {
         Some(Purpose::Pay | Purpose::Query) => Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN"),
         Some(Purpose::Refund) => Err("use `payment retry-refund` or `payment resolve-refund`"),
         Some(Purpose::Send | Purpose::Find) => Err("see `gift get`, and use `gift resolve` if it is SEND_UNKNOWN"),
@@ -190,7 +191,7 @@ pub fn check_requeue(id: &str) -> Result<(), &'static str> {
 /// Checks that an operator may drop the dead letter of a business. The error is advice for the operator: nothing else
 /// would do the trigger's work.
 pub fn check_drop(id: &str) -> Result<(), &'static str> {
-    match parse(id).map(|named| named.purpose) {
+    match parse(id).map(|parsed_id| parsed_id.purpose) {
         Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlace) => {
             Err("requeue it, or its gift or place never ends")
         }
@@ -199,13 +200,14 @@ pub fn check_drop(id: &str) -> Result<(), &'static str> {
 }
 
 /// A trigger to be scheduled.
-pub(crate) struct Planned<'a> {
+pub(crate) struct TriggerPlan<'a> {
     /// See [`id`].
     pub subject: &'a str,
     pub purpose: Purpose,
     pub topic: &'a str,
     /// A time that has passed means at once.
     pub due: Timestamp,
+    /// `due` as the caller gave it, if that was a local time.
     pub local: Option<LocalTime>,
     pub payload: Vec<u8>,
     pub class: Class,
@@ -213,28 +215,28 @@ pub(crate) struct Planned<'a> {
 }
 
 /// Schedules a trigger and returns its id.
-pub(crate) fn plan(cx: &mut Context, planned: Planned<'_>) -> Result<String, DomainError> {
-    let trigger = prepare(cx, planned);
+pub(crate) fn schedule(cx: &mut Context, plan: TriggerPlan<'_>) -> Result<String, DomainError> {
+    let trigger = to_command(cx, plan);
     let id = trigger.id.clone();
     cx.schedule(trigger)?;
     Ok(id)
 }
 
 /// Returns the command for a trigger. Schedule it before preparing another, which could otherwise get the same id.
-pub(crate) fn prepare(cx: &Context, planned: Planned<'_>) -> Schedule {
-    let when = if planned.due > cx.now() { When::At(planned.due.as_millis()) } else { When::After(0) };
+pub(crate) fn to_command(cx: &Context, plan: TriggerPlan<'_>) -> Schedule {
+    let when = if plan.due > cx.now() { When::At(plan.due.as_millis()) } else { When::After(0) };
     Schedule {
         namespace: cx.namespace().to_owned(),
-        id: id(planned.subject, planned.purpose, cx.generation().number()),
-        topic: planned.topic.to_owned(),
+        id: id(plan.subject, plan.purpose, cx.generation().number()),
+        topic: plan.topic.to_owned(),
         when: Some(when),
         // One executor handles all work on a gift or an order.
-        shard_key: planned.subject.to_owned(),
-        payload: planned.payload.into(),
-        labels: labels(planned.subject),
-        priority: planned.class as u32,
-        retry: Some(planned.retry),
-        local: planned.local,
+        shard_key: plan.subject.to_owned(),
+        payload: plan.payload.into(),
+        labels: labels(plan.subject),
+        priority: plan.class as u32,
+        retry: Some(plan.retry),
+        local: plan.local,
         ..Schedule::default()
     }
 }
@@ -242,37 +244,44 @@ pub(crate) fn prepare(cx: &Context, planned: Planned<'_>) -> Schedule {
 /// Returns the labels by which operators find the triggers of a subject.
 fn labels(subject: &str) -> Vec<Label> {
     let label = |key: &str, value: &str| Label { key: key.to_owned(), value: value.to_owned() };
-    match subject::order_of(subject) {
+    match subject::parse_order(subject) {
         Some((sale, "")) => vec![label("sale", sale)],
         Some((sale, order)) => vec![label("order", order), label("sale", sale)],
         None => vec![label("gift", subject)],
     }
 }
 
-/// Schedules a command, encoded with [`stored::command`](crate::stored), to be applied at `due`.
-pub(crate) fn plan_internal(
+/// Schedules a command, encoded with [`stored::encode_command`](crate::stored), to be applied at `due`.
+pub(crate) fn schedule_internal(
     cx: &mut Context,
     subject: &str,
     purpose: Purpose,
     due: Timestamp,
     payload: Vec<u8>,
 ) -> Result<String, DomainError> {
-    let retry = retry(100, 1_000, 60_000);
-    // Other users wait for an order's units or a place, so gifts that all expire at midnight must not delay these.
-    let class = if subject::order_of(subject).is_some() { Class::High } else { Class::Normal };
-    plan(cx, Planned { subject, purpose, topic: INTERNAL, due, local: None, payload, class, retry })
+    let retry = retry_policy(100, 1_000, 60_000);
+    // The timers of orders and sales free units and places for which other users wait. They get a high priority, so
+    // that the many gifts that expire at midnight do not delay them.
+    let class = if subject::parse_order(subject).is_some() { Class::High } else { Class::Normal };
+    schedule(cx, TriggerPlan { subject, purpose, topic: INTERNAL, due, local: None, payload, class, retry })
 }
 
 /// Cancels an obsolete trigger. It may have fired or not exist, and `id` may be empty.
-pub(crate) fn drop_quietly(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn cancel_if_possible(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     if !id.is_empty() {
-        cx.drop_trigger(id)?;
+        cx.cancel_if_possible(id)?;
     }
     Ok(())
 }
 
+/// Cancels the trigger whose id a record stores in `id_field`, if that is still possible, and clears the field.
+pub(crate) fn cancel_and_clear(cx: &mut Context, id_field: &mut String) -> Result<(), DomainError> {
+    let id = std::mem::take(id_field);
+    cancel_if_possible(cx, &id)
+}
+
 /// Returns a retry policy whose pauses double up to a limit, with 20 % jitter.
-pub(crate) fn retry(max_attempts: u32, initial_backoff_ms: u64, max_backoff_ms: u64) -> RetryPolicy {
+pub(crate) fn retry_policy(max_attempts: u32, initial_backoff_ms: u64, max_backoff_ms: u64) -> RetryPolicy {
     RetryPolicy {
         max_attempts,
         initial_backoff_ms,
@@ -291,7 +300,7 @@ mod tests {
         for (subject, purpose) in
             Purpose::ALL.into_iter().flat_map(|purpose| [("g-1", purpose), ("s-1=o_2", purpose), ("s-1=", purpose)])
         {
-            let named = Named { subject: subject.into(), purpose, number: u64::MAX };
+            let named = ParsedTriggerId { subject: subject.into(), purpose, number: u64::MAX };
             let id = id(subject, purpose, u64::MAX);
             assert_eq!(parse(&id), Some(named), "{id}");
         }
@@ -300,9 +309,12 @@ mod tests {
         for longest in longest.into_iter().chain([id_of_shop(&"s".repeat(64), u64::MAX)]) {
             assert!(longest.len() <= 128, "{} bytes", longest.len());
         }
-        assert_eq!((parse(&id_of_shop("s", 7)), Business::of(&id_of_shop("s", 7))), (None, Some(Business::Shop)));
-        assert_eq!(Business::of(&id("g-1", Purpose::Send, 7)), Some(Business::Gift));
-        assert_eq!(Business::of(&id("s=o", Purpose::End, 7)), Some(Business::Order));
+        assert_eq!(
+            (parse(&id_of_shop("s", 7)), TriggerOwner::of(&id_of_shop("s", 7))),
+            (None, Some(TriggerOwner::Shop))
+        );
+        assert_eq!(TriggerOwner::of(&id("g-1", Purpose::Send, 7)), Some(TriggerOwner::Gift));
+        assert_eq!(TriggerOwner::of(&id("s=o", Purpose::End, 7)), Some(TriggerOwner::Order));
         for other in ["", "g-1", "bosingak.gift.{g-1}", "bosingak.gift.{g-1}.send", "bosingak.gift.{g-1}.sent.1"] {
             assert_eq!(parse(other), None, "{other}");
         }

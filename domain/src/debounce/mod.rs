@@ -6,11 +6,17 @@
 //!
 //! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with
 //! a due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
+//!
+//! ```text
+//! calls     x   x    x                   x
+//! round 1   |--------|--- quiet ---> fires and runs ........... ends
+//! round 2                                |------- parked --------> fires
+//! ```
 
 mod record;
 mod timer;
 
-pub use record::{Call, Command, Debounce, Kind, Remembered, Round};
+pub use record::{Call, Command, Debounce, Kind, RememberedCall, Round};
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
@@ -19,8 +25,9 @@ use scheduler::record::StoredReceipt;
 use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, stored, tag};
@@ -34,10 +41,10 @@ pub const QUIET_MS_MAX: u64 = 3_600_000;
 /// The longest duration of a round.
 pub const WAIT_MS_MAX: u64 = 86_400_000;
 
-/// How far ahead a parked trigger is due. No outage is long enough to let it fire beside the previous one.
-const PARKED_MS: u64 = 3_650 * 86_400_000;
+/// How far ahead a parked trigger is due: ten years, so that it cannot fire by itself even after a long outage.
+const PARKED_DELAY_MS: u64 = 3_650 * 86_400_000;
 /// The number of request ids that a row remembers.
-const REMEMBERED_MAX: usize = 32;
+const REQUEST_IDS_MAX: usize = 32;
 
 /// The business of debounced calls.
 #[derive(Clone, Copy, Debug)]
@@ -45,20 +52,22 @@ pub struct Debounces;
 
 impl Business for Debounces {
     const NUMBER: u32 = 7;
-    const LEVEL: u32 = 2;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Round;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Round>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Round>, DomainError> {
         match command.kind {
-            Some(Kind::Call(asked)) => call(cx, &command.id, *asked),
-            Some(Kind::Remove(())) => timer::fired(cx, &command.id).map(|()| Answered::now(Round::default())),
+            Some(Kind::Call(call)) => apply_call(cx, &command.id, *call),
+            Some(Kind::Remove(())) => {
+                timer::handle_fired(cx, &command.id).map(|()| CommandOutcome::applied(Round::default()))
+            }
             None => Err(DomainError::Halt("a debounce command of a kind this build does not know".to_owned())),
         }
     }
 
-    fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        call(keys::debounce(namespace, &command.id));
+    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        prefetch_key(keys::debounce(namespace, &command.id));
     }
 }
 
@@ -82,34 +91,35 @@ pub fn new_triggers(
         return Ok(0);
     }
     let trigger = read::get(rows, namespace, &trigger_id(id, row.round.number))?;
-    Ok((row.round.is_over(now) || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled)).into())
+    let starts_round = row.round.is_over(now) || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled);
+    Ok(starts_round.into())
 }
 
-fn call(cx: &mut Context, id: &str, call: Call) -> Result<Answered<Round>, DomainError> {
-    check(cx, id, &call)?;
+fn apply_call(cx: &mut Context, id: &str, call: Call) -> Result<CommandOutcome<Round>, DomainError> {
+    check_call(cx, id, &call)?;
     let key = keys::debounce(cx.namespace(), id);
     let mut row: Debounce = cx.get("debounce", &key)?.unwrap_or_default();
-    if let Some(first) = row.requests.iter().find(|remembered| remembered.request == call.request) {
-        return Ok(Answered::again(first.round.clone()));
+    if let Some(original) = row.requests.iter().find(|remembered| remembered.request == call.request) {
+        return Ok(CommandOutcome::replayed(original.round.clone()));
     }
-    row.round = match join(cx, id, &call, &row.round)? {
+    row.round = match join_round(cx, id, &call, &row.round)? {
         Some(round) => round,
-        None => start(cx, id, &call, &row.round)?,
+        None => start_round(cx, id, &call, &row.round)?,
     };
     if !call.request.is_empty() {
-        if row.requests.len() >= REMEMBERED_MAX {
+        if row.requests.len() >= REQUEST_IDS_MAX {
             row.requests.remove(0);
         }
-        row.requests.push(Remembered { request: call.request, round: row.round.clone() });
+        row.requests.push(RememberedCall { request: call.request, round: row.round.clone() });
     }
-    timer::ensure(cx, id, &mut row)?;
+    timer::ensure_scheduled(cx, id, &mut row)?;
     cx.put(&key, &row)?;
-    Ok(Answered::now(row.round))
+    Ok(CommandOutcome::applied(row.round))
 }
 
-fn check(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
-    let require = |holds, field, expected| if holds { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
-    match cx.has_level_0_3() {
+fn check_call(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
+    let require = |is_valid, field, expected| if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
+    match cx.has_level_3() {
         true => require(tag::is_valid(id), "id", tag::EXPECTED)?,
         false => require(tag::is_plain(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
@@ -121,50 +131,57 @@ fn check(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
 impl Round {
     /// Returns whether the round takes no more calls. A parked round takes them past its deadline.
     fn is_over(&self, now: Timestamp) -> bool {
-        self.waits_for == 0 && now.as_millis() >= self.deadline
+        self.awaited_round == 0 && now.as_millis() >= self.deadline
     }
 
     /// Returns when its trigger is due, unless the previous round is still running then.
     pub fn due(&self) -> Timestamp {
-        Timestamp::from_millis(if self.waits_for == 0 { self.receipt.due } else { self.wanted_due })
+        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due } else { self.wanted_due })
     }
 }
 
 /// Adds the call to a round. Returns `None` if that round is over.
-fn join(cx: &mut Context, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
+fn join_round(cx: &mut Context, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
     if round.is_over(cx.now()) {
         return Ok(None);
     }
-    let mut joined = Round { calls: round.calls.saturating_add(1), ..round.clone() };
-    let schedule = plan(cx, id, call, &mut joined)?;
+    let mut joined_round = Round { calls: round.calls.saturating_add(1), ..round.clone() };
+    let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
     let Some(receipt) = cx.replace_for_caller(schedule)? else { return Ok(None) };
-    supersede(cx, id, round.waits_for)?;
-    Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined }))
+    drop_dead_letter_of(cx, id, round.awaited_round)?;
+    Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined_round }))
 }
 
-fn start(cx: &mut Context, id: &str, call: &Call, last: &Round) -> Result<Round, DomainError> {
-    let previous = match last.waits_for {
-        _ if !cx.has_level_0_3() => 0,
-        0 => last.number,
+fn start_round(cx: &mut Context, id: &str, call: &Call, last_round: &Round) -> Result<Round, DomainError> {
+    let awaited_round = match last_round.awaited_round {
+        _ if !cx.has_level_3() => 0,
+        0 => last_round.number,
         // The last round was cancelled while it was parked.
         earlier => earlier,
     };
-    let (number, deadline) = (cx.generation().number(), cx.now().as_millis() + call.max_wait_ms);
-    let mut round = Round { number, deadline, calls: 1, waits_for: previous, ..Round::default() };
-    let schedule = plan(cx, id, call, &mut round)?;
+    let mut round = Round {
+        number: cx.generation().number(),
+        deadline: cx.now().as_millis() + call.max_wait_ms,
+        calls: 1,
+        awaited_round,
+        ..Round::default()
+    };
+    let schedule = plan_trigger(cx, id, call, &mut round)?;
     let receipt = cx.schedule_for_caller(schedule)?;
-    supersede(cx, id, previous)?;
+    drop_dead_letter_of(cx, id, awaited_round)?;
     Ok(Round { receipt: StoredReceipt::from(&receipt), ..round })
 }
 
 /// Returns the trigger of a round after this call, and notes in the round whether it is parked.
-fn plan(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Result<Schedule, DomainError> {
+fn plan_trigger(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
-    if is_pending(cx, id, round.waits_for)? {
-        (round.wanted_due, due) = (due, now + PARKED_MS);
+    if is_pending(cx, id, round.awaited_round)? {
+        round.wanted_due = due;
+        due = now + PARKED_DELAY_MS;
     } else {
-        (round.waits_for, round.wanted_due) = (0, 0);
+        round.awaited_round = 0;
+        round.wanted_due = 0;
     }
     Ok(Schedule {
         namespace: cx.namespace().to_owned(),
@@ -175,11 +192,11 @@ fn plan(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Result<Schedu
 }
 
 /// Returns whether the trigger of a round may still run. 0 is no round.
-fn is_pending(cx: &Context, id: &str, round: u64) -> Result<bool, DomainError> {
-    Ok(round != 0 && cx.has_ended(&trigger_id(id, round))? == Some(false))
+fn is_pending(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
+    Ok(round_number != 0 && cx.has_ended(&trigger_id(id, round_number))? == Some(false))
 }
 
 /// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.
-fn supersede(cx: &mut Context, id: &str, round: u64) -> Result<(), DomainError> {
-    if round == 0 { Ok(()) } else { cx.drop_dead_letter(&trigger_id(id, round)) }
+fn drop_dead_letter_of(cx: &mut Context, id: &str, round_number: u64) -> Result<(), DomainError> {
+    if round_number == 0 { Ok(()) } else { cx.drop_dead_letter(&trigger_id(id, round_number)) }
 }

@@ -1,4 +1,6 @@
 //! Commands, answers and the row of debounced calls. All are stored: fields keep their numbers and meanings.
+//!
+//! A *round* is the calls that are merged into one trigger.
 
 use bytes::Bytes;
 use scheduler::command::Schedule;
@@ -46,7 +48,7 @@ pub struct Call {
 /// The state of a round after a call. It is also the answer to that call.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Round {
-    /// The number of the command that started the round. The id of its trigger ends with it.
+    /// The generation of the command that started the round. The id of its trigger ends with it.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     /// The latest end of the round, in milliseconds.
@@ -60,7 +62,7 @@ pub struct Round {
     pub receipt: StoredReceipt,
     /// The number of the earlier round whose trigger must end first; else 0. Since feature level 3.
     #[prost(uint64, tag = "5")]
-    pub waits_for: u64,
+    pub awaited_round: u64,
     /// While it waits: when its trigger would be due, in milliseconds. Since feature level 3.
     #[prost(uint64, tag = "6")]
     pub wanted_due: u64,
@@ -77,12 +79,12 @@ pub struct Debounce {
     pub timer_due: u64,
     /// The last calls that had a request id, the newest last.
     #[prost(message, repeated, tag = "3")]
-    pub requests: Vec<Remembered>,
+    pub requests: Vec<RememberedCall>,
 }
 
 /// A request id and the answer that it got.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Remembered {
+pub struct RememberedCall {
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
     #[prost(message, required, tag = "2")]

@@ -1,93 +1,102 @@
 //! The timer of a debounce id. It unparks a round when the previous one has ended, and removes the row at the end.
+//!
+//! A *round* is the calls that are merged into one trigger. While the previous round's trigger runs, that of the new
+//! round is *parked*: its due time is set far ahead.
 
 use scheduler::command::{Reschedule, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::record::StoredReceipt;
 
-use super::{Command, Debounce, Debounces, Kind, Round, is_pending, supersede, trigger_id};
-use crate::base::business::Own;
+use super::{Command, Debounce, Debounces, Kind, Round, drop_dead_letter_of, is_pending, trigger_id};
+use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::{keys, triggers};
 
 /// How long a row outlives the deadline of its round, so that a late retry of a call starts no second round.
-const KEPT_MS: u64 = 60_000;
+const ROW_RETENTION_MS: u64 = 60_000;
 
 /// Sets a timer after a call, unless the present one is early enough.
-pub(super) fn ensure(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
+pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
-    let is_too_late = row.round.waits_for != 0 && (now + 1..row.timer_due).contains(&row.round.wanted_due);
+    let would_unpark_late = row.round.awaited_round != 0 && (now + 1..row.timer_due).contains(&row.round.wanted_due);
     // A timer that is overdue may have become a dead letter.
-    if row.timer_due <= now || is_too_late { set(cx, id, row) } else { Ok(()) }
+    if row.timer_due <= now || would_unpark_late { schedule(cx, id, row) } else { Ok(()) }
 }
 
 /// Applies a timer that has fired.
-pub(super) fn fired(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    let (key, now) = (keys::debounce(cx.namespace(), id), cx.now().as_millis());
+pub(super) fn handle_fired(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+    let key = keys::debounce(cx.namespace(), id);
+    let now = cx.now().as_millis();
     let Some(mut row) = cx.get::<Debounce>("debounce", &key)? else { return Ok(()) };
-    if row.round.deadline + KEPT_MS <= now && !is_needed(cx, id, &row.round)? {
+    if row.round.deadline + ROW_RETENTION_MS <= now && !must_keep_row(cx, id, &row.round)? {
         return cx.delete(&key);
     }
-    // Otherwise a newer timer is responsible.
+    // If `timer_due` is still ahead, a newer timer has replaced the one that fired.
     if row.timer_due <= now {
         unpark(cx, id, &mut row.round)?;
-        set(cx, id, &mut row)?;
+        schedule(cx, id, &mut row)?;
         cx.put(&key, &row)?;
     }
     Ok(())
 }
 
 /// Returns whether a later round would have to wait for this one, or drop its dead letter.
-fn is_needed(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
-    Ok(cx.has_level_0_3()
-        && (round.waits_for != 0
+fn must_keep_row(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
+    Ok(cx.has_level_3()
+        && (round.awaited_round != 0
             || is_pending(cx, id, round.number)?
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
 }
 
 /// Gives a parked trigger its real due time, if the previous one has ended.
 fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainError> {
-    if round.waits_for == 0 || is_pending(cx, id, round.waits_for)? {
+    if round.awaited_round == 0 || is_pending(cx, id, round.awaited_round)? {
         return Ok(());
     }
     if is_pending(cx, id, round.number)? {
-        let (namespace, when) = (cx.namespace().to_owned(), Some(When::At(round.wanted_due)));
-        let moved =
-            cx.reschedule(Reschedule { namespace, id: trigger_id(id, round.number), when, ..Default::default() })?;
-        if let Ok(receipt) = moved {
+        let move_result = cx.reschedule(Reschedule {
+            namespace: cx.namespace().to_owned(),
+            id: trigger_id(id, round.number),
+            when: Some(When::At(round.wanted_due)),
+            ..Default::default()
+        })?;
+        if let Ok(receipt) = move_result {
             round.receipt = StoredReceipt::from(&receipt);
         }
-        supersede(cx, id, round.waits_for)?;
+        drop_dead_letter_of(cx, id, round.awaited_round)?;
     } else {
         // The parked trigger was cancelled, so the previous round is the newest again.
-        round.number = round.waits_for;
+        round.number = round.awaited_round;
     }
-    (round.waits_for, round.wanted_due) = (0, 0);
+    round.awaited_round = 0;
+    round.wanted_due = 0;
     Ok(())
 }
 
 /// Returns when to look at a round next: the longer it has taken, the less often.
-fn next_check(cx: &Context, round: &Round) -> u64 {
-    let (now, removal) = (cx.now().as_millis(), round.deadline + KEPT_MS);
-    match round.waits_for {
-        0 if removal > now || !cx.has_level_0_3() => removal,
-        0 => now + ((now - removal) / 2).clamp(KEPT_MS, 86_400_000),
+fn next_check_at(cx: &Context, round: &Round) -> u64 {
+    let now = cx.now().as_millis();
+    let remove_at = round.deadline + ROW_RETENTION_MS;
+    match round.awaited_round {
+        0 if remove_at > now || !cx.has_level_3() => remove_at,
+        0 => now + ((now - remove_at) / 2).clamp(ROW_RETENTION_MS, 86_400_000),
         _ if round.wanted_due > now => round.wanted_due,
         _ => now + ((now - round.wanted_due) / 10).clamp(250, 30_000),
     }
 }
 
-fn set(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
-    row.timer_due = next_check(cx, &row.round);
-    let own = Own::of::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::Remove(())) });
+fn schedule(cx: &mut Context, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
+    row.timer_due = next_check_at(cx, &row.round);
+    let command = BusinessCommand::of::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::Remove(())) });
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
         id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
         topic: triggers::INTERNAL.to_owned(),
         when: Some(When::At(row.timer_due)),
-        payload: own.to_log_command().into(),
+        payload: command.to_log_command().into(),
         priority: Class::Normal as u32,
-        retry: Some(triggers::retry(100, 1_000, 60_000)),
+        retry: Some(triggers::retry_policy(100, 1_000, 60_000)),
         ..Schedule::default()
     })
 }

@@ -11,12 +11,16 @@ use std::borrow::Cow;
 ///
 /// Few mail servers accept non-ASCII addresses (RFC 6531). Such host names can be written in Punycode.
 pub fn is_email(text: &str) -> bool {
-    let Some((local, host)) = text.split_once('@') else { return false };
-    let plain = text.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>()[]\\,;:\"".contains(&byte));
-    let label = |label: &str| {
+    let Some((local_part, host)) = text.split_once('@') else { return false };
+    let has_valid_chars = text.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>()[]\\,;:\"".contains(&byte));
+    let is_label = |label: &str| {
         (1..=63).contains(&label.len()) && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
-    text.len() <= 254 && plain && (1..=64).contains(&local.len()) && host.contains('.') && host.split('.').all(label)
+    text.len() <= 254
+        && has_valid_chars
+        && (1..=64).contains(&local_part.len())
+        && host.contains('.')
+        && host.split('.').all(is_label)
 }
 
 /// Returns whether `text` is an E.164 phone number: `+` and 8 to 15 digits, of which the first is not 0.
@@ -25,9 +29,9 @@ pub fn is_email(text: &str) -> bool {
 /// No Korean number has a 0 after the country code.
 pub fn is_phone(text: &str) -> bool {
     let Some(digits) = text.strip_prefix('+') else { return false };
-    let fits =
+    let is_e164 =
         (8..=15).contains(&digits.len()) && !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
-    fits && !digits.starts_with("820") && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
+    is_e164 && !digits.starts_with("820") && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
 }
 
 /// Returns a stored phone number in the form that new gifts have. The first release stored +82 010… as it was typed.

@@ -1,14 +1,16 @@
 //! The commands about gifts.
+//!
+//! The [parent module](super) defines links, codes, turns and rounds. A field `gift` of a command is the gift's id.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
 
 use crate::notification::Channel;
-use crate::payment::Ask;
+use crate::payment::PaymentAuthorization;
 use crate::product::Product;
 use crate::redemption::ShopKey;
 
-use super::{Attempt, Draw, Gift, Party, Secret};
+use super::{Gift, GiftSecrets, Party, Secret, SendAttempt};
 
 /// Reserves a gift; its payment begins at once.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -37,7 +39,7 @@ pub struct Reserve {
     pub fingerprint: u64,
     /// The payment to confirm.
     #[prost(message, optional, tag = "9")]
-    pub payment: Option<Ask>,
+    pub payment: Option<PaymentAuthorization>,
 }
 
 /// Changes a gift, until an hour before it is sent. Also changes the recipient of a gift whose link was not delivered.
@@ -68,7 +70,7 @@ pub struct Edit {
     pub sender: String,
     /// The new link and code, for a new recipient of an undelivered gift.
     #[prost(message, optional, tag = "9")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
     /// A checksum of the changes as the caller sent them, which a repeat must match. The other fields cannot serve for
     /// that: the server completes them from the gift, the directory and the clock.
     #[prost(uint32, tag = "10")]
@@ -104,10 +106,10 @@ pub struct BeginSend {
     pub round: u32,
     /// The channels that have rejected the gift in this turn.
     #[prost(message, repeated, tag = "3")]
-    pub rejected: Vec<Attempt>,
+    pub rejected: Vec<SendAttempt>,
     /// The link and code to use, if the gift has none yet.
     #[prost(message, optional, tag = "4")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
     /// The expiry, if the gift is sent now.
     #[prost(uint64, tag = "5")]
     pub expires_at: u64,
@@ -209,7 +211,7 @@ pub struct SendUnknown {
 pub struct ResolveSend {
     #[prost(string, tag = "1")]
     pub gift: String,
-    #[prost(enumeration = "Found", tag = "2")]
+    #[prost(enumeration = "SendCheckResult", tag = "2")]
     pub found: i32,
     /// The provider's id of the message.
     #[prost(string, tag = "3")]
@@ -220,15 +222,16 @@ pub struct ResolveSend {
     /// For an executor's report on its own e-mail, the nonce of its turn; otherwise 0. Ignored below feature level 5.
     #[prost(fixed64, tag = "5")]
     pub nonce: u64,
-    /// True if the account or the provider is why a message was not delivered. Ignored below feature level 5.
+    /// True if the message failed because of the provider or the seller's account there, not because of the recipient.
+    /// Ignored below feature level 5.
     #[prost(bool, tag = "6")]
-    pub account: bool,
+    pub is_account_error: bool,
 }
 
 /// The result of checking a message that may have been sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
-pub enum Found {
+pub enum SendCheckResult {
     /// Still unknown. The gift needs manual review.
     Nothing = 0,
     /// The message was sent.
@@ -261,7 +264,7 @@ pub struct Transfer {
     pub to: Option<Party>,
     /// A new link, and a new code because the old one may have been seen.
     #[prost(message, optional, tag = "4")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
 }
 
 /// Redeems a gift's code at a shop.
@@ -318,12 +321,12 @@ pub struct SendWork {
     pub provider_id: String,
 }
 
-impl Draw {
+impl GiftSecrets {
     /// Returns the link and the code if both are present and have valid lengths.
-    pub(crate) fn whole(&self) -> Option<(&Secret, &Secret)> {
-        let whole =
+    pub(crate) fn link_and_code(&self) -> Option<(&Secret, &Secret)> {
+        let is_valid =
             |secret: &&Secret| (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.sealed.len());
-        Some((self.link.as_ref().filter(whole)?, self.code.as_ref().filter(whole)?))
+        Some((self.link.as_ref().filter(is_valid)?, self.code.as_ref().filter(is_valid)?))
     }
 }
 

@@ -1,11 +1,10 @@
 //! Edits and cancels gifts that are not sent yet.
 
-use scheduler::command::{Reschedule, When};
+use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::refusal::Refusal;
@@ -21,18 +20,18 @@ use super::{
 
 const SELLER_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
 
-pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
+pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gift>, DomainError> {
+    let mut gift = require_sender(find(cx, &command.gift)?, &command.sender)?;
     let request = Request::new(RequestKind::Edit, &command.request, &command.checksum);
-    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(gift));
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
+        return Ok(original.replay(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    if cx.has_level_0_2() && gift.state().is_held() && undelivered::is_marked(&gift) {
+    if cx.has_level_2() && gift.state().is_held() && undelivered::is_marked(&gift) {
         redirect::edit(cx, &mut gift, command)?;
         request.remember(cx, &gift.id, &mut gift.requests)?;
         save(cx, &mut gift)?;
-        return Ok(Answered::now(gift));
+        return Ok(CommandOutcome::applied(gift));
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Reserved).into());
@@ -44,64 +43,76 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, Do
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
         scrub::replace_recipient(cx, &mut gift, recipient)?;
-        validate::is_reachable(gift.recipient(), gift.sender())?;
+        validate::check_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
-        validate::message(&message)?;
+        validate::check_message(&message)?;
         gift.message = message;
     }
     if command.send_at != 0 {
-        validate::send_at(command.send_at, cx.now())?;
-        validate::local(command.local.as_ref())?;
-        time_index::set_send_time(cx, &mut gift, command.send_at)?;
-        gift.local = command.local;
-        let moved = cx.reschedule(Reschedule {
-            namespace: cx.namespace().to_owned(),
-            id: gift.send_trigger.clone(),
-            when: Some(When::At(gift.send_at)),
-            local: gift.local.clone(),
-            ..Reschedule::default()
-        })?;
-        if let Err(receipt) = moved {
-            let refusal = Refusal::too_late(State::Reserved, State::Reserved, "until it is sent");
-            return Err(refusal.decided_by(&receipt).into());
-        }
+        change_send_time(cx, &mut gift, command.send_at, command.local)?;
     }
     add_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
-pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
+/// Moves a gift and its send trigger to another time.
+fn change_send_time(
+    cx: &mut Context,
+    gift: &mut Gift,
+    send_at: u64,
+    local: Option<LocalTime>,
+) -> Result<(), DomainError> {
+    validate::check_send_time(send_at, cx.now())?;
+    validate::check_local_time(local.as_ref())?;
+    time_index::set_send_time(cx, gift, send_at)?;
+    gift.local = local;
+    let move_result = cx.reschedule(Reschedule {
+        namespace: cx.namespace().to_owned(),
+        id: gift.send_trigger.clone(),
+        when: Some(When::At(gift.send_at)),
+        local: gift.local.clone(),
+        ..Reschedule::default()
+    })?;
+    if let Err(receipt) = move_result {
+        let refusal = Refusal::too_late(State::Reserved, State::Reserved, "until it is sent");
+        return Err(refusal.decided_by(&receipt).into());
+    }
+    Ok(())
+}
+
+pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome<Gift>, DomainError> {
+    let mut gift = require_sender(find(cx, &command.gift)?, &command.sender)?;
     let request = Request::new(RequestKind::Cancel, &command.request, &());
-    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(gift));
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
+        return Ok(original.replay(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    let by_seller = command.by_seller && cx.level() >= LEVEL_0_4;
+    let by_seller = command.by_seller && cx.has_level_4();
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.remember(cx, &gift.id, &mut gift.requests)?;
-        if !gift.taken_back {
-            gift.taken_back = true;
+        if !gift.is_cancel_requested {
+            gift.is_cancel_requested = true;
             crate::payment::stop_repeating(cx, &gift.id)?;
-            let by_sender = "taken back by the sender, whatever becomes of the payment";
-            add_event(cx, &mut gift, if by_seller { SELLER_DURING_PAYMENT_EVENT } else { by_sender });
+            let sender_event = "taken back by the sender, whatever becomes of the payment";
+            add_event(cx, &mut gift, if by_seller { SELLER_DURING_PAYMENT_EVENT } else { sender_event });
         }
         save(cx, &mut gift)?;
-        return Ok(Answered::now(gift));
+        return Ok(CommandOutcome::applied(gift));
     }
     if command.sender.is_empty() && super::restored::is_in_doubt(cx, &gift) {
         request.remember(cx, &gift.id, &mut gift.requests)?;
         super::restored::cancel(cx, &mut gift)?;
         save(cx, &mut gift)?;
-        return Ok(Answered::now(gift));
+        return Ok(CommandOutcome::applied(gift));
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Cancelled).into());
     }
-    // The log decides: either the trigger has fired, or it never will.
+    // The cancellation races with the send trigger, and their order in the log decides. If the trigger has not fired
+    // yet, it never will.
     if let Err(receipt) = cx.cancel(&gift.send_trigger)? {
         let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
         return Err(refusal.decided_by(&receipt).into());
@@ -109,11 +120,11 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>
     request.remember(cx, &gift.id, &mut gift.requests)?;
     cancel_paid(cx, &mut gift, by_seller)?;
     save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
 /// Completes a cancellation that was requested before the payment was captured.
-pub(super) fn take_back(cx: &mut Context, gift: &mut Gift) -> Result<Payment, DomainError> {
+pub(super) fn finish_cancellation(cx: &mut Context, gift: &mut Gift) -> Result<Payment, DomainError> {
     let by_seller = gift.events.iter().any(|event| event.what == SELLER_DURING_PAYMENT_EVENT);
     cancel_paid(cx, gift, by_seller)
 }
@@ -130,7 +141,7 @@ fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Pay
 }
 
 /// Returns the gift, or NOT_FOUND if it belongs to another sender.
-fn of_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
-    let is_theirs = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
-    if is_theirs { Ok(gift) } else { Err(Refusal::not_found("gift")) }
+fn require_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
+    let is_allowed = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
+    if is_allowed { Ok(gift) } else { Err(Refusal::not_found("gift")) }
 }

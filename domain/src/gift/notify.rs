@@ -3,50 +3,57 @@
 use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
-use crate::notification::{self, Channel, News, Notice, Party};
+use crate::notification::{self, Channel, Notice, NotificationKind, Party};
 
 use super::record::Gift;
 
 /// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
 /// addressee.
-pub(super) fn send(cx: &mut Context, gift: &Gift, news: News) -> Result<bool, DomainError> {
-    send_except(cx, gift, news, &[])
+pub(super) fn send(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
+    send_except(cx, gift, kind, &[])
 }
 
-/// Works like [`send`], but skips the channels in `failed`.
-pub(super) fn send_except(cx: &mut Context, gift: &Gift, news: News, failed: &[Channel]) -> Result<bool, DomainError> {
-    send_on(cx, gift, news, |channels| channels.retain(|channel| !failed.contains(channel)))
+/// Works like [`send`], but skips the channels in `excluded`.
+pub(super) fn send_except(
+    cx: &mut Context,
+    gift: &Gift,
+    kind: NotificationKind,
+    excluded: &[Channel],
+) -> Result<bool, DomainError> {
+    send_on(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
 }
 
 /// Works like [`send`], after `arrange` has changed the addressee's channels or their order.
 pub(super) fn send_on(
     cx: &mut Context,
     gift: &Gift,
-    news: News,
+    kind: NotificationKind,
     arrange: impl FnOnce(&mut Vec<Channel>),
 ) -> Result<bool, DomainError> {
     // The notification would keep personal data that `save` is about to erase.
-    if gift.erased && gift.has_ended() && news != News::Attention {
+    if gift.sender_erased && gift.has_ended() && kind != NotificationKind::Attention {
         return Ok(false);
     }
-    let overwritten = (gift.recipient_erased && gift.has_ended()).then(|| {
+    let erased_copy = (gift.recipient_erased && gift.has_ended()).then(|| {
         let mut copy = Box::new(gift.clone());
         copy.erase_recipient();
         copy
     });
-    let gift = overwritten.as_deref().unwrap_or(gift);
-    let to = match news {
-        News::Arrived | News::ExpiresSoon | News::Withdrawn => Some(gift.recipient().clone()),
-        News::Attention | News::TerminalLocked | News::Unspecified => None,
+    let gift = erased_copy.as_deref().unwrap_or(gift);
+    let addressee = match kind {
+        NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
+            Some(gift.recipient().clone())
+        }
+        NotificationKind::Attention | NotificationKind::TerminalLocked | NotificationKind::Unspecified => None,
         _ => Some(gift.sender().clone()),
     };
-    let mut channels = to.as_ref().map_or(vec![Channel::Operator], Party::news_channels);
+    let mut channels = addressee.as_ref().map_or(vec![Channel::Operator], Party::news_channels);
     arrange(&mut channels);
     let product = gift.product();
     let notice = Notice {
         gift: gift.id.clone(),
-        news: news.into(),
-        to,
+        news: kind.into(),
+        to: addressee,
         channels: channels.into_iter().map(i32::from).collect(),
         product: product.name.clone(),
         brand: product.brand.clone(),
@@ -56,7 +63,7 @@ pub(super) fn send_on(
         send_at: gift.send_at,
         expires_at: gift.expires_at,
         reason: gift.trouble.clone(),
-        holder: if news.has_link() || news == News::Withdrawn { gift.holder } else { 0 },
+        holder: if kind.has_link() || kind == NotificationKind::Withdrawn { gift.holder } else { 0 },
         ..Notice::default()
     };
     notification::schedule(cx, &notice)

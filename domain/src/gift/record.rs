@@ -1,4 +1,8 @@
 //! The stored record of a gift.
+//!
+//! The *link* opens the gift's page, the *code* is what a shop redeems, and the *holder* is the person who has the
+//! current link. A *turn* is an executor's numbered permission to send the link on one channel. A turn that is granted
+//! while an earlier attempt on that channel has no result is *resumed*: it continues that attempt.
 
 use crate::base::secret::Secret;
 use std::sync::LazyLock;
@@ -20,18 +24,18 @@ static EMPTY_PRODUCT: LazyLock<Product> = LazyLock::new(Product::default);
 
 /// The random secrets of a gift, generated before it is sent.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Draw {
+pub struct GiftSecrets {
     /// The token of the link.
     #[prost(message, optional, tag = "1")]
     pub link: Option<Secret>,
-    /// The gifticon's code.
+    /// The code.
     #[prost(message, optional, tag = "2")]
     pub code: Option<Secret>,
 }
 
 /// An attempt to send on a channel.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Attempt {
+pub struct SendAttempt {
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
     /// The start of the attempt, in replicated time.
@@ -46,24 +50,24 @@ pub struct Attempt {
     /// True if a problem with the provider account caused the rejection. The channel is then tried again in the next
     /// round.
     #[prost(bool, tag = "5")]
-    pub account: bool,
+    pub is_account_error: bool,
 }
 
 /// The progress of sending a gift.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Sending {
+pub struct SendProgress {
     /// The retry round, from 1. A new round begins after each pause.
     #[prost(uint32, tag = "1")]
     pub round: u32,
     /// The attempt in flight. Its message may have been sent.
     #[prost(message, optional, tag = "2")]
-    pub begun: Option<Attempt>,
+    pub begun: Option<SendAttempt>,
     /// The channels that have rejected this recipient.
     #[prost(message, repeated, tag = "3")]
-    pub rejected: Vec<Attempt>,
+    pub rejected: Vec<SendAttempt>,
     /// The attempt that a provider accepted.
     #[prost(message, optional, tag = "4")]
-    pub sent: Option<Attempt>,
+    pub sent: Option<SendAttempt>,
     /// The number of failed rounds, not counting those during a provider outage.
     #[prost(uint32, tag = "5")]
     pub failures: u32,
@@ -85,6 +89,18 @@ pub struct Sending {
     pub first_nonce: u64,
 }
 
+impl SendProgress {
+    /// Returns the nonce of the turn that began the attempt in flight, or 0 if it is unknown.
+    pub(super) fn nonce_of_attempt(&self) -> u64 {
+        if self.was_resumed || self.nonce == 0 { self.first_nonce } else { self.nonce }
+    }
+
+    /// Returns the channel of the attempt in flight, or `Unspecified` if there is none.
+    pub(super) fn channel_of_attempt(&self) -> Channel {
+        self.begun.as_ref().map_or(Channel::Unspecified, SendAttempt::channel)
+    }
+}
+
 /// An entry in a gift's history.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Event {
@@ -102,20 +118,22 @@ pub struct Event {
     pub log_index: u64,
 }
 
-/// The marks that a restore leaves on a gift. They hold no personal data.
+/// The marks that a restore from a backup leaves on a gift. They hold no personal data. The *lost cluster* is the one
+/// that was backed up, and ran on after the backup.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Restored {
+pub struct RestoreMarks {
     /// The hash of the first link as feature level 3 derived it; empty: none. The lost cluster may have sent that link,
-    /// so it works beside the one in [`Gift::draw`].
+    /// so it works beside the one in [`Gift::secrets`].
     #[prost(bytes = "bytes", tag = "1")]
     pub former_link: Bytes,
     /// The same for the code.
     #[prost(bytes = "bytes", tag = "2")]
     pub former_code: Bytes,
-    /// True while the stored link and code are those of a lost gift key.
+    /// True while the stored link and code do not work, because the restore lacked the cluster's key for them.
     #[prost(bool, tag = "3")]
     pub is_link_lost: bool,
-    /// The time at which a gift in doubt was set to be sent anew, with another link; 0: it was not.
+    /// The time at which a gift that the lost cluster may have sent was set to be sent anew, with another link; 0: it
+    /// was not.
     #[prost(uint64, tag = "4")]
     pub sent_anew_at: u64,
     /// The value of [`Gift::holder`] after a lost link was replaced; 0: none was.
@@ -164,9 +182,9 @@ pub struct Gift {
     pub state: i32,
     /// The link and the code, once they are generated.
     #[prost(message, optional, tag = "9")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
     #[prost(message, optional, tag = "10")]
-    pub sending: Option<Sending>,
+    pub sending: Option<SendProgress>,
     /// The gift can be used before this time; 0: not sent yet.
     #[prost(uint64, tag = "11")]
     pub expires_at: u64,
@@ -183,12 +201,12 @@ pub struct Gift {
     /// the index and time of the log entry that applied it (8 bytes each, big-endian).
     #[prost(bytes = "bytes", repeated, tag = "15")]
     pub requests: Vec<Bytes>,
-    /// The number of the last command that changed the gift.
+    /// The generation of the last command that changed the gift.
     #[prost(uint64, tag = "16")]
     pub version: u64,
-    /// The number of the command that created the gift.
+    /// The generation of the command that created the gift.
     #[prost(uint64, tag = "17")]
-    pub made: u64,
+    pub created_generation: u64,
     /// The time of the reservation.
     #[prost(uint64, tag = "18")]
     pub created: u64,
@@ -200,11 +218,12 @@ pub struct Gift {
     pub send_trigger: String,
     /// The id of the trigger for the next reminder or the expiry.
     #[prost(string, tag = "21")]
-    pub clock_trigger: String,
+    pub lifetime_timer: String,
     /// The reason why the gift failed or needs manual review.
     #[prost(string, tag = "22")]
     pub trouble: String,
-    /// A counter that grows with every new link. Page nonces are derived from it.
+    /// The number of the current holder: 1 from the first turn on, and one more with every new link. The tokens that
+    /// protect the forms of the gift's page are derived from it.
     #[prost(uint32, tag = "23")]
     pub holder: u32,
     /// The shop that redeemed the gift.
@@ -215,19 +234,19 @@ pub struct Gift {
     pub attention: bool,
     /// The index of the next reminder.
     #[prost(uint32, tag = "26")]
-    pub reminded: u32,
+    pub next_reminder: u32,
     /// True if the sender cancelled while the payment was open. If the payment succeeds, it is refunded.
     #[prost(bool, tag = "27")]
-    pub taken_back: bool,
+    pub is_cancel_requested: bool,
     /// True if the gift failed and nothing was captured, so there is nothing to refund.
     #[prost(bool, tag = "28")]
     pub unpaid: bool,
     /// True if the link was not delivered. This is a reason for manual review, independent of any other.
     #[prost(bool, tag = "29")]
-    pub untold: bool,
+    pub is_link_undelivered: bool,
     /// Whether the sender was erased. Every write overwrites the personal data that is no longer needed.
     #[prost(bool, tag = "41")]
-    pub erased: bool,
+    pub sender_erased: bool,
     /// The time of a restore that found the gift due and not sent; 0: none. The lost cluster may have sent it before
     /// then.
     #[prost(uint64, tag = "40")]
@@ -248,7 +267,7 @@ pub struct Gift {
     pub arrived: bool,
     /// Present if a restore has marked the gift. Stored from feature level 4 on.
     #[prost(message, optional, boxed, tag = "60")]
-    pub restored: Option<Box<Restored>>,
+    pub restored: Option<Box<RestoreMarks>>,
     /// Present if the gift was redeemed or returned at feature level 5 or later.
     #[prost(message, optional, boxed, tag = "70")]
     pub redemption: Option<Box<Redemption>>,
@@ -272,7 +291,7 @@ impl Gift {
 
     /// Returns whether the link with this hash belongs to the current holder.
     pub fn is_current_link(&self, hash: &[u8]) -> bool {
-        let link = self.draw.as_ref().and_then(|draw| draw.link.as_ref());
+        let link = self.secrets.as_ref().and_then(|secrets| secrets.link.as_ref());
         link.is_some_and(|link| link.hash == hash || self.holder == 1 && self.is_former_link(hash))
     }
 
@@ -280,7 +299,7 @@ impl Gift {
         self.restored.as_ref().is_some_and(|restored| restored.former_link == hash)
     }
 
-    /// Returns whether the stored link and code are those of a lost gift key.
+    /// Returns whether the stored link and code do not work, because a restore lacked the cluster's key for them.
     pub fn has_lost_link(&self) -> bool {
         self.restored.as_ref().is_some_and(|restored| restored.is_link_lost)
     }
@@ -297,7 +316,7 @@ impl Gift {
 
     /// Returns whether an erasure has marked the gift.
     pub(super) fn has_erasure(&self) -> bool {
-        self.erased || self.recipient_erased || self.former_recipient_erased
+        self.sender_erased || self.recipient_erased || self.former_recipient_erased
     }
 
     /// Appends an event to the history.
@@ -308,7 +327,20 @@ impl Gift {
         self.events.push(event);
     }
 
+    /// Returns the gift's own message, as opposed to later notifications, if it was sent and has the current link.
+    pub(super) fn original_message(&self) -> Option<&SendAttempt> {
+        self.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| self.holder == 1)
+    }
+
     pub(crate) fn price(&self) -> u64 {
         self.product.as_ref().map_or(0, |product| product.price_won)
     }
+}
+
+/// The event of the first turn.
+pub(crate) const BEGUN_EVENT: &str = "a gifticon was drawn, it is being sent";
+
+/// Returns the event of a message that a provider has accepted.
+pub(crate) fn sent_event(channel: Channel) -> String {
+    format!("sent by {}", channel.name())
 }

@@ -1,19 +1,22 @@
 //! Redeems gifts, and undoes redemptions. Neither moves money: a gift counts as delivered from the time it is sent.
+//!
+//! A *return* undoes a redemption, and names it by its request id. A shop whose redemption timed out may send the
+//! return before the redemption has arrived. Such an *early return* is remembered, and the redemption is then rejected.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_5;
 
-use super::receive::in_time;
+use super::receive::check_not_expired;
 use super::sending::{arrival, undelivered};
-use super::{Gift, Redeem, State, add_event, change_state, find_by, lifetime, save, settle_attention};
-use crate::base::business::{Answered, Business};
+use super::{Gift, Redeem, State, add_event, change_state, end_review, find_by_secret, save, timers};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
-use crate::redemption::{Allowance, ShopKey, not_own, use_returned};
+use crate::redemption::{ShopAllowance, ShopKey, foreign_use_error, use_returned_error};
 
 /// The business of [`Return`].
 #[derive(Clone, Copy, Debug)]
@@ -47,40 +50,39 @@ pub struct ReturnAnswer {
     pub product: Option<Product>,
 }
 
-pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
+pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOutcome<Gift>, DomainError> {
+    let mut gift = find_by_secret(cx, &keys::code(cx.namespace(), &command.code), "code")?;
     // This is a second line of defence: the server requires a terminal before it looks such a code up.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
     // The key is no part of a request's content, because earlier releases do not know it.
     let shop_key = command.shop_key.take();
-    if let Some(at) = early_return(&command.request).applied_at(cx, &gift.id)? {
-        return Err(use_returned(at).into());
+    if let Some(at) = early_return_request(&command.request).applied_at(cx, &gift.id)? {
+        return Err(use_returned_error(at).into());
     }
     let request = Request::new(RequestKind::Redeem, &command.request, &command);
-    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
+    if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
         return match &gift.redemption {
-            Some(current) if current.request != command.request => Err(use_returned(current.returned_at).into()),
-            _ => Ok(first.again(gift)),
+            Some(current) if current.request != command.request => Err(use_returned_error(current.returned_at).into()),
+            _ => Ok(original.replay(gift)),
         };
     }
-    in_time(cx, &gift, State::Used)?;
+    check_not_expired(cx, &gift, State::Used)?;
     change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    if cx.level() >= LEVEL_0_5 {
-        allowance(cx, &gift, &command.code, shop_key.as_ref())?.count_use(cx, "support can refund the gift")?;
+    if cx.has_level_5() {
+        shop_allowance(cx, &gift, &command.code, shop_key.as_ref())?.count_use(cx, "support can refund the gift")?;
         let redemption = gift.redemption.get_or_insert_default();
         redemption.request = command.request;
         redemption.key_id = shop_key.unwrap_or_default().id;
     }
     gift.shop = cx.truncate(command.shop, 64);
     // A used gift has no reminders and does not expire.
-    let clock = std::mem::take(&mut gift.clock_trigger);
-    triggers::drop_quietly(cx, &clock)?;
-    settle_attention(cx, &mut gift)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    end_review(cx, &mut gift)?;
     save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
 impl Business for Returns {
@@ -89,41 +91,41 @@ impl Business for Returns {
     type Command = Return;
     type Answer = ReturnAnswer;
 
-    fn apply(cx: &mut Context, command: Return) -> Result<Answered<ReturnAnswer>, DomainError> {
-        let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-        let allowance = allowance(cx, &gift, &command.code, command.shop_key.as_ref())?;
-        let unknown = ReturnAnswer { is_use_unknown: true, ..ReturnAnswer::default() };
-        let early = early_return(&command.request);
-        if early.applied_at(cx, &gift.id)?.is_some() {
-            return Ok(Answered::again(unknown));
+    fn apply(cx: &mut Context, command: Return) -> Result<CommandOutcome<ReturnAnswer>, DomainError> {
+        let mut gift = find_by_secret(cx, &keys::code(cx.namespace(), &command.code), "code")?;
+        let allowance = shop_allowance(cx, &gift, &command.code, command.shop_key.as_ref())?;
+        let unknown_use = ReturnAnswer { is_use_unknown: true, ..ReturnAnswer::default() };
+        let early_return = early_return_request(&command.request);
+        if early_return.applied_at(cx, &gift.id)?.is_some() {
+            return Ok(CommandOutcome::replayed(unknown_use));
         }
-        let has_id = !command.request.is_empty();
-        if has_id && !early.is_id_known(cx, &gift.id, &gift.requests)? {
+        let has_request_id = !command.request.is_empty();
+        if has_request_id && !early_return.is_id_known(cx, &gift.id, &gift.requests)? {
             if !allowance.is_spent() {
                 allowance.count_return(cx)?;
-                early.remember(cx, &gift.id, &mut gift.requests)?;
+                early_return.remember(cx, &gift.id, &mut gift.requests)?;
             }
-            return Ok(Answered::now(unknown));
+            return Ok(CommandOutcome::applied(unknown_use));
         }
         let redemption = gift.redemption.clone().unwrap_or_default();
-        let is_own = command.shop_key.is_none_or(|key| key.owns(&redemption.key_id, &gift.shop));
+        let is_callers_use = command.shop_key.is_none_or(|key| key.owns(&redemption.key_id, &gift.shop));
         // A gift without that record had its only redemption before feature level 5.
-        let is_newest = !has_id || gift.redemption.is_none() || redemption.request == command.request;
+        let is_newest = !has_request_id || gift.redemption.is_none() || redemption.request == command.request;
         if gift.state() != State::Used || !is_newest {
-            let is_repeat = redemption.returned_at != 0 && (has_id || is_own);
-            return Ok(Answered::again(if is_repeat { answer(gift) } else { unknown }));
+            let is_repeat = redemption.returned_at != 0 && (has_request_id || is_callers_use);
+            return Ok(CommandOutcome::replayed(if is_repeat { return_answer(gift) } else { unknown_use }));
         }
-        if !is_own {
-            return Err(not_own().into());
+        if !is_callers_use {
+            return Err(foreign_use_error().into());
         }
         allowance.count_return(cx)?;
-        undo(cx, &mut gift)?;
-        Ok(Answered::now(answer(gift)))
+        undo_redemption(cx, &mut gift)?;
+        Ok(CommandOutcome::applied(return_answer(gift)))
     }
 }
 
 /// Makes a used gift ACCEPTED again. If its validity has ended meanwhile, its timer expires it at once.
-fn undo(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     // `State::next` lacks this transition, so that an acceptance cannot make it.
     gift.state = State::Accepted.into();
     add_event(cx, gift, "its use was returned");
@@ -133,21 +135,26 @@ fn undo(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     redemption.returned_at = cx.now().as_millis();
     // The holder has shown the code, so the sender can no longer redirect the gift.
     arrival::record(cx, gift);
-    undelivered::settle(cx, gift)?;
-    let next_reminder = gift.reminded;
-    lifetime::plan_next(cx, gift, next_reminder)?;
+    undelivered::clear_mark(cx, gift)?;
+    let next_reminder = gift.next_reminder;
+    timers::schedule_lifetime_timer(cx, gift, next_reminder)?;
     save(cx, gift)
 }
 
 /// Returns the request under which a return is remembered that has overtaken the redemption with this id.
-fn early_return(id: &Bytes) -> Request {
+fn early_return_request(id: &Bytes) -> Request {
     Request::new(RequestKind::ReturnGift, id, &())
 }
 
-fn allowance(cx: &Context, gift: &Gift, code: &[u8], caller: Option<&ShopKey>) -> Result<Allowance, DomainError> {
-    Allowance::of(cx, code, caller, |name| keys::request(cx.namespace(), &gift.id, name))
+fn shop_allowance(
+    cx: &Context,
+    gift: &Gift,
+    code: &[u8],
+    caller: Option<&ShopKey>,
+) -> Result<ShopAllowance, DomainError> {
+    ShopAllowance::load(cx, code, caller, |name| keys::request(cx.namespace(), &gift.id, name))
 }
 
-fn answer(gift: Gift) -> ReturnAnswer {
+fn return_answer(gift: Gift) -> ReturnAnswer {
     ReturnAnswer { is_use_unknown: false, state: gift.state, expires_at: gift.expires_at, product: gift.product }
 }

@@ -1,59 +1,57 @@
 //! Reserves a gift, and applies the results of its payment.
 
-use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::lane::{Class, Generation};
+use scheduler::lane::Generation;
 use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
 
-use crate::base::business::Answered;
+use super::timers::schedule_send;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::idempotency::Decided;
+use crate::base::idempotency::OriginalReceipt;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
-use crate::base::triggers::{self, Planned, Purpose};
 use crate::ledger::Account;
-use crate::notification::News;
+use crate::notification::NotificationKind;
 use crate::payment::{self, Payment};
 use crate::product;
 
 use super::lists::{phone_index, time_index};
-use super::manage::take_back;
+use super::manage::finish_cancellation;
 use super::personal_data::scrub;
 use super::{
-    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, save, settle_attention, start_refund,
-    validate,
+    Gift, Reserve, State, add_event, change_state, end_review, find, get, notify, save, start_refund, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
 /// the result.
-const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
+const DECLINE_NOTICE_AFTER: Delay = Delay::from_secs(10);
 /// A gift is still sent if its payment succeeds at most this long after its time. Later it is refunded.
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
-pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<Answered<Gift>, DomainError> {
-    if let Some(found) = get(cx, cx.namespace(), &command.gift)? {
-        return match found.fingerprint == command.fingerprint {
-            true => {
-                // The first event is never dropped.
-                let first =
-                    found.events.first().map_or(Decided::default(), |event| Decided::by(event.log_index, event.at));
-                Ok(first.again(found))
-            }
-            false => Err(Refusal::already_exists("gift").into()),
-        };
+pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutcome<Gift>, DomainError> {
+    if let Some(existing) = get(cx, cx.namespace(), &command.gift)? {
+        if existing.fingerprint != command.fingerprint {
+            return Err(Refusal::already_exists("gift").into());
+        }
+        // This is a duplicate. The first event, which is never dropped, has the receipt of the original.
+        let original = existing
+            .events
+            .first()
+            .map_or(OriginalReceipt::default(), |event| OriginalReceipt::new(event.log_index, event.at));
+        return Ok(original.replay(existing));
     }
     // The provider would confirm a deleted gift's payment again, and the new gift would cost nothing.
-    if cx.has_level_0_3() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
+    if cx.has_level_3() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
-    validate::reserve(&command, cx.now())?;
-    let product = product::of_command(cx, command.product)?;
+    validate::check_reservation(&command, cx.now())?;
+    let product = product::from_command(cx, command.product)?;
     if !product.on_sale {
         return Err(Refusal::invalid("product_id", "a product that is on sale").into());
     }
     let payment = command.payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
-    let made = cx.generation();
+    let created_generation = cx.generation();
     let mut gift = Gift {
         id: command.gift,
         sender: command.sender,
@@ -63,27 +61,27 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<Answered<Gif
         send_at: command.send_at,
         local: command.local,
         state: State::Unspecified.into(),
-        made: made.number(),
+        created_generation: created_generation.number(),
         created: cx.now().as_millis(),
         fingerprint: command.fingerprint,
         ..Gift::default()
     };
     change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
     payment::begin(cx, &gift.id, payment, gift.price())?;
-    let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
-    cx.put_raw(&listed, gift.id.as_bytes())?;
+    let sender_index_key = keys::gift_of_sender(cx.namespace(), &gift.sender().id, created_generation);
+    cx.put_raw(&sender_index_key, gift.id.as_bytes())?;
     time_index::add(cx, &gift)?;
     phone_index::add(cx, &gift)?;
     save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
 /// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent.
-pub(crate) fn paid(cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
+pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
-    if gift.taken_back {
-        settle_attention(cx, &mut gift)?;
-        *payment = take_back(cx, &mut gift)?;
+    if gift.is_cancel_requested {
+        end_review(cx, &mut gift)?;
+        *payment = finish_cancellation(cx, &mut gift)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
@@ -91,32 +89,38 @@ pub(crate) fn paid(cx: &mut Context, payment: &mut Payment, refundable_until: u6
     if cx.now() > send_at.after(PAID_LATE_MAX) {
         gift.trouble = "the payment was confirmed too late".to_owned();
         change_state(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
-        settle_attention(cx, &mut gift)?;
-        *payment = start_refund(cx, &gift, Account::Held, "the gift could not be sent in time")?;
-        notify::send(cx, &gift, News::Failed)?;
-        save(cx, &mut gift)?;
-        return Ok(gift);
+        return refund_failed_gift(cx, gift, payment, "the gift could not be sent in time");
     }
     // If sending failed on that day, the provider would no longer accept a refund.
     if refundable_until != 0 && gift.send_at >= refundable_until {
         gift.trouble = format!("{} is not given back as late as on the day of this gift", payment.method);
         change_state(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
-        settle_attention(cx, &mut gift)?;
-        *payment = start_refund(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
-        notify::send(cx, &gift, News::Failed)?;
-        save(cx, &mut gift)?;
-        return Ok(gift);
+        return refund_failed_gift(cx, gift, payment, "a gift so far ahead has to be paid in another way");
     }
     change_state(cx, &mut gift, State::Reserved, "paid")?;
-    plan_send(cx, &mut gift, send_at, 1)?;
-    settle_attention(cx, &mut gift)?;
-    notify::send(cx, &gift, News::Reserved)?;
+    schedule_send(cx, &mut gift, send_at, 1)?;
+    end_review(cx, &mut gift)?;
+    notify::send(cx, &gift, NotificationKind::Reserved)?;
+    save(cx, &mut gift)?;
+    Ok(gift)
+}
+
+/// Starts the refund of a gift that failed when its payment was captured, and notifies the sender.
+fn refund_failed_gift(
+    cx: &mut Context,
+    mut gift: Gift,
+    payment: &mut Payment,
+    reason: &str,
+) -> Result<Gift, DomainError> {
+    end_review(cx, &mut gift)?;
+    *payment = start_refund(cx, &gift, Account::Held, reason)?;
+    notify::send(cx, &gift, NotificationKind::Failed)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
 /// Fails a gift whose payment was declined, or was captured wrongly and is being refunded.
-pub(crate) fn unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
+pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
     gift.unpaid = !captured;
@@ -130,10 +134,10 @@ pub(crate) fn unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Res
     } else {
         add_event(cx, &mut gift, "money arrived late, it goes back");
     }
-    settle_attention(cx, &mut gift)?;
-    let waited = cx.now() > Timestamp::from_millis(gift.created).after(ANSWERED_WITHIN);
-    if !captured && (payment.queries > 0 || waited) {
-        notify::send(cx, &gift, News::Declined)?;
+    end_review(cx, &mut gift)?;
+    let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created).after(DECLINE_NOTICE_AFTER);
+    if !captured && (payment.queries > 0 || is_too_late_for_reply) {
+        notify::send(cx, &gift, NotificationKind::Declined)?;
     }
     save(cx, &mut gift)?;
     Ok(gift)
@@ -141,17 +145,18 @@ pub(crate) fn unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Res
 
 /// Returns the time of the reservation, unless the gift was cancelled or it is too late to send it.
 pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
-    let is_wanted =
-        |gift: &Gift| !gift.taken_back && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAID_LATE_MAX);
+    let is_wanted = |gift: &Gift| {
+        !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAID_LATE_MAX)
+    };
     Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created)))
 }
 
 /// Returns false for a cancelled gift. If it were deleted, a retry of its reservation would charge for it and send it.
 pub(crate) fn may_withdraw(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    if !cx.has_level_0_3() || planted::is(Bug::WithdrawsCancelledGift) {
+    if !cx.has_level_3() || planted::is(Bug::WithdrawsCancelledGift) {
         return Ok(true);
     }
-    Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.taken_back))
+    Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.is_cancel_requested))
 }
 
 /// Deletes a gift and its payment, because the provider was never reached.
@@ -161,47 +166,27 @@ pub(crate) fn withdraw(cx: &mut Context, id: &str) -> Result<(), DomainError> {
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
     }
     scrub::before_withdrawal(cx, id)?;
-    let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, Generation::from_number(gift.made));
-    let (own, payment) = (keys::gift(cx.namespace(), id), keys::payment(cx.namespace(), id));
-    let (attention, news) = (keys::attention(cx.namespace(), id), keys::notifications(cx.namespace(), id));
-    for key in [own, payment, listed, attention, news] {
+    let sender_index_key =
+        keys::gift_of_sender(cx.namespace(), &gift.sender().id, Generation::from_number(gift.created_generation));
+    let gift_key = keys::gift(cx.namespace(), id);
+    let payment_key = keys::payment(cx.namespace(), id);
+    let review_key = keys::attention(cx.namespace(), id);
+    let notifications_key = keys::notifications(cx.namespace(), id);
+    for key in [gift_key, payment_key, sender_index_key, review_key, notifications_key] {
         cx.delete(&key)?;
     }
     time_index::remove(cx, &gift)?;
     phone_index::remove(cx, &gift)?;
-    cx.changed(&super::watched(id));
+    cx.notify_watchers(&super::watch_id(id));
     Ok(())
 }
 
 /// Records that the refund is complete.
-pub(crate) fn refunded(cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
+pub(crate) fn handle_refunded(cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     change_state(cx, &mut gift, State::Refunded, "the money is back")?;
-    settle_attention(cx, &mut gift)?;
-    notify::send(cx, &gift, News::Refunded)?;
+    end_review(cx, &mut gift)?;
+    notify::send(cx, &gift, NotificationKind::Refunded)?;
     save(cx, &mut gift)?;
     Ok(gift)
-}
-
-/// Schedules the trigger that sends the gift in this round.
-pub(super) fn plan_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, round: u32) -> Result<(), DomainError> {
-    let local = gift.local.clone().filter(|_| round == 1);
-    // The previous round's trigger is being completed, or is obsolete.
-    let before = std::mem::take(&mut gift.send_trigger);
-    triggers::drop_quietly(cx, &before)?;
-    gift.send_trigger = triggers::plan(
-        cx,
-        Planned {
-            subject: &gift.id,
-            purpose: Purpose::Send,
-            topic: triggers::GIFT_SEND,
-            due,
-            local,
-            payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
-            class: Class::High,
-            // A provider's error completes the trigger normally. These retries only cover executors that crashed.
-            retry: triggers::retry(10, 1_000, 60_000),
-        },
-    )?;
-    Ok(())
 }

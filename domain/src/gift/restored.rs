@@ -1,12 +1,18 @@
-//! Gifts after a restore: those that the lost cluster may have sent, and those whose link died with the gift key.
+//! Repairs gifts after a restore from a backup.
+//!
+//! The *lost cluster* is the one that was backed up. It ran on after the backup, so it may have sent, refunded or
+//! redeemed a gift that looks unsent here. Such a gift is *in doubt*. Its *former* link and code are those that the
+//! lost cluster may have sent.
+//!
+//! The *gift key* encrypts and hashes links and codes. After a restore without it, the stored ones are *lost*: they no
+//! longer work, and must be replaced.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
-use super::lists::attention::{LINK_LOST, needs_attention, settle_attention};
-use super::sending::send;
-use super::{Draw, Gift, Restored, State, add_event, change_state, find, save, start_refund};
+use super::lists::attention::{LINK_LOST_REASON, end_review};
+use super::store::secrets;
+use super::{Gift, GiftSecrets, State, add_event, change_state, find, request_review, save, start_refund};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
@@ -14,17 +20,23 @@ use crate::ledger::{self, Account};
 
 /// Marks a gift so that executors check with the providers before they send it. `former` is a second link and code that
 /// the lost cluster may have sent.
-pub(crate) fn mark_restored(cx: &mut Context, id: &str, at: u64, former: Option<Draw>) -> Result<(), DomainError> {
+pub(crate) fn mark_restored(
+    cx: &mut Context,
+    id: &str,
+    restored_at: u64,
+    former: Option<GiftSecrets>,
+) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
-    gift.restored_at = at;
-    if cx.level() >= LEVEL_0_4 {
+    gift.restored_at = restored_at;
+    if cx.has_level_4() {
         let restored = gift.restored.get_or_insert_default();
-        if let Some(former) = former.filter(|_| gift.draw.is_none() && restored.former_link.is_empty())
-            && let Some((link, code)) = former.whole()
-            && send::claim(cx, id, &former)?
+        if let Some(former) = former.filter(|_| gift.secrets.is_none() && restored.former_link.is_empty())
+            && let Some((link, code)) = former.link_and_code()
+            && secrets::claim(cx, id, &former)?
         {
             // The ciphertexts are left out, because each node of a placed restore has its own.
-            (restored.former_link, restored.former_code) = (link.hash.clone(), code.hash.clone());
+            restored.former_link = link.hash.clone();
+            restored.former_code = code.hash.clone();
         }
     }
     add_event(cx, &mut gift, "the cluster was restored; it may have been sent already");
@@ -33,111 +45,111 @@ pub(crate) fn mark_restored(cx: &mut Context, id: &str, at: u64, former: Option<
 
 /// Records that no link of the gift works any more. A gift that is still to be sent is sent anew, without a search for
 /// earlier messages. Any other needs manual review once it is SENT.
-pub(crate) fn mark_key_lost(cx: &mut Context, id: &str, at: u64) -> Result<(), DomainError> {
+pub(crate) fn mark_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
-    gift.restored.get_or_insert_default().is_link_lost = gift.draw.is_some();
+    gift.restored.get_or_insert_default().is_link_lost = gift.secrets.is_some();
     // The limit on resends must not delay the new link.
     gift.resent_at.clear();
     if is_unsent {
-        send_anew(cx, &mut gift, at)?;
+        send_anew(cx, &mut gift, restored_at)?;
     }
     if gift.state().is_held() {
-        settle_attention(cx, &mut gift)?;
+        end_review(cx, &mut gift)?;
     }
     add_event(cx, &mut gift, "the cluster was restored without the gift key");
     save(cx, &mut gift)
 }
 
 /// Gives up on the messages that the lost cluster may have sent. The gift's link and its idempotency keys are derived
-/// from `at` too, so it is sent with new ones.
-pub(super) fn send_anew(cx: &mut Context, gift: &mut Gift, at: u64) -> Result<(), DomainError> {
-    (gift.restored.get_or_insert_default().sent_anew_at, gift.restored_at) = (at, 0);
+/// from `restored_at` too, so it is sent with new ones.
+pub(super) fn send_anew(cx: &mut Context, gift: &mut Gift, restored_at: u64) -> Result<(), DomainError> {
+    gift.restored.get_or_insert_default().sent_anew_at = restored_at;
+    gift.restored_at = 0;
     if let Some(sending) = &mut gift.sending {
-        (sending.begun, sending.nonce) = (None, 0);
+        sending.begun = None;
+        sending.nonce = 0;
     }
-    release_former(cx, gift)
+    release_former_secrets(cx, gift)
 }
 
 /// Replaces a link and a code that were lost with the gift key.
-pub(super) fn replace_lost(cx: &mut Context, gift: &mut Gift, draw: Option<&Draw>) -> Result<(), DomainError> {
-    send::release(cx, gift.draw.as_ref().unwrap_or(&Draw::default()))?;
-    release_former(cx, gift)?;
-    // Without a draw, the server has read an older version of the gift. A collision makes it retry.
-    if !send::claim(cx, &gift.id, draw.unwrap_or(&Draw::default()))? {
+pub(super) fn replace_lost_secrets(
+    cx: &mut Context,
+    gift: &mut Gift,
+    secrets: Option<&GiftSecrets>,
+) -> Result<(), DomainError> {
+    secrets::release(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
+    release_former_secrets(cx, gift)?;
+    // Without new secrets, the server has read an older version of the gift. A collision makes it retry.
+    if !secrets::claim(cx, &gift.id, secrets.unwrap_or(&GiftSecrets::default()))? {
         return Err(Refusal::collision("the code or link").into());
     }
-    gift.draw = draw.cloned();
-    draw_replaced(cx, gift)
+    gift.secrets = secrets.cloned();
+    after_secrets_replaced(cx, gift)
 }
 
 /// Gives the holder of a gift a new link and code in place of lost ones. The caller sends the link.
-pub(super) fn renew(cx: &mut Context, gift: &mut Gift, draw: Option<&Draw>) -> Result<(), DomainError> {
-    replace_lost(cx, gift, draw)?;
+pub(super) fn renew_lost_link(
+    cx: &mut Context,
+    gift: &mut Gift,
+    secrets: Option<&GiftSecrets>,
+) -> Result<(), DomainError> {
+    replace_lost_secrets(cx, gift, secrets)?;
     // The earlier messages prove nothing about this link.
-    (gift.holder, gift.arrived) = (gift.holder + 1, false);
+    gift.holder += 1;
+    gift.arrived = false;
     gift.restored.get_or_insert_default().renewed_holder = gift.holder;
     add_event(cx, gift, "it got a new link and code");
-    super::sending::undelivered::settle(cx, gift).map(drop)
-}
-
-/// Puts a gift back on the review list if the link that [`renew`] gave it was not delivered. Returns whether it did.
-/// Unlike the mark of an undelivered gift, this does not let the sender redirect it.
-pub(super) fn renewal_failed(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    let is_open = |restored: &&mut Restored| restored.renewed_holder == gift.holder && !gift.arrived;
-    let Some(restored) = gift.restored.as_deref_mut().filter(is_open) else { return Ok(false) };
-    restored.is_link_lost = true;
-    settle_attention(cx, gift)?;
-    save(cx, gift)?;
-    Ok(true)
+    super::sending::undelivered::clear_mark(cx, gift).map(drop)
 }
 
 /// Invalidates the former code of a gift that has got a new link and code, and ends its review for a lost link.
-pub(super) fn draw_replaced(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(restored) = &mut gift.restored else { return Ok(()) };
-    release(cx, &mut restored.former_code, keys::code)?;
-    if std::mem::take(&mut restored.is_link_lost) && gift.trouble == LINK_LOST {
+    release_hash(cx, &mut restored.former_code, keys::code)?;
+    if std::mem::take(&mut restored.is_link_lost) && gift.trouble == LINK_LOST_REASON {
         gift.trouble.clear();
-        settle_attention(cx, gift)?;
+        end_review(cx, gift)?;
     }
     Ok(())
 }
 
 /// Removes the former link and code from the indexes.
-pub(super) fn release_former(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(super) fn release_former_secrets(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(restored) = &mut gift.restored else { return Ok(()) };
-    release(cx, &mut restored.former_link, keys::link)?;
-    release(cx, &mut restored.former_code, keys::code)
+    release_hash(cx, &mut restored.former_link, keys::link)?;
+    release_hash(cx, &mut restored.former_code, keys::code)
 }
 
-fn release(cx: &mut Context, hash: &mut Bytes, key: fn(&str, &[u8]) -> Vec<u8>) -> Result<(), DomainError> {
+fn release_hash(cx: &mut Context, hash: &mut Bytes, key: fn(&str, &[u8]) -> Vec<u8>) -> Result<(), DomainError> {
     if hash.is_empty() { Ok(()) } else { cx.delete(&key(cx.namespace(), &std::mem::take(hash))) }
 }
 
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
 pub(super) fn is_in_doubt(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.level() >= LEVEL_0_4 && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
+    cx.has_level_4() && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,
 /// and this one must not send it unpaid.
 pub(super) fn cancel(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    let (to, from) = match gift.state() {
+    let (new_state, account) = match gift.state() {
         State::Reserved => (State::Cancelled, Account::Held),
         _ => (State::Failed, Account::InTransit),
     };
-    change_state(cx, gift, to, "cancelled after a restore")?;
+    change_state(cx, gift, new_state, "cancelled after a restore")?;
     stop_sending(cx, gift)?;
-    send::release(cx, gift.draw.as_ref().unwrap_or(&Draw::default()))?;
-    release_former(cx, gift)?;
-    settle_attention(cx, gift)?;
-    start_refund(cx, gift, from, "the gift was cancelled").map(drop)
+    secrets::release(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
+    release_former_secrets(cx, gift)?;
+    end_review(cx, gift)?;
+    start_refund(cx, gift, account, "the gift was cancelled").map(drop)
 }
 
 /// Records a redemption that the restore has lost. Its code may be unknown to this cluster, and the gift may have
 /// expired since, or look unsent.
-pub(crate) fn record_use(cx: &mut Context, id: &str, shop: String, by: String) -> Result<(), DomainError> {
+pub(crate) fn record_lost_use(cx: &mut Context, id: &str, shop: String, operator: String) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     if gift.state() == State::Used {
         return Ok(());
@@ -154,11 +166,11 @@ pub(crate) fn record_use(cx: &mut Context, id: &str, shop: String, by: String) -
     if gift.state() == State::Sent {
         change_state(cx, &mut gift, State::Accepted, "it was accepted before the restore")?;
     }
-    let what = format!("{} says that it was used before the restore", cx.truncate(by, 64));
-    change_state(cx, &mut gift, State::Used, &what)?;
+    let description = format!("{} says that it was used before the restore", cx.truncate(operator, 64));
+    change_state(cx, &mut gift, State::Used, &description)?;
     gift.shop = cx.truncate(shop, 64);
-    triggers::drop_quietly(cx, &std::mem::take(&mut gift.clock_trigger))?;
-    settle_attention(cx, &mut gift)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    end_review(cx, &mut gift)?;
     save(cx, &mut gift)
 }
 
@@ -170,10 +182,10 @@ fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
 /// Puts a gift whose send trigger has become a dead letter up for manual review, if the lost cluster may have sent it.
 /// Returns whether it did. A refund would kill a link that its recipient may have.
 pub(super) fn review_dead_letter(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
-    const WHY: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
+    const REVIEW_REASON: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
     let needs_review = gift.restored_at != 0 && gift.state() != State::SendUnknown && is_in_doubt(cx, gift);
     if needs_review {
-        needs_attention(cx, &gift.id, WHY)?;
+        request_review(cx, &gift.id, REVIEW_REASON)?;
     }
     Ok(needs_review)
 }

@@ -3,20 +3,20 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::time::Delay;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::sending::{arrival, redirect, undelivered};
 use super::{
-    Correction, Gift, State, add_event, change_state, expect_version, find, notify, receive, save, settle_attention,
+    Correction, Gift, State, add_event, change_state, end_review, expect_version, find, notify, receive, save,
     start_refund,
 };
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers;
 use crate::ledger::Account;
-use crate::notification::{Channel, News};
+use crate::notification::{Channel, NotificationKind};
 
 /// The most resends of one gift within [`RESEND_WINDOW`].
 const RESENDS_MAX: usize = 3;
@@ -41,7 +41,7 @@ pub struct SupportCommand {
     pub kind: Option<SupportKind>,
     /// The new link and code for a resend, if the gift has a lost link.
     #[prost(message, optional, tag = "10")]
-    pub draw: Option<super::Draw>,
+    pub secrets: Option<super::GiftSecrets>,
 }
 
 /// The action of a [`SupportCommand`].
@@ -64,34 +64,36 @@ impl Business for Support {
     type Command = SupportCommand;
     type Answer = Gift;
 
-    fn apply(cx: &mut Context, command: SupportCommand) -> Result<Answered<Gift>, DomainError> {
-        let is_known = |kind: &SupportKind| cx.level() >= LEVEL_0_4 || !matches!(kind, SupportKind::Correct(_));
+    fn apply(cx: &mut Context, command: SupportCommand) -> Result<CommandOutcome<Gift>, DomainError> {
+        let is_known = |kind: &SupportKind| cx.has_level_4() || !matches!(kind, SupportKind::Correct(_));
         let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };
         let request = match &kind {
             SupportKind::Resend(()) => Request::new(RequestKind::ResendGift, &command.request, &()),
             SupportKind::Refund(()) => Request::new(RequestKind::RefundGift, &command.request, &()),
-            SupportKind::Correct(to) => Request::new(RequestKind::CorrectGift, &command.request, &to.checksum),
+            SupportKind::Correct(correction) => {
+                Request::new(RequestKind::CorrectGift, &command.request, &correction.checksum)
+            }
         };
         let mut gift = find(cx, &command.gift)?;
-        if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-            return Ok(first.again(without_secrets(gift)));
+        if let Some(original) = request.find_original(cx, &gift.id, &gift.requests)? {
+            return Ok(original.replay(without_secrets(gift)));
         }
         expect_version(&gift, command.expected_version)?;
         match kind {
             SupportKind::Resend(()) => {
                 if gift.has_lost_link() && gift.state().is_held() {
-                    super::restored::renew(cx, &mut gift, command.draw.as_ref())?;
+                    super::restored::renew_lost_link(cx, &mut gift, command.secrets.as_ref())?;
                 }
                 resend(cx, &mut gift)?;
             }
             SupportKind::Refund(()) => refund(cx, &mut gift)?,
-            SupportKind::Correct(to) => correct(cx, &mut gift, to)?,
+            SupportKind::Correct(correction) => correct(cx, &mut gift, correction)?,
         }
         request.remember(cx, &gift.id, &mut gift.requests)?;
         save(cx, &mut gift)?;
-        Ok(Answered::now(without_secrets(gift)))
+        Ok(CommandOutcome::applied(without_secrets(gift)))
     }
 }
 
@@ -99,8 +101,9 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if !gift.state().is_held() {
         return Err(wrong_state(gift, State::Sent, "only a SENT or ACCEPTED gift can be resent").into());
     }
-    receive::in_time(cx, gift, gift.state())?;
-    let (now, window) = (cx.now().as_millis(), RESEND_WINDOW.as_millis());
+    receive::check_not_expired(cx, gift, gift.state())?;
+    let now = cx.now().as_millis();
+    let window = RESEND_WINDOW.as_millis();
     gift.resent_at.retain(|at| at + window > now);
     if gift.resent_at.len() >= RESENDS_MAX {
         let text = format!("the link was resent {RESENDS_MAX} times in the last 24 hours, which is the limit");
@@ -108,9 +111,9 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     }
     // The link takes the same way as the first time: to the recipient without push, or to the sender to forward.
     let is_scheduled = if gift.recipient().gift_channels().is_empty() {
-        notify::send(cx, gift, News::PassOn)?
+        notify::send(cx, gift, NotificationKind::PassOn)?
     } else {
-        notify::send_except(cx, gift, News::Arrived, &[Channel::Push])?
+        notify::send_except(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
     };
     if !is_scheduled {
         return Err(wrong_state(gift, State::Sent, "neither its recipient nor its sender has an address").into());
@@ -120,23 +123,25 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     Ok(())
 }
 
-fn correct(cx: &mut Context, gift: &mut Gift, to: Correction) -> Result<(), DomainError> {
-    let why = match gift.state() {
+fn correct(cx: &mut Context, gift: &mut Gift, correction: Correction) -> Result<(), DomainError> {
+    let explanation = match gift.state() {
         // The lost cluster may have sent the link to the old number, so the new number needs another one.
         State::Reserved if gift.restored_at != 0 => {
             super::restored::send_anew(cx, gift, cx.now().as_millis())?;
-            return redirect::correct(cx, gift, to);
+            return redirect::correct(cx, gift, correction);
         }
-        State::Reserved | State::Sent => return redirect::correct(cx, gift, to),
+        State::Reserved | State::Sent => return redirect::correct(cx, gift, correction),
         // The holder has inherited the state with a transfer, and the link was not delivered.
         State::Accepted if undelivered::is_marked(gift) && !arrival::is_proven(cx, gift) => {
-            return redirect::correct(cx, gift, to);
+            return redirect::correct(cx, gift, correction);
         }
         _ => "only the number of a RESERVED or SENT gift can be corrected",
     };
-    Err(wrong_state(gift, State::Sent, why).into())
+    Err(wrong_state(gift, State::Sent, explanation).into())
 }
 
+/// Cancels a sent gift, and starts its refund.
+///
 /// The link and the code still lead to the gift, as after an expiry. So its page can show what happened, and a shop's
 /// attempt is rejected for the state instead of counting as a guessed code.
 fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
@@ -145,20 +150,19 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     }
     redirect::notify_withdrawal(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
-    let clock = std::mem::take(&mut gift.clock_trigger);
-    triggers::drop_quietly(cx, &clock)?;
-    undelivered::settle(cx, gift)?;
-    settle_attention(cx, gift)?;
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    undelivered::clear_mark(cx, gift)?;
+    end_review(cx, gift)?;
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)
 }
 
 /// Like [`Refusal::wrong_state`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
-fn wrong_state(gift: &Gift, wanted: State, why: &str) -> Refusal {
+fn wrong_state(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
     let state = gift.state().name();
     let details = [Detail::text("state", state), Detail::text("wanted", wanted.name())];
-    Refusal::named("WRONG_STATE", format!("the gift is {state}; {why}"), details)
+    Refusal::named("WRONG_STATE", format!("the gift is {state}; {explanation}"), details)
 }
 
 fn without_secrets(gift: Gift) -> Gift {
-    Gift { draw: None, requests: Vec::new(), ..gift }
+    Gift { secrets: None, requests: Vec::new(), ..gift }
 }

@@ -4,8 +4,10 @@
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
+use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::text;
+use crate::product;
 
 use super::{Party, Reserve};
 
@@ -20,13 +22,13 @@ pub const MESSAGE_CHARS_MAX: usize = 500;
 /// The maximum length of a person's name, in characters.
 pub const NAME_CHARS_MAX: usize = 60;
 
-fn require(holds: bool, field: &str, expected: &str) -> Result<(), Refusal> {
-    if holds { Ok(()) } else { Err(Refusal::invalid(field, expected)) }
+fn require(is_valid: bool, field: &str, expected: &str) -> Result<(), Refusal> {
+    if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) }
 }
 
 /// Validates a reservation.
-pub(super) fn reserve(command: &Reserve, now: Timestamp) -> Result<(), Refusal> {
-    id("gift_id", &command.gift)?;
+pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(), Refusal> {
+    check_id("gift_id", &command.gift)?;
     let sender = command.sender.as_ref().ok_or_else(|| Refusal::invalid("sender", "present"))?;
     require(
         (1..=64).contains(&sender.id.len()) && sender.id.bytes().all(|byte| byte.is_ascii_graphic()),
@@ -36,14 +38,14 @@ pub(super) fn reserve(command: &Reserve, now: Timestamp) -> Result<(), Refusal> 
     check_party("sender", sender)?;
     let recipient = command.recipient.as_ref().ok_or_else(|| Refusal::invalid("recipient", "present"))?;
     check_party("recipient", recipient)?;
-    is_reachable(recipient, sender)?;
-    message(&command.message)?;
-    local(command.local.as_ref())?;
-    send_at(command.send_at, now)
+    check_reachable(recipient, sender)?;
+    check_message(&command.message)?;
+    check_local_time(command.local.as_ref())?;
+    check_send_time(command.send_at, now)
 }
 
 /// Requires that the link can reach the recipient, or the sender who then forwards it.
-pub(super) fn is_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
+pub(super) fn check_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
         !recipient.gift_channels().is_empty() || !sender.news_channels().is_empty(),
         "recipient",
@@ -51,33 +53,33 @@ pub(super) fn is_reachable(recipient: &Party, sender: &Party) -> Result<(), Refu
     )
 }
 
-pub(super) fn id(field: &str, id: &str) -> Result<(), Refusal> {
-    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    require(allowed && (1..=64).contains(&id.len()), field, "1..64 characters of [A-Za-z0-9_-]")
+pub(super) fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
+    let has_valid_chars = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    require(has_valid_chars && (1..=64).contains(&id.len()), field, "1..64 characters of [A-Za-z0-9_-]")
 }
 
-pub(super) fn message(message: &str) -> Result<(), Refusal> {
-    require(text::fits(message, MESSAGE_CHARS_MAX), "message", "at most 500 characters")
+pub(super) fn check_message(message: &str) -> Result<(), Refusal> {
+    require(text::fits_code_point_limit(message, MESSAGE_CHARS_MAX), "message", "at most 500 characters")
 }
 
-pub(super) fn send_at(send_at: u64, now: Timestamp) -> Result<(), Refusal> {
+pub(super) fn check_send_time(send_at: u64, now: Timestamp) -> Result<(), Refusal> {
     let at = Timestamp::from_millis(send_at);
-    let ahead = at >= now.after(SEND_AHEAD_MIN) && at <= now.after(SEND_AHEAD_MAX);
-    require(ahead, "send_at", "10 minutes to 366 days ahead of the cluster's time")
+    let is_in_range = at >= now.after(SEND_AHEAD_MIN) && at <= now.after(SEND_AHEAD_MAX);
+    require(is_in_range, "send_at", "10 minutes to 366 days ahead of the cluster's time")
 }
 
 /// Requires that the local time fits in a trigger. The trigger is scheduled after the payment, when it is too late to
 /// reject.
-pub(super) fn local(local: Option<&LocalTime>) -> Result<(), Refusal> {
-    let short = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
-    require(local.is_none_or(short), "local", "at most 64 bytes in each field")
+pub(super) fn check_local_time(local: Option<&LocalTime>) -> Result<(), Refusal> {
+    let fits = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
+    require(local.is_none_or(fits), "local", "at most 64 bytes in each field")
 }
 
 /// Validates a sender or recipient. `field` is its name in the request.
 pub fn check_party(field: &str, party: &Party) -> Result<(), Refusal> {
-    let require = |holds: bool, name: &str, expected: &str| require(holds, &format!("{field}.{name}"), expected);
+    let require = |is_valid: bool, name: &str, expected: &str| require(is_valid, &format!("{field}.{name}"), expected);
     require(party.id.len() <= 64, "id", "at most 64 bytes")?;
-    require(text::fits(&party.name, NAME_CHARS_MAX), "name", "at most 60 characters")?;
+    require(text::fits_code_point_limit(&party.name, NAME_CHARS_MAX), "name", "at most 60 characters")?;
     require(party.phone.is_empty() || is_e164(&party.phone), "phone", "E.164, such as +821012345678, or none")?;
     require(party.kakao.len() <= 64, "kakao", "at most 64 bytes")?;
     require(party.email.len() <= 254, "email", "at most 254 bytes")?;
@@ -89,4 +91,21 @@ pub fn check_party(field: &str, party: &Party) -> Result<(), Refusal> {
 fn is_e164(phone: &str) -> bool {
     let Some(digits) = phone.strip_prefix('+') else { return false };
     (8..=15).contains(&digits.len()) && !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// The longest validity of a gift's code, including the rest of the day of sending in any time zone.
+const VALIDITY_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
+
+/// Validates the expiry and the reminders of a gift that is sent now.
+pub(crate) fn check_validity(cx: &Context, expires_at: u64, remind_at: &[u64]) -> Result<(), Refusal> {
+    let at = Timestamp::from_millis(expires_at);
+    let is_in_range = at > cx.now() && at <= cx.now().after(VALIDITY_MAX);
+    let are_reminders_in_order = remind_at.is_sorted() && remind_at.iter().all(|at| *at < expires_at);
+    if !is_in_range || !are_reminders_in_order || remind_at.len() > 8 {
+        return Err(Refusal::invalid(
+            "expires_at",
+            "after now, at most 3,652 days, and after each of at most 8 reminders",
+        ));
+    }
+    Ok(())
 }

@@ -7,17 +7,17 @@ use scheduler::upgrade::LEVEL_0_2;
 
 use super::lists::time_index;
 use super::{Gift, State, add_event, find, save, validate};
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
-/// The business of [`Move`]. It answers whether the gift has moved.
+/// The business of [`ZoneMove`]. It answers whether the gift has moved.
 #[derive(Clone, Copy, Debug)]
-pub struct Moves;
+pub struct ZoneMoves;
 
 /// Moves an unsent gift to another timestamp. Does nothing if its time has changed or arrived in the meantime.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Move {
+pub struct ZoneMove {
     #[prost(string, tag = "1")]
     pub gift: String,
     /// The current timestamp, in milliseconds.
@@ -31,19 +31,20 @@ pub struct Move {
     pub local: Option<LocalTime>,
 }
 
-impl Business for Moves {
+impl Business for ZoneMoves {
     const NUMBER: u32 = 8;
     const LEVEL: u32 = LEVEL_0_2;
-    type Command = Move;
+    type Command = ZoneMove;
     type Answer = bool;
 
-    fn apply(cx: &mut Context, command: Move) -> Result<Answered<bool>, DomainError> {
-        validate::local(command.local.as_ref())?;
+    fn apply(cx: &mut Context, command: ZoneMove) -> Result<CommandOutcome<bool>, DomainError> {
+        validate::check_local_time(command.local.as_ref())?;
         let mut gift = find(cx, &command.gift)?;
-        let both = gift.local.as_ref().zip(command.local.as_ref());
-        let is_same = both.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });
-        if !waits(&gift) || gift.send_at != command.from || !is_same {
-            return Ok(Answered::now(false));
+        let local_times = gift.local.as_ref().zip(command.local.as_ref());
+        let is_same_local_time =
+            local_times.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });
+        if !is_unsent(&gift) || gift.send_at != command.from || !is_same_local_time {
+            return Ok(CommandOutcome::applied(false));
         }
         // An unpaid gift has no send trigger yet.
         if gift.state() == State::Reserved {
@@ -55,14 +56,14 @@ impl Business for Moves {
                 ..Reschedule::default()
             };
             if cx.reschedule(reschedule)?.is_err() {
-                return Ok(Answered::now(false));
+                return Ok(CommandOutcome::applied(false));
             }
         }
         time_index::set_send_time(cx, &mut gift, command.to)?;
         gift.local = command.local;
         add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;
-        Ok(Answered::now(true))
+        Ok(CommandOutcome::applied(true))
     }
 }
 
@@ -84,13 +85,13 @@ pub fn local_gifts(
     rows_max: usize,
 ) -> Result<(Vec<LocalGift>, Option<Vec<u8>>), StoreError> {
     let (gifts, next) = stored::page::<Gift>(rows, "gift", keys::GIFT, from, rows_max)?;
-    let waiting = gifts.into_iter().filter(|(_, gift)| waits(gift));
-    let local = |(namespace, gift): (String, Gift)| {
+    let unsent = gifts.into_iter().filter(|(_, gift)| is_unsent(gift));
+    let to_local_gift = |(namespace, gift): (String, Gift)| {
         Some(LocalGift { namespace, id: gift.id, send_at: gift.send_at, local: gift.local? })
     };
-    Ok((waiting.filter_map(local).collect(), next))
+    Ok((unsent.filter_map(to_local_gift).collect(), next))
 }
 
-fn waits(gift: &Gift) -> bool {
+fn is_unsent(gift: &Gift) -> bool {
     matches!(gift.state(), State::PendingPayment | State::Reserved)
 }

@@ -3,7 +3,7 @@
 //!
 //! <https://www.crockford.com/base32.html> defines the check symbol as the number modulo 37.
 
-use super::code::{Code, CodeError, SLOTS, mask};
+use super::code::{Code, CodeError, SLOTS, slot_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
@@ -11,39 +11,40 @@ pub(super) const LENGTH: usize = 16;
 /// The symbols for digits.
 pub(super) const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 /// The check symbols, which are five more.
-const CHECKS: &[u8; 37] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ*~$=U";
+const CHECK_SYMBOLS: &[u8; 37] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ*~$=U";
 /// The number of random bits.
-const DRAWN_BITS: u32 = 63;
+const RANDOM_BITS: u32 = 63;
 
-pub(super) fn write(slot: u16, bits: u64) -> String {
-    let drawn = bits & ((1 << DRAWN_BITS) - 1);
-    let masked = (slot % SLOTS) ^ mask(drawn);
-    let number = u128::from(drawn) << 12 | u128::from(masked);
-    let digit = |place: usize| ALPHABET[(number >> (5 * place) & 31) as usize] as char;
-    let mut text: String = (0..LENGTH - 1).rev().map(digit).collect();
-    text.push(CHECKS[(number % 37) as usize] as char);
+pub(super) fn encode(slot: u16, bits: u64) -> String {
+    let random = bits & ((1 << RANDOM_BITS) - 1);
+    let masked_slot = (slot % SLOTS) ^ slot_mask(random);
+    let number = u128::from(random) << 12 | u128::from(masked_slot);
+    let symbol_at = |position: usize| ALPHABET[(number >> (5 * position) & 31) as usize] as char;
+    let mut text: String = (0..LENGTH - 1).rev().map(symbol_at).collect();
+    text.push(CHECK_SYMBOLS[(number % 37) as usize] as char);
     text
 }
 
-pub(super) fn read(text: &[u8]) -> Result<Code, CodeError> {
+pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
     let (&check, digits) = text.split_last().ok_or(CodeError::Shape)?;
     let mut number: u128 = 0;
     for &byte in digits {
-        number = number << 5 | digit(byte, ALPHABET)? as u128;
+        number = number << 5 | symbol_value(byte, ALPHABET)? as u128;
     }
-    if number % 37 != digit(check, CHECKS)? as u128 {
+    if number % 37 != symbol_value(check, CHECK_SYMBOLS)? as u128 {
         return Err(CodeError::Check);
     }
-    let (drawn, masked) = ((number >> 12) as u64, (number & 0xfff) as u16);
-    let slot = masked ^ mask(drawn);
-    Ok(Code { text: write(slot, drawn), slot, form: CodeForm::Base32 })
+    let random = (number >> 12) as u64;
+    let masked_slot = (number & 0xfff) as u16;
+    let slot = masked_slot ^ slot_mask(random);
+    Ok(Code { text: encode(slot, random), slot, form: CodeForm::Base32 })
 }
 
-fn digit(byte: u8, alphabet: &[u8]) -> Result<usize, CodeError> {
+fn symbol_value(byte: u8, alphabet: &[u8]) -> Result<usize, CodeError> {
     let byte = match byte {
         b'O' => b'0',
         b'I' | b'L' => b'1',
         byte => byte,
     };
-    alphabet.iter().position(|known| *known == byte).ok_or(CodeError::Shape)
+    alphabet.iter().position(|symbol| *symbol == byte).ok_or(CodeError::Shape)
 }

@@ -1,4 +1,7 @@
 //! A parsed code and the masking of its slot.
+//!
+//! A code contains the hash slot of its gift, so that a lookup goes to one partition. The slot is XORed with a hash of
+//! the code's random bits, so that the codes of one slot do not look alike.
 
 use crate::product::CodeForm;
 
@@ -29,8 +32,8 @@ pub enum CodeError {
 }
 
 /// Returns the mask for a slot: 12 bits that depend on the rest of the code.
-pub(super) fn mask(rest: u64) -> u16 {
+pub(super) fn slot_mask(random_bits: u64) -> u16 {
     use sha2::{Digest, Sha256};
-    let digest = Sha256::digest(rest.to_be_bytes());
+    let digest = Sha256::digest(random_bits.to_be_bytes());
     u16::from_be_bytes([digest[0], digest[1]]) & (SLOTS - 1)
 }

@@ -4,24 +4,24 @@
 //! repeated failures.
 
 use super::check_digit::damm;
-use super::code::{Code, CodeError, SLOTS, mask};
+use super::code::{Code, CodeError, SLOTS, slot_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
 pub(super) const LENGTH: usize = 20;
 /// The number of random bits. With the slot there are 63, and 2^63 has 19 digits.
-const DRAWN_BITS: u32 = 51;
+const RANDOM_BITS: u32 = 51;
 
-pub(super) fn write(slot: u16, bits: u64) -> String {
-    let drawn = bits & ((1 << DRAWN_BITS) - 1);
-    let masked = (slot % SLOTS) ^ mask(drawn);
-    let number = drawn << 12 | u64::from(masked);
+pub(super) fn encode(slot: u16, bits: u64) -> String {
+    let random = bits & ((1 << RANDOM_BITS) - 1);
+    let masked_slot = (slot % SLOTS) ^ slot_mask(random);
+    let number = random << 12 | u64::from(masked_slot);
     let digits = format!("{number:019}");
     let check = damm(digits.bytes().map(|byte| byte - b'0'));
     format!("{digits}{check}")
 }
 
-pub(super) fn read(text: &[u8]) -> Result<Code, CodeError> {
+pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
     if !text.iter().all(u8::is_ascii_digit) {
         return Err(CodeError::Shape);
     }
@@ -34,7 +34,8 @@ pub(super) fn read(text: &[u8]) -> Result<Code, CodeError> {
         // No valid code is this large.
         return Err(CodeError::Check);
     }
-    let (drawn, masked) = (number >> 12, (number & 0xfff) as u16);
-    let slot = masked ^ mask(drawn);
-    Ok(Code { text: write(slot, drawn), slot, form: CodeForm::Digits })
+    let random = number >> 12;
+    let masked_slot = (number & 0xfff) as u16;
+    let slot = masked_slot ^ slot_mask(random);
+    Ok(Code { text: encode(slot, random), slot, form: CodeForm::Digits })
 }

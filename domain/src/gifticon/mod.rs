@@ -19,18 +19,18 @@ pub struct RandomBits(pub u64);
 /// collide, and a lookup goes to one partition only. The last character is a check character.
 pub fn code(form: CodeForm, slot: u16, bits: RandomBits) -> String {
     match form {
-        CodeForm::Base32 => base32::write(slot, bits.0),
-        CodeForm::Digits => digits::write(slot, bits.0),
+        CodeForm::Base32 => base32::encode(slot, bits.0),
+        CodeForm::Digits => digits::encode(slot, bits.0),
     }
 }
 
 /// Parses a typed code. Accepts lower case, spaces and hyphens, `O` for 0, and `I` or `L` for 1.
 pub fn parse(text: &str) -> Result<Code, CodeError> {
-    let plain: Vec<u8> =
+    let normalized: Vec<u8> =
         text.bytes().filter(|byte| !matches!(byte, b' ' | b'-')).map(|byte| byte.to_ascii_uppercase()).collect();
-    match plain.len() {
-        base32::LENGTH => base32::read(&plain),
-        digits::LENGTH => digits::read(&plain),
+    match normalized.len() {
+        base32::LENGTH => base32::parse(&normalized),
+        digits::LENGTH => digits::parse(&normalized),
         _ => Err(CodeError::Shape),
     }
 }

@@ -3,7 +3,7 @@
 use scheduler::time::Timestamp;
 
 /// Ledger days begin at midnight in Korea, this long before those of UTC. Korea has had this offset since 1988.
-const OFFSET_MS: u64 = 9 * 3_600_000;
+const KOREA_OFFSET_MS: u64 = 9 * 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
 /// An account of the ledger.
@@ -39,12 +39,12 @@ impl Day {
     /// Returns the day of a timestamp.
     pub fn of(time: Timestamp) -> Day {
         // Timestamps end in the year 10000, which is within 32 bits of days.
-        Day(u32::try_from(time.as_millis().saturating_add(OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
+        Day(u32::try_from(time.as_millis().saturating_add(KOREA_OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
     }
 
     /// Returns the first timestamp of the day. For day 0, which begins before the epoch, that is the epoch.
     pub fn start(self) -> Timestamp {
-        Timestamp::from_millis((u64::from(self.0) * DAY_MS).saturating_sub(OFFSET_MS))
+        Timestamp::from_millis((u64::from(self.0) * DAY_MS).saturating_sub(KOREA_OFFSET_MS))
     }
 }
 

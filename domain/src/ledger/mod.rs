@@ -2,6 +2,14 @@
 //!
 //! Every movement is between two accounts. So the captured sum always equals the sum of the accounts held, in transit,
 //! delivered, refunded and wallet. A report shows the accounts as of a time, per day and in total.
+//!
+//! The usual path of a gift's money:
+//!
+//! ```text
+//! Payer --captured--> Held --sending--> InTransit --sent--> Delivered
+//! ```
+//!
+//! A refund moves it to `InTransit` when it is requested, and to `Refunded` when it is complete.
 
 mod account;
 mod report;
@@ -32,9 +40,10 @@ pub struct Movement {
 
 /// Posts a movement. An amount is at most [`WON_MAX`], so sums stay far from overflow.
 pub(crate) fn post(cx: &mut Context, payment: &str, from: Account, to: Account, won: u64) -> Result<(), DomainError> {
-    let (now, day) = (cx.now(), Day::of(cx.now()));
-    let key = keys::journal(cx.namespace(), now, cx.generation(), cx.movements);
-    cx.movements += 1;
+    let now = cx.now();
+    let day = Day::of(cx.now());
+    let key = keys::journal(cx.namespace(), now, cx.generation(), cx.ledger_movements);
+    cx.ledger_movements += 1;
     cx.put(&key, &Movement { payment: payment.to_owned(), from: from.into(), to: to.into(), won })?;
     let won = i64::try_from(won).map_err(|_| DomainError::Halt("an amount beyond every bound".to_owned()))?;
     cx.add(&keys::day(cx.namespace(), day.0, from as u8), -won)?;

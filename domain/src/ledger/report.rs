@@ -72,20 +72,20 @@ impl Report {
     /// Adds the report of another partition.
     pub fn merge(&mut self, other: Report) {
         let mut days: BTreeMap<Day, DayReport> = self.days.drain(..).map(|day| (day.day, day)).collect();
-        for one in other.days {
-            let day = days.entry(one.day).or_insert(DayReport { day: one.day, ..DayReport::default() });
-            day.captured += one.captured;
-            day.held += one.held;
-            day.in_transit += one.in_transit;
-            day.delivered += one.delivered;
-            day.refunded += one.refunded;
-            day.wallet += one.wallet;
+        for other_day in other.days {
+            let day = days.entry(other_day.day).or_insert(DayReport { day: other_day.day, ..DayReport::default() });
+            day.captured += other_day.captured;
+            day.held += other_day.held;
+            day.in_transit += other_day.in_transit;
+            day.delivered += other_day.delivered;
+            day.refunded += other_day.refunded;
+            day.wallet += other_day.wallet;
         }
-        *self = Report::of(days.into_values().collect());
+        *self = Report::from_days(days.into_values().collect());
     }
 
-    fn of(days: Vec<DayReport>) -> Report {
-        let sum = |of: fn(&DayReport) -> i64| days.iter().map(of).sum();
+    fn from_days(days: Vec<DayReport>) -> Report {
+        let sum = |field: fn(&DayReport) -> i64| days.iter().map(field).sum();
         Report {
             captured: sum(|day| day.captured),
             held: sum(|day| day.held),
@@ -103,11 +103,11 @@ impl Report {
 ///
 /// Earlier days are read from their totals, and the last day from its movements.
 pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Report, StoreError> {
-    let last = Day::of(as_of);
+    let last_day = Day::of(as_of);
     let mut days: BTreeMap<Day, DayReport> = BTreeMap::new();
-    let mut broken = false;
-    let first = keys::day_from(namespace, 0);
-    rows.scan(&first, &keys::day_from(namespace, last.0), &mut |key, value| {
+    let mut is_damaged = false;
+    let first_key = keys::day_from(namespace, 0);
+    rows.scan(&first_key, &keys::day_from(namespace, last_day.0), &mut |key, value| {
         match keys::day_fields(key)
             .and_then(|(day, account)| Some((Day(day), Account::try_from(i32::from(account)).ok()?)))
         {
@@ -115,32 +115,32 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
                 let entry = days.entry(day).or_insert(DayReport { day, ..DayReport::default() });
                 entry.add(account, decode_counter(value));
             }
-            None => broken = true,
+            None => is_damaged = true,
         }
         ControlFlow::Continue(())
     })?;
-    let mut today = DayReport { day: last, ..DayReport::default() };
-    let mut any = false;
+    let mut last_day_report = DayReport { day: last_day, ..DayReport::default() };
+    let mut has_movements = false;
     let to = keys::journal_from(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
-    rows.scan(&keys::journal_from(namespace, last.start()), &to, &mut |_, value| {
+    rows.scan(&keys::journal_from(namespace, last_day.start()), &to, &mut |_, value| {
         match stored::decode::<Movement>("journal", value) {
             // An amount above the limit of a payment means that the row is damaged.
-            Ok(movement) if movement.won > super::WON_MAX => broken = true,
+            Ok(movement) if movement.won > super::WON_MAX => is_damaged = true,
             Ok(movement) => {
                 let won = movement.won as i64;
-                today.add(movement.from(), -won);
-                today.add(movement.to(), won);
-                any = true;
+                last_day_report.add(movement.from(), -won);
+                last_day_report.add(movement.to(), won);
+                has_movements = true;
             }
-            Err(_) => broken = true,
+            Err(_) => is_damaged = true,
         }
         ControlFlow::Continue(())
     })?;
-    if broken {
+    if is_damaged {
         return Err(StoreError("a row of the ledger cannot be read".to_owned()));
     }
-    if any {
-        days.insert(last, today);
+    if has_movements {
+        days.insert(last_day, last_day_report);
     }
-    Ok(Report::of(days.into_values().collect()))
+    Ok(Report::from_days(days.into_values().collect()))
 }

@@ -1,29 +1,31 @@
-//! Notifications ("news") to senders, recipients and operators.
+//! Notifications to senders, recipients and operators. As in the protocol, a field `news` holds the kind of one.
 //!
 //! Each is a trigger with its own retries and dead letter. A notification never changes a gift, with one exception: a
 //! gift whose link is not delivered needs manual review until it is. Notifications and their results are stored beside
 //! the gift ([`list`]).
 
 mod channel;
+mod kind;
 pub mod mask;
-mod news;
 mod party;
 mod record;
 mod redact;
 
 pub use channel::Channel;
-pub use news::News;
+pub use kind::NotificationKind;
 pub use party::Party;
-pub use record::{Fate, KEPT_MAX, Notification, Told, Way, list};
-pub(crate) use record::{dead_lettered, delete_all, erase_addressees, may_have_brought_link, not_delivered, told};
-pub(crate) use redact::{Current, redact};
+pub use record::{KEPT_MAX, MaskedAddress, Notification, NotificationReport, NotificationStatus, list};
+pub(crate) use record::{
+    apply_report, dead_lettered, delete_all, erase_addressees, mark_undelivered, may_have_brought_link,
+};
+pub(crate) use redact::{CurrentPersonalData, redact};
 
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
 use crate::base::context::Context;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -31,7 +33,7 @@ pub struct Notice {
     /// The id of the gift. For an order in manual review: the id of its payment.
     #[prost(string, tag = "1")]
     pub gift: String,
-    #[prost(enumeration = "News", tag = "2")]
+    #[prost(enumeration = "NotificationKind", tag = "2")]
     pub news: i32,
     /// The addressee; absent for operators.
     #[prost(message, optional, tag = "3")]
@@ -72,17 +74,20 @@ pub struct Notice {
     /// gift has another holder.
     #[prost(uint32, tag = "16")]
     pub holder: u32,
-    /// True in the payload of [`News::Withdrawn`], whose `news` is [`News::ExpiresSoon`].
+    /// True in the payload of [`NotificationKind::Withdrawn`], whose `news` is [`NotificationKind::ExpiresSoon`].
     #[prost(bool, tag = "20")]
     pub withdrawn: bool,
 }
 
 impl Notice {
-    /// Encodes the notice for executors. Those of release 0.3.0 fail an unknown kind until it is a dead letter, but
-    /// drop a reminder whose link no longer works. So a withdrawal looks like such a reminder to them.
+    /// Encodes the notice for executors.
+    ///
+    /// Executors of release 0.3.0 do not know the kind `Withdrawn`, and would fail it until it is a dead letter. So it
+    /// is encoded as a reminder with a flag. They drop that reminder, because its link no longer works.
     fn payload(&self) -> Vec<u8> {
-        if self.news() == News::Withdrawn {
-            return Notice { news: News::ExpiresSoon.into(), withdrawn: true, ..self.clone() }.encode_to_vec();
+        if self.news() == NotificationKind::Withdrawn {
+            return Notice { news: NotificationKind::ExpiresSoon.into(), withdrawn: true, ..self.clone() }
+                .encode_to_vec();
         }
         self.encode_to_vec()
     }
@@ -91,27 +96,33 @@ impl Notice {
 /// Schedules a notification for now, to be sent on the first channel that accepts it. Returns false if there is no
 /// channel, or no room for the trigger.
 pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, DomainError> {
-    let Some(first) = notice.channels().next() else { return Ok(false) };
-    let nobody = Party::default();
-    let reader = notice.to.as_ref().unwrap_or(&nobody);
-    let way = |channel: Channel| Way { channel: channel.into(), address: mask::address(reader, channel) };
-    let ways = notice.channels().map(way).collect();
-    let (number, left_out) = (cx.generation().number(), cx.left_out());
-    plan_trigger(cx, notice, first)?;
-    if cx.left_out() > left_out {
+    let Some(first_channel) = notice.channels().next() else { return Ok(false) };
+    let empty_party = Party::default();
+    let addressee = notice.to.as_ref().unwrap_or(&empty_party);
+    let masked_address =
+        |channel: Channel| MaskedAddress { channel: channel.into(), address: mask::address(addressee, channel) };
+    let addresses = notice.channels().map(masked_address).collect();
+    let number = cx.generation().number();
+    let skipped_before = cx.skipped_trigger_count();
+    schedule_trigger(cx, notice, first_channel)?;
+    if cx.skipped_trigger_count() > skipped_before {
         return Ok(false);
     }
-    let to = mask::name(&reader.name);
-    let holder = if cx.has_level_0_2() { notice.holder } else { 0 };
+    let masked_name = mask::name(&addressee.name);
+    let holder = if cx.has_level_2() { notice.holder } else { 0 };
     let news = notice.news;
     let at = cx.now().as_millis();
-    record::keep(cx, &notice.gift, Notification { number, news, at, to, ways, holder, ..Notification::default() })?;
+    record::append(
+        cx,
+        &notice.gift,
+        Notification { number, news, at, to: masked_name, addresses, holder, ..Notification::default() },
+    )?;
     Ok(true)
 }
 
 /// Schedules the trigger of a notification in the topic of `channel`, without storing a record of it.
-pub(crate) fn plan_trigger(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
-    let planned = Planned {
+pub(crate) fn schedule_trigger(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
+    let plan = TriggerPlan {
         subject: &notice.gift,
         purpose: Purpose::Notify,
         topic: channel.topic(),
@@ -121,5 +132,5 @@ pub(crate) fn plan_trigger(cx: &mut Context, notice: &Notice, channel: Channel) 
         class: Class::Low,
         retry: notice.news().retry(),
     };
-    triggers::plan(cx, planned).map(drop)
+    triggers::schedule(cx, plan).map(drop)
 }

@@ -17,7 +17,7 @@ pub struct Party {
     /// E.164: `+` and 8..15 digits; or empty.
     #[prost(string, tag = "3")]
     pub phone: String,
-    /// The Kakao id as the directory resolved it, at most 64 bytes; or empty.
+    /// The message address to which the server has resolved the person's Kakao id, at most 64 bytes; or empty.
     #[prost(string, tag = "4")]
     pub kakao: String,
     /// At most 254 bytes; or empty.

@@ -4,14 +4,13 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
-use crate::base::text::cut;
+use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose};
 use crate::base::{keys, stored};
 
-use super::{Channel, News};
+use super::{Channel, NotificationKind};
 
 /// The most notifications kept for one gift. When the list is full, the oldest is dropped. Normal gifts have far fewer.
 pub const KEPT_MAX: usize = 32;
@@ -19,20 +18,20 @@ pub const KEPT_MAX: usize = 32;
 /// The result of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
-pub enum Fate {
+pub enum NotificationStatus {
     /// No result yet. The trigger has more detail for as long as it is retained.
     Open = 0,
     /// A provider accepted it.
-    Told = 1,
+    Sent = 1,
     /// It became obsolete, because the gift or its link had ended, or its addressee was erased.
-    Moot = 2,
+    Obsolete = 2,
     /// It became a dead letter, which can be requeued.
     Dead = 3,
 }
 
 /// A channel with the addressee's address on it.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Way {
+pub struct MaskedAddress {
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
     /// The masked address, or empty.
@@ -46,7 +45,7 @@ pub struct Notification {
     /// The number in its trigger's id ([`crate::triggers::id`]).
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    #[prost(enumeration = "News", tag = "2")]
+    #[prost(enumeration = "NotificationKind", tag = "2")]
     pub news: i32,
     /// The time at which it was scheduled, in replicated time.
     #[prost(uint64, tag = "3")]
@@ -56,9 +55,9 @@ pub struct Notification {
     pub to: String,
     /// The channels, in the order in which they are tried.
     #[prost(message, repeated, tag = "5")]
-    pub ways: Vec<Way>,
-    #[prost(enumeration = "Fate", tag = "6")]
-    pub fate: i32,
+    pub addresses: Vec<MaskedAddress>,
+    #[prost(enumeration = "NotificationStatus", tag = "6")]
+    pub status: i32,
     /// The time of the result, in replicated time; 0 while there is none.
     #[prost(uint64, tag = "7")]
     pub since: u64,
@@ -78,22 +77,22 @@ pub struct Notification {
 
 /// The newest notifications of a gift, in order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Notifications {
+pub(super) struct NotificationsRow {
     #[prost(message, repeated, tag = "1")]
-    pub(super) kept: Vec<Notification>,
+    pub(super) notifications: Vec<Notification>,
 }
 
-impl Notifications {
+impl NotificationsRow {
     /// Appends a notification, and returns the one that was dropped for it.
     fn push(&mut self, notification: Notification) -> Option<Notification> {
-        self.kept.push(notification);
-        (self.kept.len() > KEPT_MAX).then(|| self.kept.remove(0))
+        self.notifications.push(notification);
+        (self.notifications.len() > KEPT_MAX).then(|| self.notifications.remove(0))
     }
 }
 
 /// The result of a notification, which an executor reports when it completes the trigger.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Told {
+pub struct NotificationReport {
     #[prost(string, tag = "1")]
     pub gift: String,
     /// The number in the trigger's id.
@@ -107,130 +106,149 @@ pub struct Told {
     pub provider_id: String,
     /// True if the notification had become obsolete.
     #[prost(bool, tag = "5")]
-    pub moot: bool,
+    pub is_obsolete: bool,
 }
 
 /// Stores a new notification.
-pub(super) fn keep(cx: &mut Context, gift: &str, notification: Notification) -> Result<(), DomainError> {
-    let key = keys::notifications(cx.namespace(), gift);
-    let mut found: Notifications = cx.get("notifications", &key)?.unwrap_or_default();
+pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification) -> Result<(), DomainError> {
+    let key = keys::notifications(cx.namespace(), gift_id);
+    let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
     // An erasure finds only the triggers of stored notifications.
-    if let Some(dropped) = found.push(notification).filter(|_| cx.level() >= LEVEL_0_4) {
-        end_trigger(cx, &triggers::id(gift, Purpose::Notify, dropped.number))?;
+    if let Some(dropped) = row.push(notification).filter(|_| cx.has_level_4()) {
+        end_trigger(cx, &triggers::id(gift_id, Purpose::Notify, dropped.number))?;
     }
-    cx.put(&key, &found)
+    cx.put(&key, &row)
 }
 
 /// Stores the result of a notification, and returns the notification if it changed. A notification that is no longer
 /// stored, or whose gift was deleted, is ignored: notifications never block anything.
-fn decide(
+fn set_status(
     cx: &mut Context,
-    gift: &str,
+    gift_id: &str,
     number: u64,
-    fate: Fate,
-    by: impl FnOnce(&mut Notification),
+    status: NotificationStatus,
+    update: impl FnOnce(&mut Notification),
 ) -> Result<Option<Notification>, DomainError> {
-    let key = keys::notifications(cx.namespace(), gift);
-    let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(None) };
+    let key = keys::notifications(cx.namespace(), gift_id);
+    let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(None) };
     let now = cx.now().as_millis();
-    let Some(one) = found.kept.iter_mut().find(|one| one.number == number) else { return Ok(None) };
+    let Some(notification) = row.notifications.iter_mut().find(|notification| notification.number == number) else {
+        return Ok(None);
+    };
     // These results are final.
-    if matches!(one.fate(), Fate::Told | Fate::Moot) {
+    if matches!(notification.status(), NotificationStatus::Sent | NotificationStatus::Obsolete) {
         return Ok(None);
     }
-    (one.fate, one.since) = (fate.into(), now);
-    by(one);
-    let news = one.clone();
-    cx.put(&key, &found)?;
-    Ok(Some(news))
+    notification.status = status.into();
+    notification.since = now;
+    update(notification);
+    let updated = notification.clone();
+    cx.put(&key, &row)?;
+    Ok(Some(updated))
 }
 
 /// Stores an executor's result. Returns the notification, unless the result was known already.
-pub(crate) fn told(cx: &mut Context, command: Told) -> Result<Option<Notification>, DomainError> {
-    let fate = if command.moot { Fate::Moot } else { Fate::Told };
+pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Result<Option<Notification>, DomainError> {
+    let status = if command.is_obsolete { NotificationStatus::Obsolete } else { NotificationStatus::Sent };
     let channel = command.channel();
-    let provider_id = cut(command.provider_id, 128);
-    let decided = decide(cx, &command.gift, command.number, fate, |one| {
-        (one.channel, one.provider_id) = (channel.into(), provider_id);
+    let provider_id = truncate(command.provider_id, 128);
+    let updated = set_status(cx, &command.gift, command.number, status, |notification| {
+        notification.channel = channel.into();
+        notification.provider_id = provider_id;
     })?;
-    // Its payload had the last copy of an erased sender's address.
-    let is_erased = |one: &Notification| one.to.is_empty() && one.ways.iter().all(|way| way.address.is_empty());
-    if decided.as_ref().is_some_and(|one| one.news() == News::PassOn && is_erased(one)) {
-        cx.erased()?;
+    // An erased sender is still asked to forward the link. That trigger's payload was the last copy of the address.
+    let is_erased = |notification: &Notification| {
+        notification.to.is_empty() && notification.addresses.iter().all(|masked| masked.address.is_empty())
+    };
+    if updated
+        .as_ref()
+        .is_some_and(|notification| notification.news() == NotificationKind::PassOn && is_erased(notification))
+    {
+        cx.request_scrub()?;
     }
-    Ok(decided)
+    Ok(updated)
 }
 
 /// Records a dead letter. Returns the notification, unless it was sent in the meantime.
-pub(crate) fn dead_lettered(cx: &mut Context, gift: &str, number: u64) -> Result<Option<Notification>, DomainError> {
-    decide(cx, gift, number, Fate::Dead, |_| {})
+pub(crate) fn dead_lettered(cx: &mut Context, gift_id: &str, number: u64) -> Result<Option<Notification>, DomainError> {
+    set_status(cx, gift_id, number, NotificationStatus::Dead, |_| {})
 }
 
 /// Records a provider's report that a message was not delivered. Returns the kind of the notification, if it was to
 /// deliver the link to this holder and the report is new. Also returns the channels that have failed for this holder so
 /// far.
-pub(crate) fn not_delivered(
+pub(crate) fn mark_undelivered(
     cx: &mut Context,
-    gift: &str,
+    gift_id: &str,
     holder: u32,
     provider_id: &str,
-) -> Result<(Option<News>, Vec<Channel>), DomainError> {
-    let key = keys::notifications(cx.namespace(), gift);
-    let mut found: Notifications = cx.get("notifications", &key)?.unwrap_or_default();
-    let own = |one: &&mut Notification| one.holder == holder && one.news().brings_gift() && one.fate() == Fate::Told;
-    let (mut news, mut failed) = (None, Vec::new());
-    for one in found.kept.iter_mut().filter(own) {
-        if one.provider_id == provider_id && !one.undelivered {
-            (one.undelivered, news) = (true, Some(one.news()));
+) -> Result<(Option<NotificationKind>, Vec<Channel>), DomainError> {
+    let key = keys::notifications(cx.namespace(), gift_id);
+    let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
+    let carried_link = |notification: &&mut Notification| {
+        notification.holder == holder
+            && notification.news().delivers_gift()
+            && notification.status() == NotificationStatus::Sent
+    };
+    let mut failed_kind = None;
+    let mut failed_channels = Vec::new();
+    for notification in row.notifications.iter_mut().filter(carried_link) {
+        if notification.provider_id == provider_id && !notification.undelivered {
+            notification.undelivered = true;
+            failed_kind = Some(notification.news());
         }
-        if one.undelivered {
-            failed.push(one.channel());
+        if notification.undelivered {
+            failed_channels.push(notification.channel());
         }
     }
-    if news.is_some() {
-        cx.put(&key, &found)?;
+    if failed_kind.is_some() {
+        cx.put(&key, &row)?;
     }
-    Ok((news, failed))
+    Ok((failed_kind, failed_channels))
 }
 
 /// Returns whether this message carried the link to this holder, and is not known to have failed.
 pub(crate) fn may_have_brought_link(
     cx: &Context,
-    gift: &str,
+    gift_id: &str,
     holder: u32,
     provider_id: &str,
 ) -> Result<bool, DomainError> {
-    let found: Notifications = cx.get("notifications", &keys::notifications(cx.namespace(), gift))?.unwrap_or_default();
-    let mut links = found.kept.iter().filter(|one| one.holder == holder && one.news().brings_gift());
-    Ok(links.any(|one| one.provider_id == provider_id && !one.undelivered))
+    let row: NotificationsRow =
+        cx.get("notifications", &keys::notifications(cx.namespace(), gift_id))?.unwrap_or_default();
+    let mut links = row
+        .notifications
+        .iter()
+        .filter(|notification| notification.holder == holder && notification.news().delivers_gift());
+    Ok(links.any(|notification| notification.provider_id == provider_id && !notification.undelivered))
 }
 
 /// Removes the masked names and addresses from a gift's notifications, below feature level 4.
-pub(crate) fn erase_addressees(cx: &mut Context, gift: &str) -> Result<(), DomainError> {
-    let key = keys::notifications(cx.namespace(), gift);
-    let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(()) };
-    for news in &mut found.kept {
-        news.to.clear();
-        news.ways.iter_mut().for_each(|way| way.address.clear());
+pub(crate) fn erase_addressees(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
+    let key = keys::notifications(cx.namespace(), gift_id);
+    let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(()) };
+    for notification in &mut row.notifications {
+        notification.to.clear();
+        notification.addresses.iter_mut().for_each(|masked| masked.address.clear());
     }
-    cx.put(&key, &found)
+    cx.put(&key, &row)
 }
 
 /// Deletes the notifications of a gift, and ends their triggers, whose payloads hold names and addresses.
-pub(crate) fn delete_all(cx: &mut Context, gift: &str) -> Result<(), DomainError> {
-    for news in list(cx, cx.namespace(), gift)? {
-        if matches!(news.fate(), Fate::Open | Fate::Dead) {
-            end_trigger(cx, &triggers::id(gift, Purpose::Notify, news.number))?;
+pub(crate) fn delete_all(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
+    for notification in list(cx, cx.namespace(), gift_id)? {
+        if matches!(notification.status(), NotificationStatus::Open | NotificationStatus::Dead) {
+            end_trigger(cx, &triggers::id(gift_id, Purpose::Notify, notification.number))?;
         }
     }
-    cx.delete(&keys::notifications(cx.namespace(), gift))
+    cx.delete(&keys::notifications(cx.namespace(), gift_id))
 }
 
 /// Ends the trigger of a notification in any state, and removes its payload.
 pub(super) fn end_trigger(cx: &mut Context, trigger: &str) -> Result<(), DomainError> {
     cx.drop_dead_letter(trigger)?;
     cx.abort_trigger(trigger)?;
-    if cx.level() >= LEVEL_0_4 {
+    if cx.has_level_4() {
         // One that was completed without a result may still have its row.
         cx.redact(trigger, Bytes::new())?;
     }
@@ -238,9 +256,9 @@ pub(super) fn end_trigger(cx: &mut Context, trigger: &str) -> Result<(), DomainE
 }
 
 /// Returns the newest [`KEPT_MAX`] notifications of a gift, in order.
-pub fn list(rows: &dyn Read, namespace: &str, gift: &str) -> Result<Vec<Notification>, StoreError> {
-    let found: Option<Notifications> = stored::read(rows, "notifications", &keys::notifications(namespace, gift))?;
-    Ok(found.unwrap_or_default().kept)
+pub fn list(rows: &dyn Read, namespace: &str, gift_id: &str) -> Result<Vec<Notification>, StoreError> {
+    let row: Option<NotificationsRow> = stored::read(rows, "notifications", &keys::notifications(namespace, gift_id))?;
+    Ok(row.unwrap_or_default().notifications)
 }
 
 #[cfg(test)]
@@ -250,10 +268,10 @@ mod tests {
     /// Fails if the row grows without limit, or drops the newest notifications.
     #[test]
     fn the_newest_are_kept() {
-        let mut found = Notifications::default();
+        let mut found = NotificationsRow::default();
         for number in 1..=40 {
             found.push(Notification { number, ..Notification::default() });
         }
-        assert_eq!(found.kept.iter().map(|one| one.number).collect::<Vec<_>>(), (9..=40).collect::<Vec<_>>());
+        assert_eq!(found.notifications.iter().map(|one| one.number).collect::<Vec<_>>(), (9..=40).collect::<Vec<_>>());
     }
 }

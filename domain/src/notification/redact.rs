@@ -5,58 +5,67 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
-use super::record::{Notifications, end_trigger};
-use super::{Fate, News, Notice, Notification, Party, mask};
+use super::record::{NotificationsRow, end_trigger};
+use super::{Notice, Notification, NotificationKind, NotificationStatus, Party, mask};
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
 
 /// The personal data that a gift has now.
-pub(crate) struct Current<'a> {
+pub(crate) struct CurrentPersonalData<'a> {
     pub gift: &'a str,
     pub sender: &'a Party,
     pub recipient: &'a Party,
     pub trouble: &'a str,
 }
 
-impl Current<'_> {
-    fn addressee(&self, news: News) -> Option<&Party> {
-        match news {
-            News::Arrived | News::ExpiresSoon | News::Withdrawn => Some(self.recipient),
-            News::Reserved | News::Sent | News::Received | News::Failed | News::PassOn => Some(self.sender),
-            News::Refunded | News::Declined => Some(self.sender),
-            News::Attention | News::TerminalLocked | News::Unspecified => None,
+impl CurrentPersonalData<'_> {
+    fn addressee(&self, kind: NotificationKind) -> Option<&Party> {
+        match kind {
+            NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
+                Some(self.recipient)
+            }
+            NotificationKind::Reserved
+            | NotificationKind::Sent
+            | NotificationKind::Received
+            | NotificationKind::Failed
+            | NotificationKind::PassOn => Some(self.sender),
+            NotificationKind::Refunded | NotificationKind::Declined => Some(self.sender),
+            NotificationKind::Attention | NotificationKind::TerminalLocked | NotificationKind::Unspecified => None,
         }
     }
 }
 
 /// Redacts the stored notifications and their triggers, and returns whether anything changed.
 ///
-/// A notification to a person whom the gift no longer has is ended. If it `is_owed`, it is still tried, but does not
-/// stay as a dead letter.
+/// A notification to a person whom the gift no longer has is ended. If `must_still_be_sent` returns true for it, it is
+/// still tried, but does not stay as a dead letter.
 pub(crate) fn redact(
     cx: &mut Context,
-    current: &Current<'_>,
-    is_owed: impl Fn(&Notification) -> bool,
+    current: &CurrentPersonalData<'_>,
+    must_still_be_sent: impl Fn(&Notification) -> bool,
 ) -> Result<bool, DomainError> {
     let key = keys::notifications(cx.namespace(), current.gift);
-    let Some(before) = cx.get::<Notifications>("notifications", &key)? else { return Ok(false) };
-    let (mut after, mut has_changed) = (before.clone(), false);
-    for one in &mut after.kept {
-        let addressee = current.addressee(one.news());
+    let Some(before) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(false) };
+    let mut after = before.clone();
+    let mut has_changed = false;
+    for notification in &mut after.notifications {
+        let addressee = current.addressee(notification.news());
         if let Some(addressee) = addressee {
-            redact_masks(one, addressee);
+            redact_masked_fields(notification, addressee);
         }
-        let trigger = triggers::id(current.gift, Purpose::Notify, one.number);
+        let trigger = triggers::id(current.gift, Purpose::Notify, notification.number);
         let Some(payload) = cx.payload(&trigger)?.filter(|payload| !payload.is_empty()) else { continue };
         let unreadable = |_| DomainError::Halt(format!("the payload of {trigger} cannot be read"));
         let notice = Notice::decode(payload).map_err(unreadable)?;
-        if notice.to.as_ref() == addressee || is_owed(one) && cx.has_ended(&trigger)? == Some(false) {
-            let redacted = redacted(notice.clone(), current);
+        if notice.to.as_ref() == addressee || must_still_be_sent(notification) && cx.has_ended(&trigger)? == Some(false)
+        {
+            let redacted = redact_notice(notice.clone(), current);
             has_changed |= redacted != notice && cx.redact(&trigger, Bytes::from(redacted.encode_to_vec()))?;
         } else {
             if cx.has_ended(&trigger)? == Some(false) || cx.is_dead_letter(&trigger)? {
-                (one.fate, one.since) = (Fate::Moot.into(), cx.now().as_millis());
+                notification.status = NotificationStatus::Obsolete.into();
+                notification.since = cx.now().as_millis();
             }
             end_trigger(cx, &trigger)?;
             has_changed = true;
@@ -68,22 +77,22 @@ pub(crate) fn redact(
     Ok(has_changed || after != before)
 }
 
-fn redact_masks(notification: &mut Notification, addressee: &Party) {
+fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
     #[rustfmt::skip]
     let Notification {
-        to, ways,
+        to, addresses: ways,
         // No personal data.
-        number: _, news: _, at: _, fate: _, since: _, channel: _, provider_id: _, holder: _, undelivered: _,
+        number: _, news: _, at: _, status: _, since: _, channel: _, provider_id: _, holder: _, undelivered: _,
     } = notification;
     if *to != mask::name(&addressee.name) {
         to.clear();
     }
-    for way in ways.iter_mut().filter(|way| way.address != mask::address(addressee, way.channel())) {
-        way.address.clear();
+    for masked in ways.iter_mut().filter(|masked| masked.address != mask::address(addressee, masked.channel())) {
+        masked.address.clear();
     }
 }
 
-fn redacted(mut notice: Notice, current: &Current<'_>) -> Notice {
+fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notice {
     let is_for_operators = notice.to.is_none();
     #[rustfmt::skip]
     let Notice {

@@ -5,7 +5,6 @@
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::resolve::REFUNDED_MANUALLY;
 use super::{Payment, get};
@@ -15,7 +14,8 @@ use crate::base::{keys, stored};
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
 pub(crate) fn is_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
-    let is_queried = payment.doubted && !payment.trigger.is_empty() && cx.has_ended(&payment.trigger)? == Some(false);
+    let is_queried =
+        payment.may_still_be_captured && !payment.trigger.is_empty() && cx.has_ended(&payment.trigger)? == Some(false);
     Ok(!payment.is_open() && !payment.is_refunding() && !is_queried)
 }
 
@@ -27,13 +27,13 @@ pub(crate) fn archive<'a>(
     mut events: impl Iterator<Item = &'a str>,
 ) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    if cx.has_level_0_3()
+    if cx.has_level_3()
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
         let Payment { refund, refunded_at, part, parts_won, .. } = payment;
-        let refunded_manually = payment.refunded_manually
-            || cx.level() >= LEVEL_0_4 && events.any(|event| event.contains(REFUNDED_MANUALLY));
+        let refunded_manually =
+            payment.refunded_manually || cx.has_level_4() && events.any(|event| event.contains(REFUNDED_MANUALLY));
         let summary = Payment {
             provider,
             amount_won,

@@ -1,55 +1,54 @@
 //! Schedules the confirmation of a payment, and repeats it if a query shows that it had no effect.
+//!
+//! The payer first authorizes a payment with the provider. The *confirmation* is the call that then captures the money.
 
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::settle::schedule_query;
-use super::{Owner, PayWork, Payment, find, save, work};
+use super::{Owner, PayWork, Payment, find, pay_work, save};
 use crate::base::context::Context;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The time from the start of a payment in which its confirmation is repeated. Providers discard an authorization
 /// after that.
-const REPEATED_WITHIN: Delay = Delay::from_secs(600);
+const AUTHORIZATION_LIFETIME: Delay = Delay::from_secs(600);
 
 /// Schedules a confirmation, and saves the payment.
 pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) -> Result<(), DomainError> {
-    payment.trigger = triggers::plan(
-        cx,
-        Planned {
-            subject: &payment.id,
-            purpose: Purpose::Pay,
-            topic: payment.topic(triggers::PAYMENT_CONFIRM),
-            due: cx.now(),
-            local: None,
-            payload: work.encode_to_vec(),
-            class: Class::High,
-            // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider, for the
-            // ten minutes in which a payment can be confirmed. The provider declines after that.
-            retry: triggers::retry(66, 500, 10_000),
-        },
-    )?;
+    let plan = TriggerPlan {
+        subject: &payment.id,
+        purpose: Purpose::Pay,
+        topic: payment.topic(triggers::PAYMENT_CONFIRM),
+        due: cx.now(),
+        local: None,
+        payload: work.encode_to_vec(),
+        class: Class::High,
+        // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider, for the
+        // ten minutes in which a payment can be confirmed. The provider declines after that.
+        retry: triggers::retry_policy(66, 500, 10_000),
+    };
+    payment.trigger = triggers::schedule(cx, plan)?;
     save(cx, payment)
 }
 
 /// Returns whether a payment that the provider still waits to capture is to be confirmed again.
 pub(super) fn may_repeat(cx: &Context, owner: &impl Owner, payment: &Payment) -> Result<bool, DomainError> {
-    if cx.level() < LEVEL_0_4 || !payment.waits_for(Purpose::Query) {
+    if !cx.has_level_4() || !payment.waits_for(Purpose::Query) {
         return Ok(false);
     }
-    Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(REPEATED_WITHIN)))
+    Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
 }
 
 /// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier one may still be in flight.
 pub(super) fn repeat(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
-    triggers::drop_quietly(cx, &payment.trigger)?;
+    triggers::cancel_if_possible(cx, &payment.trigger)?;
     payment.is_confirmed_again = true;
-    // Restart the pauses between queries, which would outgrow the authorization after six failures.
+    // The pause before a query doubles with this count. After six failures it would outlast the authorization.
     payment.queries = 1;
-    let mut work = work(cx.namespace(), payment);
+    let mut work = pay_work(cx.namespace(), payment);
     // The provider would replay its error for the earlier key. It captures a payment only once, whatever the key.
     work.idempotency_key = format!("{}/{}", work.idempotency_key, cx.generation().number());
     schedule(cx, payment, &work)

@@ -17,13 +17,17 @@ pub(crate) fn dead_lettered(
     purpose: Purpose,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
-    let is_waited_for = payment.is_open() && payment.trigger == trigger;
+    let payment_waits_for_trigger = payment.is_open() && payment.trigger == trigger;
     match purpose {
-        Purpose::Pay if is_waited_for => mark_unknown(cx, owner, payment, "every attempt to confirm it was given up"),
-        Purpose::Query if is_waited_for => {
-            owner.needs_attention(cx, &payment.id, "the trigger that was to query was given up").map(drop)
+        Purpose::Pay if payment_waits_for_trigger => {
+            mark_unknown(cx, owner, payment, "every attempt to confirm it was given up")
         }
-        Purpose::Query if payment.doubted && payment.trigger == trigger => schedule_query(cx, &mut payment).map(drop),
+        Purpose::Query if payment_waits_for_trigger => {
+            owner.request_review(cx, &payment.id, "the trigger that was to query was given up").map(drop)
+        }
+        Purpose::Query if payment.may_still_be_captured && payment.trigger == trigger => {
+            schedule_query(cx, &mut payment).map(drop)
+        }
         Purpose::Refund if payment.refund() == RefundState::Requested => refund_dead_lettered(cx, owner, payment),
         _ => Ok(()),
     }

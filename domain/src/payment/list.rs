@@ -35,7 +35,7 @@ pub fn list_possibly_unknown(
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
     let ranges = match sale {
-        Some(sale) => vec![keys::within_sale(keys::ORDER_UNKNOWN, namespace, sale)],
+        Some(sale) => vec![keys::first_field_range(keys::ORDER_UNKNOWN, namespace, sale)],
         None => [keys::ORDER_UNKNOWN, keys::GIFT_UNKNOWN, keys::ATTENTION]
             .map(|table| keys::namespace_range(table, namespace))
             .to_vec(),
@@ -44,15 +44,15 @@ pub fn list_possibly_unknown(
     let mut ids = BTreeSet::new();
     for (from, to) in ranges {
         rows.scan(&from, &to, &mut |key, _| {
-            let (first, order) = keys::pair_of(key);
-            let id = if order.is_empty() { first } else { subject::of_order(&first, &order) };
+            let (gift_or_sale, order) = keys::text_fields(key);
+            let id = if order.is_empty() { gift_or_sale } else { subject::of_order(&gift_or_sale, &order) };
             if id.as_str() > after && ids.insert(id) && ids.len() > max {
                 ids.pop_last();
             }
             ControlFlow::Continue(())
         })?;
     }
-    // A missing row must not shorten the list, which would end it.
-    let read = |id: String| Ok(get(rows, namespace, &id)?.unwrap_or(Payment { id, ..Payment::default() }));
-    ids.into_iter().map(read).collect()
+    // The caller takes a short page for the last one, so a missing payment is replaced by an empty one.
+    let read_payment = |id: String| Ok(get(rows, namespace, &id)?.unwrap_or(Payment { id, ..Payment::default() }));
+    ids.into_iter().map(read_payment).collect()
 }

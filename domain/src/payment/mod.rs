@@ -3,6 +3,15 @@
 //! A payment belongs to a record of a business (`Owner`), and shares its partition and its id. Executors call the
 //! provider, and the result arrives here as a command with the completion of their trigger. If that gives no result, an
 //! operator decides.
+//!
+//! ```text
+//! IN_PROGRESS --captured--> DONE
+//!     |    `----declined--> FAIL
+//!     `--no result--> UNKNOWN --queries, and at last an operator--> DONE or FAIL
+//! ```
+//!
+//! To *settle* a payment is to apply such a result. A payment that never reached the provider is *withdrawn*: deleted,
+//! as if it had not begun.
 
 mod archive;
 mod confirm;
@@ -20,13 +29,15 @@ pub(crate) use archive::{archive, is_settled};
 pub(crate) use confirm::stop_repeating;
 pub(crate) use dead_letters::dead_lettered;
 pub use list::{list, list_possibly_unknown};
-pub(crate) use owner::{Owner, Settled};
-pub use record::{Ask, PayWork, Payment, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET};
-pub(crate) use refund::{REFUND_TROUBLES, refund, refund_part, settle_refund};
+pub(crate) use owner::{Owner, PaymentAnswer};
+pub use record::{
+    PayWork, Payment, PaymentAuthorization, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET,
+};
+pub(crate) use refund::{REFUND_REVIEW_REASONS, refund, refund_part, settle_refund};
 pub use refund::{RefundOutcome, SettleRefund};
 pub use resolve::{NAME_CHARS_MAX, NOTE_CHARS_MAX, Resolve, ResolveRefund, RetryRefund};
 pub(crate) use resolve::{resolve, resolve_refund, retry_refund};
-pub use settle::{Outcome, Settle};
+pub use settle::{Outcome, SettlePayment};
 pub(crate) use settle::{mark_overdue, settle};
 
 use scheduler::domain::DomainError;
@@ -37,64 +48,70 @@ use crate::base::refusal::Refusal;
 use crate::base::{keys, stored, subject};
 
 /// Creates the payment of a gift or an order, and schedules its confirmation.
-pub(crate) fn begin(cx: &mut Context, subject: &str, ask: Ask, price_won: u64) -> Result<(), DomainError> {
-    let short = |text: &str, max: usize| (1..=max).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_graphic());
-    if !short(&ask.payment_key, 200) {
+pub(crate) fn begin(
+    cx: &mut Context,
+    subject: &str,
+    authorization: PaymentAuthorization,
+    price_won: u64,
+) -> Result<(), DomainError> {
+    let is_printable =
+        |text: &str, max: usize| (1..=max).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_graphic());
+    if !is_printable(&authorization.payment_key, 200) {
         return Err(Refusal::invalid("payment.payment_key", "1..200 printable ASCII characters").into());
     }
     // A provider accepts each order id once. So one payment cannot pay for two subjects, even in different partitions.
-    if ask.order_id != subject {
+    if authorization.order_id != subject {
         return Err(Refusal::invalid("payment.order_id", "the id of the gift").into());
     }
-    if !short(&ask.provider, 32) {
+    if !is_printable(&authorization.provider, 32) {
         return Err(Refusal::invalid("payment.provider", "1..32 printable ASCII characters").into());
     }
-    if ask.amount_won != price_won {
+    if authorization.amount_won != price_won {
         return Err(Refusal::invalid("payment.amount_won", format!("the price of the product, {price_won}")).into());
     }
     let mut payment = Payment {
         id: subject.to_owned(),
-        provider: ask.provider,
-        payment_key: ask.payment_key,
-        order_id: ask.order_id,
-        amount_won: ask.amount_won,
+        provider: authorization.provider,
+        payment_key: authorization.payment_key,
+        order_id: authorization.order_id,
+        amount_won: authorization.amount_won,
         state: PaymentState::InProgress.into(),
-        made: cx.generation().number(),
+        created_generation: cx.generation().number(),
         ..Payment::default()
     };
-    let work = work(cx.namespace(), &payment);
+    let work = pay_work(cx.namespace(), &payment);
     confirm::schedule(cx, &mut payment, &work)
 }
 
-fn work(namespace: &str, payment: &Payment) -> PayWork {
+fn pay_work(namespace: &str, payment: &Payment) -> PayWork {
     PayWork {
         payment: payment.id.clone(),
         provider: payment.provider.clone(),
         payment_key: payment.payment_key.clone(),
         order_id: payment.order_id.clone(),
         amount_won: payment.amount_won,
-        idempotency_key: format!("{namespace}/{}/{}/confirm", payment.id, payment.made),
+        idempotency_key: format!("{namespace}/{}/{}/confirm", payment.id, payment.created_generation),
     }
 }
 
 /// Returns the part of an idempotency key that all work on one payment shares, and no other payment has.
-pub(crate) fn identity(idempotency_key: &str) -> &str {
+pub(crate) fn idempotency_prefix(idempotency_key: &str) -> &str {
     idempotency_key.match_indices('/').nth(2).map_or(idempotency_key, |(end, _)| &idempotency_key[..end])
 }
 
 /// Returns the id under which a wallet stores the debit of this payment.
 pub fn debit_id(namespace: &str, payment: &Payment) -> String {
-    identity(&work(namespace, payment).idempotency_key).to_owned()
+    idempotency_prefix(&pay_work(namespace, payment).idempotency_key).to_owned()
 }
 
 pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
-    let found = cx.get("payment", &keys::payment(cx.namespace(), id))?;
-    Ok(found.ok_or_else(|| Refusal::not_found("payment"))?)
+    let payment = cx.get("payment", &keys::payment(cx.namespace(), id))?;
+    Ok(payment.ok_or_else(|| Refusal::not_found("payment"))?)
 }
 
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
     // Only a payment with queries has ever been UNKNOWN. Orders keep an index of their own.
-    if payment.queries > 0 && cx.has_level_0_3() && subject::order_of(&payment.id).is_none() {
+    if payment.queries > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
         let key = keys::gift_unknown(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
     }

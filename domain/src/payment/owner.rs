@@ -3,23 +3,23 @@
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::Request;
 
 use super::record::Payment;
 
 /// The answer to a payment command.
-pub(crate) struct Settled<R> {
+pub(crate) struct PaymentAnswer<R> {
     /// `None` if the payment had been withdrawn before.
     pub payment: Option<Payment>,
     /// The owner's record, if the command reached it.
     pub record: Option<R>,
 }
 
-impl<R> Settled<R> {
-    pub(super) fn new(payment: Payment, record: Option<R>) -> Settled<R> {
-        Settled { payment: Some(payment), record }
+impl<R> PaymentAnswer<R> {
+    pub(super) fn new(payment: Payment, record: Option<R>) -> PaymentAnswer<R> {
+        PaymentAnswer { payment: Some(payment), record }
     }
 }
 
@@ -30,12 +30,16 @@ pub(crate) trait Owner {
     type Record;
 
     /// Handles the capture of the full price. The provider accepts refunds until `refundable_until`; 0: without limit.
-    fn paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64)
-    -> Result<Self::Record, DomainError>;
+    fn handle_paid(
+        &self,
+        cx: &mut Context,
+        payment: &mut Payment,
+        refundable_until: u64,
+    ) -> Result<Self::Record, DomainError>;
 
     /// Handles a failed payment. If `captured` is true, the wrong amount was captured, or it came too late, and it is
     /// being refunded.
-    fn unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Self::Record, DomainError>;
+    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Self::Record, DomainError>;
 
     /// Returns the time at which an open payment began, or `None` if a capture now would only be refunded.
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError>;
@@ -49,15 +53,15 @@ pub(crate) trait Owner {
     fn withdraw(&self, cx: &mut Context, id: &str) -> Result<(), DomainError>;
 
     /// Handles a payment whose result has become unknown.
-    fn unknown(&self, _cx: &mut Context, _payment: &Payment) -> Result<(), DomainError> {
+    fn handle_unknown(&self, _cx: &mut Context, _payment: &Payment) -> Result<(), DomainError> {
         Ok(())
     }
 
     /// Handles a completed refund. The next partial refund may have begun already.
-    fn refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Self::Record, DomainError>;
+    fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Self::Record, DomainError>;
 
     /// Marks the record for manual review, because automatic handling cannot continue.
-    fn needs_attention(&self, cx: &mut Context, id: &str, why: &str) -> Result<Self::Record, DomainError>;
+    fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<Self::Record, DomainError>;
 
     /// Returns whether an operator must, or may, resolve the payment.
     fn needs_review(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
@@ -67,19 +71,19 @@ pub(crate) trait Owner {
     fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
 
     /// Returns the answer to an operator's request that was already applied.
-    fn decided_before(
+    fn duplicate_answer(
         &self,
         cx: &Context,
         id: &str,
         request: &Request,
-    ) -> Result<Option<Answered<Self::Record>>, DomainError>;
+    ) -> Result<Option<CommandOutcome<Self::Record>>, DomainError>;
 
     /// Records an operator's decision, and ends the manual review.
-    fn decided_by(
+    fn record_decision(
         &self,
         cx: &mut Context,
         id: &str,
         request: &Request,
-        what: &str,
+        description: &str,
     ) -> Result<Self::Record, DomainError>;
 }

@@ -9,7 +9,7 @@ use crate::ledger::Account;
 pub const WALLET: &str = "wallet";
 
 /// The start of the error with which Toss Payments rejects every partial refund of a payment.
-const PARTS_REJECTED: &str = "NOT_ALLOWED_PARTIAL_REFUND:";
+const PARTIAL_REFUND_REJECTED: &str = "NOT_ALLOWED_PARTIAL_REFUND:";
 
 /// The state of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -114,19 +114,19 @@ pub struct Payment {
     /// The number of queries for the result. At least 1 if the payment has ever been UNKNOWN.
     #[prost(uint32, tag = "13")]
     pub queries: u32,
-    /// The number of the command that created the payment.
+    /// The generation of the command that created the payment.
     #[prost(uint64, tag = "14")]
-    pub made: u64,
+    pub created_generation: u64,
     /// The trigger that confirms or queries the payment while its result is unknown.
     #[prost(string, tag = "15")]
     pub trigger: String,
     /// The reason for the refund, which the payer sees.
     #[prost(string, tag = "16")]
     pub refund_reason: String,
-    /// True if it has failed and the provider is still being queried: an operator declared it not captured, or a
-    /// repeated confirmation was declined. A capture that turns up is refunded.
+    /// True if the payment has failed, but the provider is still being queried. That happens after an operator declared
+    /// it not captured, or a repeated confirmation was declined. A capture that turns up is refunded.
     #[prost(bool, tag = "17")]
-    pub doubted: bool,
+    pub may_still_be_captured: bool,
     /// The number of the newest partial refund, from 1; 0: there was none, or a full refund has replaced it.
     #[prost(uint32, tag = "18")]
     pub part: u32,
@@ -156,7 +156,7 @@ pub struct Payment {
 impl Payment {
     /// Returns whether the payment is made from a wallet. Only those of orders can be.
     pub fn is_from_wallet(&self) -> bool {
-        self.provider == WALLET && subject::order_of(&self.id).is_some()
+        self.provider == WALLET && subject::parse_order(&self.id).is_some()
     }
 
     /// Returns whether the payer is owed a refund that is not complete.
@@ -177,7 +177,7 @@ impl Payment {
     /// Returns whether the provider is known to reject partial refunds. If the capture did not report that, the first
     /// rejection shows it.
     pub fn rejects_parts(&self) -> bool {
-        self.whole_refund_only || self.error.starts_with(PARTS_REJECTED)
+        self.whole_refund_only || self.error.starts_with(PARTIAL_REFUND_REJECTED)
     }
 
     /// Returns the reason why the provider would reject a further refund of `won`, if one is known.
@@ -207,18 +207,18 @@ impl Payment {
     }
 
     /// Returns the topic for the payment's triggers. Nodes handle wallet payments, and executors all others.
-    pub(super) fn topic(&self, of_executors: &'static str) -> &'static str {
-        if self.is_from_wallet() { triggers::REMOTE } else { of_executors }
+    pub(super) fn topic(&self, executor_topic: &'static str) -> &'static str {
+        if self.is_from_wallet() { triggers::REMOTE } else { executor_topic }
     }
 
     /// Returns the payer's account in the ledger.
-    pub(super) fn account(&self, at_provider: Account) -> Account {
-        if self.is_from_wallet() { Account::Wallet } else { at_provider }
+    pub(super) fn account(&self, provider_account: Account) -> Account {
+        if self.is_from_wallet() { Account::Wallet } else { provider_account }
     }
 
     /// Returns whether its current trigger has this purpose.
     pub(super) fn waits_for(&self, purpose: triggers::Purpose) -> bool {
-        triggers::parse(&self.trigger).is_some_and(|named| named.purpose == purpose)
+        triggers::parse(&self.trigger).is_some_and(|parsed_id| parsed_id.purpose == purpose)
     }
 
     /// Returns whether it waits for the result of its first confirmation. That includes one that is UNKNOWN only
@@ -236,7 +236,7 @@ impl Payment {
 
 /// A payment that the payer has authorized with the provider, and that is to be captured.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Ask {
+pub struct PaymentAuthorization {
     /// The name of the provider.
     #[prost(string, tag = "1")]
     pub provider: String,

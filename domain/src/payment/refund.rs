@@ -1,22 +1,23 @@
 //! Full and partial refunds.
+//!
+//! A *part* is one partial refund. The parts of a payment are numbered from 1, and 0 stands for a full refund.
 
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
-use scheduler::upgrade::LEVEL_0_4;
 
-use super::{Owner, Payment, RefundState, RefundWork, Settled, find, save};
-use crate::base::business::Answered;
+use super::{Owner, Payment, PaymentAnswer, RefundState, RefundWork, find, save};
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::text::cut;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::text::truncate;
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 
-const REJECTED: &str = "the provider refuses the refund";
-const GIVEN_UP: &str = "every attempt to give the money back was given up";
+const REJECTED_REASON: &str = "the provider refuses the refund";
+const DEAD_LETTER_REASON: &str = "every attempt to give the money back was given up";
 /// The reasons for which a refund needs manual review.
-pub(crate) const REFUND_TROUBLES: [&str; 2] = [REJECTED, GIVEN_UP];
+pub(crate) const REFUND_REVIEW_REASONS: [&str; 2] = [REJECTED_REASON, DEAD_LETTER_REASON];
 
 /// The provider's result for a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -49,7 +50,7 @@ pub struct SettleRefund {
 pub(crate) fn refund(cx: &mut Context, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
     let key = idempotency_key(cx, payment);
-    ask(cx, payment, key)
+    schedule_refund(cx, payment, key)
 }
 
 /// Requests a partial refund. The money must be in the account in transit already.
@@ -65,26 +66,28 @@ pub(crate) fn refund_part(cx: &mut Context, payment: &mut Payment, won: u64, rea
     if merge_parts(cx, payment) {
         return refund(cx, payment, reason);
     }
-    if payment.is_refunding() { save(cx, payment) } else { ask_next_part(cx, payment) }
+    if payment.is_refunding() { save(cx, payment) } else { schedule_next_part(cx, payment) }
 }
 
 /// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
 /// Some payments allow no other. If it returns true, the caller must request that refund.
 fn merge_parts(cx: &Context, payment: &mut Payment) -> bool {
-    let merges = cx.level() >= LEVEL_0_4 && payment.can_merge_refunds();
-    if merges {
-        (payment.part, payment.part_won, payment.next_part_won) = (0, 0, 0);
+    let can_merge = cx.has_level_4() && payment.can_merge_refunds();
+    if can_merge {
+        payment.part = 0;
+        payment.part_won = 0;
+        payment.next_part_won = 0;
         payment.whole_refund_only = payment.rejects_parts();
         payment.error.clear();
     }
-    merges
+    can_merge
 }
 
-fn ask_next_part(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
+fn schedule_next_part(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
     payment.part += 1;
     payment.part_won = std::mem::take(&mut payment.next_part_won);
     let key = idempotency_key(cx, payment);
-    ask(cx, payment, key)
+    schedule_refund(cx, payment, key)
 }
 
 /// Retries a failed refund. It needs a new idempotency key, because the provider would repeat its first answer for the
@@ -92,15 +95,15 @@ fn ask_next_part(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainEr
 pub(super) fn refund_again(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
     merge_parts(cx, payment);
     let key = format!("{}/{}", idempotency_key(cx, payment), cx.generation().number());
-    ask(cx, payment, key)
+    schedule_refund(cx, payment, key)
 }
 
 fn idempotency_key(cx: &Context, payment: &Payment) -> String {
-    let whole = format!("{}/{}/{}/refund", cx.namespace(), payment.id, payment.made);
-    if payment.part == 0 { whole } else { format!("{whole}-{}", payment.part) }
+    let full_refund_key = format!("{}/{}/{}/refund", cx.namespace(), payment.id, payment.created_generation);
+    if payment.part == 0 { full_refund_key } else { format!("{full_refund_key}-{}", payment.part) }
 }
 
-fn ask(cx: &mut Context, payment: &mut Payment, idempotency_key: String) -> Result<(), DomainError> {
+fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: String) -> Result<(), DomainError> {
     payment.refund = RefundState::Requested.into();
     // Executors that know only whole refunds must never get a partial one.
     let (topic, balance_won) = match payment.part {
@@ -118,38 +121,37 @@ fn ask(cx: &mut Context, payment: &mut Payment, idempotency_key: String) -> Resu
         idempotency_key,
     };
     save(cx, payment)?;
-    triggers::plan(
-        cx,
-        Planned {
-            subject: &payment.id,
-            purpose: Purpose::Refund,
-            topic: payment.topic(topic),
-            due: cx.now(),
-            local: None,
-            payload: work.encode_to_vec(),
-            class: Class::Normal,
-            // With pauses that grow to an hour, this covers a provider outage of three days.
-            retry: triggers::retry(80, 1_000, 3_600_000),
-        },
-    )?;
+    let plan = TriggerPlan {
+        subject: &payment.id,
+        purpose: Purpose::Refund,
+        topic: payment.topic(topic),
+        due: cx.now(),
+        local: None,
+        payload: work.encode_to_vec(),
+        class: Class::Normal,
+        // With pauses that grow to an hour, this covers a provider outage of three days.
+        retry: triggers::retry_policy(80, 1_000, 3_600_000),
+    };
+    triggers::schedule(cx, plan)?;
     Ok(())
 }
 
+/// Applies the provider's result for a refund. A report on a refund that is no longer open changes nothing.
 pub(crate) fn settle_refund<O: Owner>(
     cx: &mut Context,
     owner: &O,
     command: SettleRefund,
-) -> Result<Answered<Settled<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let mut payment = find(cx, &command.payment)?;
     if payment.part != 0 && !(1..=payment.part).contains(&command.part) {
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
     // A late report on a part says nothing about the full refund that has replaced it.
-    let is_current = command.part == payment.part || payment.part == 0 && cx.level() < LEVEL_0_4;
-    let waits = payment.is_refunding() && is_current;
-    let record = match (waits, command.outcome()) {
+    let is_current = command.part == payment.part || payment.part == 0 && !cx.has_level_4();
+    let awaits_result = payment.is_refunding() && is_current;
+    let record = match (awaits_result, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
-        (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
+        (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
         (true, RefundOutcome::Done) => {
             payment.refund = RefundState::Done.into();
             payment.refunded_at = cx.now().as_millis();
@@ -163,23 +165,23 @@ pub(crate) fn settle_refund<O: Owner>(
             payment.parts_won += payment.part_won;
             match payment.next_part_won {
                 0 => save(cx, &payment)?,
-                _ => ask_next_part(cx, &mut payment)?,
+                _ => schedule_next_part(cx, &mut payment)?,
             }
-            owner.refunded(cx, &payment)?
+            owner.handle_refunded(cx, &payment)?
         }
         (true, RefundOutcome::Refused) => {
             payment.refund = RefundState::Failed.into();
-            payment.error = cut(command.error, 256);
+            payment.error = truncate(command.error, 256);
             if merge_parts(cx, &mut payment) {
                 let key = idempotency_key(cx, &payment);
-                ask(cx, &mut payment, key)?;
-                return Ok(Answered::now(Settled::new(payment, None)));
+                schedule_refund(cx, &mut payment, key)?;
+                return Ok(CommandOutcome::applied(PaymentAnswer::new(payment, None)));
             }
             save(cx, &payment)?;
-            owner.needs_attention(cx, &payment.id, REJECTED)?
+            owner.request_review(cx, &payment.id, REJECTED_REASON)?
         }
     };
-    Ok(Answered::now(Settled::new(payment, Some(record))))
+    Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(record))))
 }
 
 /// Fails a refund whose trigger became a dead letter. It needs manual review, as after a rejection.
@@ -189,7 +191,7 @@ pub(super) fn refund_dead_lettered(
     mut payment: Payment,
 ) -> Result<(), DomainError> {
     payment.refund = RefundState::Failed.into();
-    GIVEN_UP.clone_into(&mut payment.error);
+    DEAD_LETTER_REASON.clone_into(&mut payment.error);
     save(cx, &payment)?;
-    owner.needs_attention(cx, &payment.id, &payment.error).map(drop)
+    owner.request_review(cx, &payment.id, &payment.error).map(drop)
 }

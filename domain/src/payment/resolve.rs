@@ -3,15 +3,14 @@
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::refund::refund_again;
 use super::settle::{QUERIES_MAX, schedule_query};
 use super::{
-    Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, Settled, find, save,
-    settle, settle_refund,
+    Outcome, Owner, Payment, PaymentAnswer, PaymentState, RefundOutcome, RefundState, SettlePayment, SettleRefund,
+    find, save, settle, settle_refund,
 };
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::refusal::Refusal;
@@ -78,17 +77,17 @@ pub(crate) fn resolve<O: Owner>(
     cx: &mut Context,
     owner: &O,
     command: Resolve,
-) -> Result<Answered<Settled<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let request = Request::new(RequestKind::ResolvePayment, &command.request, &command);
-    let Resolve { payment: id, captured, payment_key, captured_won, by, .. } = command;
+    let Resolve { payment: id, captured, payment_key, captured_won, by: operator, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(first) = owner.decided_before(cx, &id, &request)? {
-        return Ok(first.map(|record| Settled::new(payment, Some(record))));
+    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+        return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
     // While queries still run, what the operator saw a moment ago may be out of date.
-    let is_waiting = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
-    let is_stalled = cx.has_level_0_3() && payment.is_open() && owner.is_stalled(cx, &payment)?;
-    if !is_waiting && !is_stalled {
+    let needs_review = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
+    let is_stalled = cx.has_level_3() && payment.is_open() && owner.is_stalled(cx, &payment)?;
+    if !needs_review && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_review_needed("payment", payment.state().name(), wanted.name()).into());
     }
@@ -101,47 +100,51 @@ pub(crate) fn resolve<O: Owner>(
         check_not_wallet(&payment)?;
     }
     let was = if captured { "was captured" } else { "was not captured" };
-    let what = format!("{} says that the payment {was}", cx.truncate(by, NAME_CHARS_MAX));
-    owner.decided_by(cx, &id, &request, &what)?;
-    let said = match (captured, captured_won) {
-        (true, 0) => Settle { captured_won: payment.amount_won, ..of(&id, Outcome::Captured) },
-        (true, captured_won) => Settle { captured_won, ..of(&id, Outcome::Captured) },
-        (false, _) => Settle { error: "an operator found no capture".to_owned(), ..of(&id, Outcome::Declined) },
+    let description = format!("{} says that the payment {was}", cx.truncate(operator, NAME_CHARS_MAX));
+    owner.record_decision(cx, &id, &request, &description)?;
+    let result = match (captured, captured_won) {
+        (true, 0) => SettlePayment { captured_won: payment.amount_won, ..provider_result(&id, Outcome::Captured) },
+        (true, captured_won) => SettlePayment { captured_won, ..provider_result(&id, Outcome::Captured) },
+        (false, _) => SettlePayment {
+            error: "an operator found no capture".to_owned(),
+            ..provider_result(&id, Outcome::Declined)
+        },
     };
-    let mut reply = settle(cx, owner, said)?;
+    let mut reply = settle(cx, owner, result)?;
     // The provider may still report a capture, so keep querying.
     if let Some(payment) = &mut reply.answer.payment
         && !captured
-        && !payment.doubted
-        && cx.has_level_0_2()
+        && !payment.may_still_be_captured
+        && cx.has_level_2()
         && payment.queries < QUERIES_MAX
     {
-        payment.doubted = true;
+        payment.may_still_be_captured = true;
         schedule_query(cx, payment)?;
     }
     Ok(reply)
 }
 
-fn of(payment: &str, outcome: Outcome) -> Settle {
-    Settle { payment: payment.to_owned(), outcome: outcome.into(), ..Settle::default() }
+fn provider_result(payment: &str, outcome: Outcome) -> SettlePayment {
+    SettlePayment { payment: payment.to_owned(), outcome: outcome.into(), ..SettlePayment::default() }
 }
 
 pub(crate) fn resolve_refund<O: Owner>(
     cx: &mut Context,
     owner: &O,
     command: ResolveRefund,
-) -> Result<Answered<Settled<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let request = Request::new(RequestKind::ResolveRefund, &command.request, &command);
-    let ResolveRefund { payment: id, note, by, .. } = command;
+    let ResolveRefund { payment: id, note, by: operator, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(first) = owner.decided_before(cx, &id, &request)? {
-        return Ok(first.map(|record| Settled::new(payment, Some(record))));
+    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+        return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
-    must_have_failed(&payment, RefundState::Done)?;
+    check_refund_failed(&payment, RefundState::Done)?;
     check_not_wallet(&payment)?;
-    let (by, note) = (cx.truncate(by, NAME_CHARS_MAX), cx.truncate(note, NOTE_CHARS_MAX));
-    owner.decided_by(cx, &id, &request, &format!("{by}{REFUNDED_MANUALLY}{note}"))?;
-    if cx.level() >= LEVEL_0_4 {
+    let operator = cx.truncate(operator, NAME_CHARS_MAX);
+    let note = cx.truncate(note, NOTE_CHARS_MAX);
+    owner.record_decision(cx, &id, &request, &format!("{operator}{REFUNDED_MANUALLY}{note}"))?;
+    if cx.has_level_4() {
         payment.refunded_manually = true;
         save(cx, &payment)?;
     }
@@ -156,25 +159,25 @@ pub(crate) fn retry_refund<O: Owner>(
     cx: &mut Context,
     owner: &O,
     command: RetryRefund,
-) -> Result<Answered<Settled<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let request = Request::new(RequestKind::RetryRefund, &command.request, &command);
-    let RetryRefund { payment: id, by, .. } = command;
+    let RetryRefund { payment: id, by: operator, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(first) = owner.decided_before(cx, &id, &request)? {
-        return Ok(first.map(|record| Settled::new(payment, Some(record))));
+    if let Some(original) = owner.duplicate_answer(cx, &id, &request)? {
+        return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
-    must_have_failed(&payment, RefundState::Requested)?;
-    let what = format!("{} has the provider asked for the money again", cx.truncate(by, NAME_CHARS_MAX));
-    let record = owner.decided_by(cx, &id, &request, &what)?;
+    check_refund_failed(&payment, RefundState::Requested)?;
+    let description = format!("{} has the provider asked for the money again", cx.truncate(operator, NAME_CHARS_MAX));
+    let record = owner.record_decision(cx, &id, &request, &description)?;
     refund_again(cx, &mut payment)?;
-    Ok(Answered::now(Settled::new(payment, Some(record))))
+    Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(record))))
 }
 
 /// Rejects a refund that has not failed. One in flight could be paid twice, and a completed one needs no action.
-fn must_have_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusal> {
+fn check_refund_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusal> {
     match payment.refund() {
         RefundState::Failed => Ok(()),
-        found => Err(Refusal::no_review_needed("refund", found.name(), wanted.name())),
+        state => Err(Refusal::no_review_needed("refund", state.name(), wanted.name())),
     }
 }
 

@@ -4,14 +4,13 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_0_4;
 
-use super::{Owner, Payment, PaymentState, Settled, confirm, find, refund, save, work};
-use crate::base::business::Answered;
+use super::{Owner, Payment, PaymentAnswer, PaymentState, confirm, find, pay_work, refund, save};
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::text::cut;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::text::truncate;
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 
 /// The number of queries before a payment needs manual review. With pauses that grow to an hour, they take about a day.
@@ -36,7 +35,7 @@ pub enum Outcome {
 
 /// Reports the provider's result for a payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Settle {
+pub struct SettlePayment {
     #[prost(string, tag = "1")]
     pub payment: String,
     #[prost(enumeration = "Outcome", tag = "2")]
@@ -61,74 +60,76 @@ pub struct Settle {
     pub awaits_capture: bool,
 }
 
-impl Settle {
+impl SettlePayment {
     /// The field number in [`Command`](crate::Command).
     pub(crate) const NUMBER: u32 = 3;
 }
 
+/// Applies a provider's result, and passes it on to the owner. A payment is *open* until it is DONE or FAIL.
 pub(crate) fn settle<O: Owner>(
     cx: &mut Context,
     owner: &O,
-    command: Settle,
-) -> Result<Answered<Settled<O::Record>>, DomainError> {
+    command: SettlePayment,
+) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
     let mut payment = match find(cx, &command.payment) {
         // The payment was withdrawn, so this report is a duplicate. A capture is still an error, because money has
         // moved.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
-            return Ok(Answered::again(Settled { payment: None, record: None }));
+            return Ok(CommandOutcome::replayed(PaymentAnswer { payment: None, record: None }));
         }
-        found => found?,
+        result => result?,
     };
     let outcome = match command.outcome() {
         Outcome::NotReached if payment.is_confirming() && !owner.may_withdraw(cx, &payment.id)? => Outcome::Declined,
         outcome => outcome,
     };
-    let open = payment.is_open();
+    let is_open = payment.is_open();
     if outcome == Outcome::Captured && !(1..=super::WON_MAX).contains(&command.captured_won) {
         return Err(Refusal::invalid("captured_won", "1..100,000,000").into());
     }
-    if open {
-        payment.error = cut(command.error, 256);
+    if is_open {
+        payment.error = truncate(command.error, 256);
     }
-    if open && matches!(outcome, Outcome::Captured | Outcome::Declined) {
+    if is_open && matches!(outcome, Outcome::Captured | Outcome::Declined) {
         // The result is final, so no query is needed.
-        let trigger = std::mem::take(&mut payment.trigger);
-        triggers::drop_quietly(cx, &trigger)?;
+        triggers::cancel_and_clear(cx, &mut payment.trigger)?;
     }
-    let record = match (open, outcome) {
+    let record = match (is_open, outcome) {
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
-            capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
+            record_capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
-            if cx.level() >= LEVEL_0_4 {
+            if cx.has_level_4() {
                 payment.whole_refund_only = command.whole_refund_only;
                 payment.refundable_until = command.refundable_until;
             }
             save(cx, &payment)?;
-            let until = if cx.has_level_0_2() { command.refundable_until } else { 0 };
-            Some(owner.paid(cx, &mut payment, until)?)
+            let refundable_until = if cx.has_level_2() { command.refundable_until } else { 0 };
+            Some(owner.handle_paid(cx, &mut payment, refundable_until)?)
         }
-        // Refund a capture of the wrong amount, or (below) one that comes after the payment has failed.
+        // Refund a capture of the wrong amount.
         (true, Outcome::Captured) => {
-            capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
-            let (captured, asked) = (payment.captured_won, payment.amount_won);
-            payment.error = format!("{captured} won were captured, {asked} were asked for");
+            record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
+            let captured = payment.captured_won;
+            let requested = payment.amount_won;
+            payment.error = format!("{captured} won were captured, {requested} were asked for");
             payment.state = PaymentState::Fail.into();
             refund(cx, &mut payment, "the amount was not the price")?;
-            Some(owner.unpaid(cx, &payment, true)?)
+            Some(owner.handle_unpaid(cx, &payment, true)?)
         }
+        // Refund a capture that comes after the payment has failed.
         (false, Outcome::Captured) if payment.state() == PaymentState::Fail && payment.captured_won == 0 => {
-            capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
-            payment.doubted = false;
+            record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
+            payment.may_still_be_captured = false;
             refund(cx, &mut payment, "captured after it had failed")?;
-            Some(owner.unpaid(cx, &payment, true)?)
+            Some(owner.handle_unpaid(cx, &payment, true)?)
         }
         (true, Outcome::Declined) => {
             payment.state = PaymentState::Fail.into();
             save(cx, &payment)?;
-            let record = owner.unpaid(cx, &payment, false)?;
+            let record = owner.handle_unpaid(cx, &payment, false)?;
             // An earlier confirmation may still be in flight. If it captures the money, that is refunded.
             if payment.is_confirmed_again {
-                payment.doubted = true;
+                payment.may_still_be_captured = true;
                 schedule_query(cx, &mut payment)?;
             }
             Some(record)
@@ -144,13 +145,13 @@ pub(crate) fn settle<O: Owner>(
         }
         (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, owner, &mut payment)?,
         (_, Outcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
-        (false, Outcome::NotReached | Outcome::Unknown) if payment.doubted => {
+        (false, Outcome::NotReached | Outcome::Unknown) if payment.may_still_be_captured => {
             schedule_query(cx, &mut payment)?;
             None
         }
-        (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
+        (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
     };
-    Ok(Answered::now(Settled::new(payment, record)))
+    Ok(CommandOutcome::applied(PaymentAnswer::new(payment, record)))
 }
 
 /// Makes a payment UNKNOWN after its executor disappeared, possibly after calling the provider.
@@ -167,17 +168,23 @@ pub(super) fn mark_unknown(
 /// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
 /// overtook the confirmation could fail a payment that is about to succeed.
 pub(crate) fn mark_overdue(cx: &mut Context, owner: &impl Owner, mut payment: Payment) -> Result<(), DomainError> {
-    owner.unknown(cx, &payment)?;
+    owner.handle_unknown(cx, &payment)?;
     payment.state = PaymentState::Unknown.into();
     payment.queries = 1;
     payment.error = "no executor reported a result in time".to_owned();
     save(cx, &payment)
 }
 
-fn capture(cx: &mut Context, payment: &mut Payment, won: u64, method: String, to: Account) -> Result<(), DomainError> {
+fn record_capture(
+    cx: &mut Context,
+    payment: &mut Payment,
+    won: u64,
+    method: String,
+    to: Account,
+) -> Result<(), DomainError> {
     payment.captured_won = won;
     payment.captured_at = cx.now().as_millis();
-    payment.method = cut(method, 64);
+    payment.method = truncate(method, 64);
     ledger::post(cx, &payment.id, payment.account(Account::Payer), to, won)
 }
 
@@ -189,12 +196,12 @@ fn query_or_escalate<O: Owner>(
     payment: &mut Payment,
 ) -> Result<Option<O::Record>, DomainError> {
     if payment.state() != PaymentState::Unknown {
-        owner.unknown(cx, payment)?;
+        owner.handle_unknown(cx, payment)?;
     }
     payment.state = PaymentState::Unknown.into();
     match schedule_query(cx, payment)? {
         true => Ok(None),
-        false => owner.needs_attention(cx, &payment.id, "the payment's fate is unknown").map(Some),
+        false => owner.request_review(cx, &payment.id, "the payment's fate is unknown").map(Some),
     }
 }
 
@@ -203,27 +210,24 @@ pub(super) fn schedule_query(cx: &mut Context, payment: &mut Payment) -> Result<
     let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.queries.min(10)).min(3_600));
     payment.queries = payment.queries.saturating_add(1);
     // Cancel the previous query, so that a duplicate report does not start a second chain of queries.
-    let before = std::mem::take(&mut payment.trigger);
-    triggers::drop_quietly(cx, &before)?;
+    triggers::cancel_and_clear(cx, &mut payment.trigger)?;
     save(cx, payment)?;
     if payment.queries > QUERIES_MAX {
         return Ok(false);
     }
-    let payload = work(cx.namespace(), payment).encode_to_vec();
+    let payload = pay_work(cx.namespace(), payment).encode_to_vec();
     let due = cx.now().after(pause);
-    payment.trigger = triggers::plan(
-        cx,
-        Planned {
-            subject: &payment.id,
-            purpose: Purpose::Query,
-            topic: payment.topic(triggers::PAYMENT_QUERY),
-            due,
-            local: None,
-            payload,
-            class: Class::Normal,
-            retry: triggers::retry(20, 1_000, 600_000),
-        },
-    )?;
+    let plan = TriggerPlan {
+        subject: &payment.id,
+        purpose: Purpose::Query,
+        topic: payment.topic(triggers::PAYMENT_QUERY),
+        due,
+        local: None,
+        payload,
+        class: Class::Normal,
+        retry: triggers::retry_policy(20, 1_000, 600_000),
+    };
+    payment.trigger = triggers::schedule(cx, plan)?;
     save(cx, payment)?;
     Ok(true)
 }

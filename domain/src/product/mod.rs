@@ -5,7 +5,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::{event, keys, stored};
+use crate::base::{event, keys, stored, text};
 use crate::payment;
 
 /// The maximum length of a name, in characters.
@@ -13,7 +13,7 @@ pub const NAME_CHARS_MAX: usize = 100;
 /// The maximum length of a brand, in characters.
 pub const BRAND_CHARS_MAX: usize = 60;
 
-/// The longest validity of a gifticon: ten years. Together with the rest of the day of sending, it fits within
+/// The longest validity of a gift's code: ten years. Together with the rest of the day of sending, it fits within
 /// [`scheduler::machine::HORIZON`].
 pub const VALID_DAYS_MAX: u32 = 3_650;
 
@@ -44,7 +44,7 @@ pub struct Product {
     pub brand: String,
     #[prost(uint64, tag = "5")]
     pub price_won: u64,
-    /// The number of days that a gifticon is valid, not counting the day of sending.
+    /// The number of days that a gift's code is valid, not counting the day of sending.
     #[prost(uint32, tag = "6")]
     pub valid_days: u32,
     /// The address of a picture, or empty.
@@ -78,27 +78,27 @@ pub struct PutProduct {
 }
 
 pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, DomainError> {
-    let mut product = of_command(cx, command.product)?;
+    let mut product = from_command(cx, command.product)?;
     let key = keys::product(cx.namespace(), &product.id);
     let before: Option<Product> = cx.get("product", &key)?;
-    let found = before.as_ref().map_or(0, |before| before.version);
-    product.version = found;
+    let stored_version = before.as_ref().map_or(0, |before| before.version);
+    product.version = stored_version;
     if before.as_ref() == Some(&product) {
         // Nothing changes, so this may be a duplicate request.
         return Ok(product);
     }
-    if command.expected_version != 0 && command.expected_version != found {
-        return Err(Refusal::version(found).into());
+    if command.expected_version != 0 && command.expected_version != stored_version {
+        return Err(Refusal::version(stored_version).into());
     }
-    product.version = found + 1;
+    product.version = stored_version + 1;
     cx.put(&key, &product)?;
     Ok(product)
 }
 
 /// Validates the product in a command, and returns it as the feature level in force stores it.
-pub(crate) fn of_command(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
+pub(crate) fn from_command(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
     let mut product = product.ok_or_else(|| Refusal::invalid("product", "present"))?;
-    if !cx.has_level_0_3() {
+    if !cx.has_level_3() {
         // Older replicas do not know the field. The server never proposes it at this level.
         product.topic.clear();
     }
@@ -108,35 +108,35 @@ pub(crate) fn of_command(cx: &Context, product: Option<Product>) -> Result<Produ
 
 /// Validates a product.
 pub fn check(product: &Product) -> Result<(), Refusal> {
-    let require = |holds: bool, field: &str, expected: &str| match holds {
+    let require = |is_valid: bool, field: &str, expected: &str| match is_valid {
         true => Ok(()),
         false => Err(Refusal::invalid(format!("product.{field}"), expected)),
     };
-    let id = product.id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    require(id && (1..=64).contains(&product.id.len()), "id", "1..64 characters of [A-Za-z0-9._-]")?;
+    let has_valid_id_chars = product.id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    require(has_valid_id_chars && (1..=64).contains(&product.id.len()), "id", "1..64 characters of [A-Za-z0-9._-]")?;
     require(
-        !product.name.is_empty() && crate::base::text::fits(&product.name, NAME_CHARS_MAX),
+        !product.name.is_empty() && text::fits_code_point_limit(&product.name, NAME_CHARS_MAX),
         "name",
         "1..100 characters",
     )?;
     require(
-        !product.brand.is_empty() && crate::base::text::fits(&product.brand, BRAND_CHARS_MAX),
+        !product.brand.is_empty() && text::fits_code_point_limit(&product.brand, BRAND_CHARS_MAX),
         "brand",
         "1..60 characters",
     )?;
     require((1..=payment::WON_MAX).contains(&product.price_won), "price_won", "1..100,000,000")?;
     require((1..=VALID_DAYS_MAX).contains(&product.valid_days), "valid_days", "1..3,650")?;
-    let web = product.image_url.is_empty() || product.image_url.starts_with("https://");
+    let is_https_or_empty = product.image_url.is_empty() || product.image_url.starts_with("https://");
     require(
-        web && product.image_url.len() <= 2_048,
+        is_https_or_empty && product.image_url.len() <= 2_048,
         "image_url",
         "an https:// address of at most 2,048 bytes, or none",
     )?;
     require(CodeForm::try_from(product.code_form).is_ok(), "code_form", "BASE32 or DIGITS")?;
-    let falling = product.remind_days.is_sorted_by(|far, near| far > near);
-    let within = product.remind_days.iter().all(|days| (1..product.valid_days).contains(days));
+    let is_descending = product.remind_days.is_sorted_by(|far, near| far > near);
+    let is_within_validity = product.remind_days.iter().all(|days| (1..product.valid_days).contains(days));
     require(
-        product.remind_days.len() <= 8 && falling && within,
+        product.remind_days.len() <= 8 && is_descending && is_within_validity,
         "remind_days",
         "at most 8 numbers of days, falling, each 1 or more and less than valid_days",
     )?;

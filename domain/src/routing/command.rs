@@ -33,7 +33,7 @@ pub enum Kind {
     Reserve(gift::Reserve),
     /// Reports the provider's result for a payment.
     #[prost(message, tag = "3")]
-    SettlePayment(payment::Settle),
+    SettlePayment(payment::SettlePayment),
     /// Reports the provider's result for a refund.
     #[prost(message, tag = "4")]
     SettleRefund(payment::SettleRefund),
@@ -75,7 +75,7 @@ pub enum Kind {
     Expire(gift::Expire),
     /// Reports the result of a notification.
     #[prost(message, tag = "18")]
-    Told(notification::Told),
+    Told(notification::NotificationReport),
     /// Creates a shop or changes its name.
     #[prost(message, tag = "19")]
     PutShop(shop::PutShop),
@@ -87,13 +87,13 @@ pub enum Kind {
     RevokeTerminal(shop::RevokeTerminal),
     /// Counts an attempt against a terminal.
     #[prost(message, tag = "22")]
-    Count(shop::Count),
+    Count(shop::CountAttempt),
     /// Removes a counted attempt that was not a failure.
     #[prost(message, tag = "23")]
-    Forget(shop::Forget),
+    Forget(shop::ForgetAttempt),
     /// Removes all counted attempts of a terminal.
     #[prost(message, tag = "24")]
-    Unlock(shop::Unlock),
+    Unlock(shop::UnlockTerminal),
     /// Records an operator's decision about a payment.
     #[prost(message, tag = "25")]
     ResolvePayment(payment::Resolve),
@@ -105,42 +105,45 @@ pub enum Kind {
     RetryRefund(payment::RetryRefund),
     /// A command of a [`Business`](crate::Business).
     #[prost(message, tag = "28")]
-    Own(business::Own),
+    Own(business::BusinessCommand),
 }
 
 /// Applies a payment command with the business that owns the payment.
 macro_rules! with_owner {
     ($apply:path, $cx:ident, $command:ident) => {
-        match subject::order_of(&$command.payment) {
-            Some(_) => $apply($cx, &sale::Orders, $command)?.into(),
-            None => $apply($cx, &gift::Gifts, $command)?.into(),
+        match subject::parse_order(&$command.payment) {
+            Some(_) => $apply($cx, &sale::OrderPaymentOwner, $command)?.into(),
+            None => $apply($cx, &gift::GiftPaymentOwner, $command)?.into(),
         }
     };
 }
 
 /// Applies the length limits of the first release, which counts code points. While its nodes may apply the log, every
 /// node must reject the same commands as they do.
-fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
-    let fits = |field: &str, text: &str, max: usize| match text.chars().count() <= max {
+fn check_level_1_lengths(kind: &Kind) -> Result<(), Refusal> {
+    let check_length = |field: &str, text: &str, max: usize| match text.chars().count() <= max {
         true => Ok(()),
         false => Err(Refusal::invalid(field, format!("at most {max} characters"))),
     };
-    let name = |field, party: &Option<gift::Party>| party.iter().try_for_each(|party| fits(field, &party.name, 60));
-    let product = |product: &Option<product::Product>| {
-        product
-            .iter()
-            .try_for_each(|one| fits("product.name", &one.name, 100).and(fits("product.brand", &one.brand, 60)))
+    let check_name =
+        |field, party: &Option<gift::Party>| party.iter().try_for_each(|party| check_length(field, &party.name, 60));
+    let check_product = |product: &Option<product::Product>| {
+        product.iter().try_for_each(|product| {
+            check_length("product.name", &product.name, 100).and(check_length("product.brand", &product.brand, 60))
+        })
     };
     match kind {
         Kind::Reserve(command) => {
-            name("sender.name", &command.sender)?;
-            name("recipient.name", &command.recipient)?;
-            fits("message", &command.message, 500).and(product(&command.product))
+            check_name("sender.name", &command.sender)?;
+            check_name("recipient.name", &command.recipient)?;
+            check_length("message", &command.message, 500).and(check_product(&command.product))
         }
-        Kind::Edit(command) => name("recipient.name", &command.recipient).and(fits("message", command.message(), 500)),
-        Kind::Transfer(command) => name("to.name", &command.to),
-        Kind::PutProduct(command) => product(&command.product),
-        Kind::PutShop(command) => fits("shop.name", &command.name, 60),
+        Kind::Edit(command) => {
+            check_name("recipient.name", &command.recipient).and(check_length("message", command.message(), 500))
+        }
+        Kind::Transfer(command) => check_name("to.name", &command.to),
+        Kind::PutProduct(command) => check_product(&command.product),
+        Kind::PutShop(command) => check_length("shop.name", &command.name, 60),
         _ => Ok(()),
     }
 }
@@ -148,12 +151,13 @@ fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
 /// Applies a command. Its stack frame is large, so callers must not inline it.
 #[inline(never)]
 pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> {
-    if !cx.has_level_0_2() {
-        check_first_lengths(&kind)?;
+    if !cx.has_level_2() {
+        check_level_1_lengths(&kind)?;
     }
     // Only the executor that sends the link and the holder of the gift may see its secrets.
     let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
-    let (log_index, time) = (cx.index(), cx.now().as_millis());
+    let log_index = cx.index();
+    let time = cx.now().as_millis();
     let mut reply = match kind {
         Kind::PutProduct(command) => Reply { product: Some(product::put(cx, command)?), ..Reply::default() },
         Kind::Reserve(command) => gift::reserve(cx, command)?.into(),
@@ -163,7 +167,7 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
         Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
         Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
         Kind::Sent(command) if gift::prepared::record_sent(cx, &command)? => Reply::default(),
-        Kind::Sent(command) => gift::sent(cx, command)?.into(),
+        Kind::Sent(command) => gift::record_sent(cx, command)?.into(),
         Kind::SendLater(command) => gift::send_later(cx, command)?.into(),
         Kind::SendUnknown(command) => gift::send_unknown(cx, command)?.into(),
         Kind::ResolveSend(command) => gift::resolve_send(cx, command)?.into(),
@@ -172,12 +176,12 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
         Kind::Redeem(command) => gift::redeem(cx, command)?.into(),
         Kind::Remind(command) => gift::remind(cx, &command)?.into(),
         Kind::Expire(command) => gift::expire(cx, &command)?.into(),
-        Kind::Told(command) => gift::told(cx, command)?.into(),
+        Kind::Told(command) => gift::apply_notification_result(cx, command)?.into(),
         Kind::PutShop(command) => Reply { shop: Some(shop::put(cx, command)?), ..Reply::default() },
-        Kind::AddTerminal(command) => shop::add(cx, command)?.into(),
-        Kind::RevokeTerminal(command) => shop::revoke(cx, command)?.into(),
-        Kind::Count(command) => shop::count(cx, command)?.into(),
-        Kind::Forget(command) => shop::forget(cx, command)?.into(),
+        Kind::AddTerminal(command) => shop::add_terminal(cx, command)?.into(),
+        Kind::RevokeTerminal(command) => shop::revoke_terminal(cx, command)?.into(),
+        Kind::Count(command) => shop::count_attempt(cx, command)?.into(),
+        Kind::Forget(command) => shop::forget_attempt(cx, command)?.into(),
         Kind::Unlock(command) => shop::unlock(cx, command)?.into(),
         Kind::ResolvePayment(command) => with_owner!(payment::resolve, cx, command),
         Kind::ResolveRefund(command) => with_owner!(payment::resolve_refund, cx, command),
@@ -185,10 +189,11 @@ pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> 
         Kind::Own(command) => registry::apply(cx, command)?.map(|own| Reply { own, ..Reply::default() }).into(),
     };
     if reply.log_index == 0 {
-        (reply.log_index, reply.time) = (log_index, time);
+        reply.log_index = log_index;
+        reply.time = time;
     }
     if let Some(gift) = reply.gift.as_mut().filter(|_| !shows_secrets) {
-        gift.draw = None;
+        gift.secrets = None;
         gift.requests.clear();
     }
     Ok(reply)
@@ -207,10 +212,14 @@ mod tests {
         let remind = gift::Remind { gift: "g".into(), number: 3 };
         let expire = gift::Expire { gift: "g".into() };
         let logged = |kind| Command { kind: Some(kind) }.encode_to_vec();
-        assert_eq!(stored::command(gift::Remind::NUMBER, &remind), logged(Kind::Remind(remind)));
-        assert_eq!(stored::command(gift::Expire::NUMBER, &expire), logged(Kind::Expire(expire)));
-        let (settle, own) = (payment::Settle::default(), business::Own { business: 1, command: "c".into() });
-        assert_eq!(stored::command(payment::Settle::NUMBER, &settle), logged(Kind::SettlePayment(settle)));
+        assert_eq!(stored::encode_command(gift::Remind::NUMBER, &remind), logged(Kind::Remind(remind)));
+        assert_eq!(stored::encode_command(gift::Expire::NUMBER, &expire), logged(Kind::Expire(expire)));
+        let settle = payment::SettlePayment::default();
+        let own = business::BusinessCommand { business: 1, command: "c".into() };
+        assert_eq!(
+            stored::encode_command(payment::SettlePayment::NUMBER, &settle),
+            logged(Kind::SettlePayment(settle))
+        );
         assert_eq!(own.to_log_command(), logged(Kind::Own(own)));
     }
 }

@@ -7,33 +7,33 @@ use crate::base::{keys, subject};
 use crate::routing::command::Kind;
 use crate::routing::registry;
 
-/// Passes each key to `call`.
-pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
+/// Passes each key to `prefetch_key`.
+pub(crate) fn list_keys(kind: &Kind, namespace: &str, mut prefetch_key: impl FnMut(Vec<u8>)) {
     match kind {
         Kind::Reserve(command) => {
-            call(keys::gift(namespace, &command.gift));
-            call(keys::archived_payment(namespace, &command.gift));
+            prefetch_key(keys::gift(namespace, &command.gift));
+            prefetch_key(keys::archived_payment(namespace, &command.gift));
         }
         Kind::SettlePayment(command) => {
-            call(keys::payment(namespace, &command.payment));
-            if let Some((sale, order)) = subject::order_of(&command.payment) {
-                return call(keys::order(namespace, sale, order));
+            prefetch_key(keys::payment(namespace, &command.payment));
+            if let Some((sale, order)) = subject::parse_order(&command.payment) {
+                return prefetch_key(keys::order(namespace, sale, order));
             }
-            call(keys::gift(namespace, &command.payment));
-            call(keys::notifications(namespace, &command.payment));
+            prefetch_key(keys::gift(namespace, &command.payment));
+            prefetch_key(keys::notifications(namespace, &command.payment));
         }
         Kind::BeginSend(command) => {
-            call(keys::gift(namespace, &command.gift));
-            call(keys::prepared(namespace, &command.gift));
-            if let Some((link, code)) = command.draw.as_ref().and_then(|draw| draw.whole()) {
-                call(keys::link(namespace, &link.hash));
-                call(keys::code(namespace, &code.hash));
+            prefetch_key(keys::gift(namespace, &command.gift));
+            prefetch_key(keys::prepared(namespace, &command.gift));
+            if let Some((link, code)) = command.secrets.as_ref().and_then(|secrets| secrets.link_and_code()) {
+                prefetch_key(keys::link(namespace, &link.hash));
+                prefetch_key(keys::code(namespace, &code.hash));
             }
         }
         // The gifts of a burst are prepared, and then this is the only row that the report reads.
-        Kind::Sent(command) => call(keys::prepared(namespace, &command.gift)),
-        Kind::Told(command) => call(keys::notifications(namespace, &command.gift)),
-        Kind::Own(command) => registry::reads(command, namespace, &mut call),
+        Kind::Sent(command) => prefetch_key(keys::prepared(namespace, &command.gift)),
+        Kind::Told(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
+        Kind::Own(command) => registry::reads(command, namespace, &mut prefetch_key),
         _ => {}
     }
 }

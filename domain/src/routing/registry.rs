@@ -4,23 +4,23 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
-use crate::base::business::{Answered, Business, Own};
+use crate::base::business::{Business, BusinessCommand, CommandOutcome};
 use crate::base::context::Context;
 use crate::{audit, calendar, debounce, gift, recovery, sale, series, shifts, users, wallet};
 
 /// Defines `apply` and `reads`, which dispatch a command by the number of its business.
 macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
-        pub(crate) fn apply(cx: &mut Context, own: Own) -> Result<Answered<Bytes>, DomainError> {
-            match own.business {
-                $(<$business>::NUMBER => apply_to::<$business>(cx, own.command),)+
+        pub(crate) fn apply(cx: &mut Context, envelope: BusinessCommand) -> Result<CommandOutcome<Bytes>, DomainError> {
+            match envelope.business {
+                $(<$business>::NUMBER => apply_to::<$business>(cx, envelope.command),)+
                 number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
             }
         }
 
-        pub(crate) fn reads(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-            match own.business {
-                $(<$business>::NUMBER => reads_of::<$business>(own, namespace, call),)+
+        pub(crate) fn reads(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+            match envelope.business {
+                $(<$business>::NUMBER => reads_of::<$business>(envelope, namespace, prefetch_key),)+
                 _ => {}
             }
         }
@@ -40,7 +40,7 @@ businesses!(
     series::Recurring,
     calendar::Calendars,
     gift::Privacy,
-    gift::Moves,
+    gift::ZoneMoves,
     gift::Backfill,
     gift::Cleanup,
     gift::prepared::Preparation,
@@ -49,24 +49,25 @@ businesses!(
     shifts::Shifts
 );
 
-fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<Answered<Bytes>, DomainError> {
+fn apply_to<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutcome<Bytes>, DomainError> {
     if cx.level() < B::LEVEL {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     let command = B::Command::decode(command).map_err(|error| {
         DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
     })?;
-    let mut answered = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
-    if answered.log_index == 0 {
-        (answered.log_index, answered.time) = (cx.index(), cx.now().as_millis());
+    let mut outcome = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
+    if outcome.log_index == 0 {
+        outcome.log_index = cx.index();
+        outcome.time = cx.now().as_millis();
     }
-    Ok(answered)
+    Ok(outcome)
 }
 
-fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+fn reads_of<B: Business>(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
     // Apply reports a command that cannot be decoded.
-    if let Ok(command) = B::Command::decode(own.command.clone()) {
-        B::reads(&command, namespace, call);
+    if let Ok(command) = B::Command::decode(envelope.command.clone()) {
+        B::reads(&command, namespace, prefetch_key);
     }
 }
 

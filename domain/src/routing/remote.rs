@@ -7,9 +7,9 @@
 
 use prost::Message;
 
-use crate::base::business::Own;
+use crate::base::business::BusinessCommand;
 use crate::base::triggers::{self, Purpose};
-use crate::payment::{self, Outcome, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
+use crate::payment::{self, Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use crate::routing::command::Kind;
 use crate::routing::reply::Reply;
 use crate::wallet::{self, Wallets};
@@ -21,20 +21,33 @@ pub struct Step(wallet::Command);
 impl Step {
     /// Returns the step that a trigger stands for, if any.
     pub fn of(trigger: &str, payload: &[u8]) -> Option<Step> {
-        let (kind, user, key, part, reference, won) = match triggers::parse(trigger)?.purpose {
+        let command = match triggers::parse(trigger)?.purpose {
             // A query repeats the debit, which is idempotent.
             Purpose::Pay | Purpose::Query => {
                 let work = PayWork::decode(payload).ok()?;
-                (wallet::Kind::Debit, work.payment_key, work.idempotency_key, 0, work.payment, work.amount_won)
+                wallet::Command {
+                    kind: wallet::Kind::Debit.into(),
+                    user: work.payment_key,
+                    id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
+                    part: 0,
+                    reference: work.payment,
+                    won: work.amount_won,
+                }
             }
             Purpose::Refund => {
                 let work = RefundWork::decode(payload).ok()?;
-                (wallet::Kind::Refund, work.payment_key, work.idempotency_key, work.part, work.payment, work.amount_won)
+                wallet::Command {
+                    kind: wallet::Kind::Refund.into(),
+                    user: work.payment_key,
+                    id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
+                    part: work.part,
+                    reference: work.payment,
+                    won: work.amount_won,
+                }
             }
             _ => return None,
         };
-        let id = payment::identity(&key).to_owned();
-        Some(Step(wallet::Command { kind: kind.into(), user, id, part, reference, won }))
+        Some(Step(command))
     }
 
     /// Returns the id of the record that selects the target partition.
@@ -44,23 +57,34 @@ impl Step {
 
     /// Returns the command for the target partition.
     pub fn command(&self) -> Kind {
-        Kind::Own(Own::of::<Wallets>(&self.0))
+        Kind::Own(BusinessCommand::of::<Wallets>(&self.0))
     }
 
     /// Converts the target's reply into the command that completes the trigger here. Fails if the reply is not one to
     /// this step.
     pub fn result(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
-        let (movement, payment) = (reply.own::<Wallets>()?.answer.movement, self.0.reference.clone());
+        let movement = reply.own::<Wallets>()?.answer.movement;
+        let payment = self.0.reference.clone();
         Ok(if self.0.kind() == wallet::Kind::Refund {
             let outcome = RefundOutcome::Done.into();
             Kind::SettleRefund(SettleRefund { payment, outcome, part: self.0.part, error: String::new() })
         } else if movement.refused {
             let error =
                 format!("INSUFFICIENT_BALANCE: the wallet has {} of {} won", movement.balance_won, movement.won);
-            Kind::SettlePayment(Settle { payment, outcome: Outcome::Declined.into(), error, ..Settle::default() })
+            Kind::SettlePayment(SettlePayment {
+                payment,
+                outcome: Outcome::Declined.into(),
+                error,
+                ..SettlePayment::default()
+            })
         } else {
-            let (outcome, method) = (Outcome::Captured.into(), payment::WALLET.to_owned());
-            Kind::SettlePayment(Settle { payment, outcome, captured_won: movement.won, method, ..Settle::default() })
+            Kind::SettlePayment(SettlePayment {
+                payment,
+                outcome: Outcome::Captured.into(),
+                captured_won: movement.won,
+                method: payment::WALLET.to_owned(),
+                ..SettlePayment::default()
+            })
         })
     }
 }

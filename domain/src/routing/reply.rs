@@ -5,9 +5,9 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::gift::{Gift, Turn};
-use crate::payment::{Payment, Settled};
+use crate::payment::{Payment, PaymentAnswer};
 use crate::product::Product;
 use crate::shop::{Shop, Terminal, Verdict};
 
@@ -16,7 +16,7 @@ use crate::shop::{Shop, Terminal, Verdict};
 pub struct Reply {
     #[prost(message, optional, tag = "1")]
     pub product: Option<Product>,
-    /// Absent if the gift was withdrawn. It includes `draw` and `requests` only for `BeginSend`, `Accept` and
+    /// Absent if the gift was withdrawn. It includes `secrets` and `requests` only for `BeginSend`, `Accept` and
     /// `Transfer`, whose callers hold or send the link.
     #[prost(message, optional, tag = "2")]
     pub gift: Option<Gift>,
@@ -49,15 +49,15 @@ pub struct Reply {
 
 impl Reply {
     /// Decodes the answer of the business `B`. This can fail if another business or an incompatible build answered.
-    pub fn own<B: Business>(self) -> Result<Answered<B::Answer>, prost::DecodeError> {
+    pub fn own<B: Business>(self) -> Result<CommandOutcome<B::Answer>, prost::DecodeError> {
         let answer = B::Answer::decode(self.own)?;
-        Ok(Answered { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
+        Ok(CommandOutcome { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
     }
 }
 
 /// The fields of a [`Reply`] that the answer of a [`Business`] uses.
 #[derive(prost::Message)]
-struct OwnReply {
+struct BusinessReply {
     #[prost(bool, tag = "4")]
     replayed: bool,
     #[prost(uint64, tag = "6")]
@@ -69,18 +69,20 @@ struct OwnReply {
 }
 
 /// Encodes the answer of a [`Business`] as a [`Reply`].
-pub(crate) fn encode_own(Answered { answer, replayed, log_index, time }: Answered<Bytes>) -> Vec<u8> {
-    OwnReply { replayed, log_index, time, own: answer }.encode_to_vec()
+pub(crate) fn encode_business_reply(
+    CommandOutcome { answer, replayed, log_index, time }: CommandOutcome<Bytes>,
+) -> Vec<u8> {
+    BusinessReply { replayed, log_index, time, own: answer }.encode_to_vec()
 }
 
-impl<A: Into<Reply>> From<Answered<A>> for Reply {
-    fn from(Answered { answer, replayed, log_index, time }: Answered<A>) -> Reply {
+impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {
+    fn from(CommandOutcome { answer, replayed, log_index, time }: CommandOutcome<A>) -> Reply {
         Reply { replayed, log_index, time, ..answer.into() }
     }
 }
 
-impl<R: Into<Reply>> From<Settled<R>> for Reply {
-    fn from(Settled { payment, record }: Settled<R>) -> Reply {
+impl<R: Into<Reply>> From<PaymentAnswer<R>> for Reply {
+    fn from(PaymentAnswer { payment, record }: PaymentAnswer<R>) -> Reply {
         Reply { payment, ..record.map(Into::into).unwrap_or_default() }
     }
 }
@@ -101,5 +103,5 @@ answers! {
     Gift: |gift| { gift: Some(gift) },
     (Gift, Turn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
     Terminal: |terminal| { terminal: Some(terminal) },
-    (Verdict, Option<Terminal>): |(verdict, shown)| { verdict: Some(verdict), terminal: shown },
+    (Verdict, Option<Terminal>): |(verdict, known_terminal)| { verdict: Some(verdict), terminal: known_terminal },
 }

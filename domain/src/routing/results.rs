@@ -7,29 +7,31 @@ use scheduler::dispatcher::Done;
 
 use crate::base::subject;
 use crate::base::triggers::{self, Purpose};
-use crate::notification::Told;
+use crate::notification::NotificationReport;
 use crate::payment::Outcome;
 use crate::routing::command::{Command, Kind};
-use crate::{Own, sale};
+use crate::{BusinessCommand, sale};
 
 /// Returns the command for a trigger's result. The result must be about the same gift or order as the trigger. The
 /// error describes what was expected.
 pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
-    let Some(named) = triggers::parse(trigger) else {
+    let Some(parsed_id) = triggers::parse(trigger) else {
         return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
-    if named.purpose == Purpose::Event {
+    if parsed_id.purpose == Purpose::Event {
         return Err("expected no result: an event cannot change its gift".to_owned());
     }
-    let Some(subject) = subject(&result) else {
+    let Some(subject) = subject_of(&result) else {
         return Err("expected the trigger's result, got another command".to_owned());
     };
-    if named.subject != subject {
-        return Err(format!("expected a result about {:?}, got one about {subject:?}", named.subject));
+    if parsed_id.subject != subject {
+        return Err(format!("expected a result about {:?}, got one about {subject:?}", parsed_id.subject));
     }
     match result {
         // The trigger's id identifies the notification.
-        Kind::Told(told) if named.purpose == Purpose::Notify => Ok(Kind::Told(Told { number: named.number, ..told })),
+        Kind::Told(report) if parsed_id.purpose == Purpose::Notify => {
+            Ok(Kind::Told(NotificationReport { number: parsed_id.number, ..report }))
+        }
         Kind::Told(_) => {
             Err("expected a result other than bosingak.notification.v1.Told, which is only for notifications"
                 .to_owned())
@@ -44,35 +46,37 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
 /// other executor has received the trigger, since that one may have reached the provider.
 pub fn done(trigger: &str, result: Kind) -> Result<Done, String> {
     let kind = of_trigger(trigger, result)?;
-    let is_nothing = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
+    let was_not_reached = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business = Command { kind: Some(kind) }.encode_to_vec().into();
-    Ok(if is_nothing { Done::Nothing { business } } else { Done::success(business) })
+    Ok(if was_not_reached { Done::Nothing { business } } else { Done::success(business) })
 }
 
 /// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
 /// failure rejects it. A rejection is an ordinary result, so it leaves no dead letter. Other outcomes stay as they are.
-pub fn with_approval(trigger: &str, done: Done) -> Done {
-    let Some(named) = triggers::parse(trigger).filter(|named| named.purpose == Purpose::Approve) else { return done };
-    let Some((sale, order)) = subject::order_of(&named.subject) else { return done };
+pub fn to_approval_decision(trigger: &str, done: Done) -> Done {
+    let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::Approve) else {
+        return done;
+    };
+    let Some((sale, order)) = subject::parse_order(&parsed_id.subject) else { return done };
     let (approved, reason) = match done {
         Done::Success { .. } => (true, String::new()),
         Done::Fail { error } => (false, error),
         other => return other,
     };
-    let decide = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
-    let own = Own::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decide)) });
-    Done::success(Command { kind: Some(Kind::Own(own)) }.encode_to_vec().into())
+    let decision = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
+    let envelope = BusinessCommand::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decision)) });
+    Done::success(Command { kind: Some(Kind::Own(envelope)) }.encode_to_vec().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A
 /// send trigger needs none: sending may turn out to be over.
 pub fn is_needed(trigger: &str) -> bool {
-    let waits = [Purpose::Pay, Purpose::Query, Purpose::Refund, Purpose::Find];
-    triggers::parse(trigger).is_some_and(|named| waits.contains(&named.purpose))
+    let needs_result = [Purpose::Pay, Purpose::Query, Purpose::Refund, Purpose::Find];
+    triggers::parse(trigger).is_some_and(|parsed_id| needs_result.contains(&parsed_id.purpose))
 }
 
 /// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
-fn subject(result: &Kind) -> Option<&str> {
+fn subject_of(result: &Kind) -> Option<&str> {
     Some(match result {
         Kind::SettlePayment(command) => &command.payment,
         Kind::SettleRefund(command) => &command.payment,
@@ -93,8 +97,10 @@ mod tests {
     /// Fails if a result is applied to the wrong notification or the wrong gift.
     #[test]
     fn a_result_is_about_its_trigger() {
-        let (news, send) = (triggers::id("g", Purpose::Notify, 7), triggers::id("g", Purpose::Send, 8));
-        let told = |number| Kind::Told(Told { gift: "g".into(), number, ..Told::default() });
+        let news = triggers::id("g", Purpose::Notify, 7);
+        let send = triggers::id("g", Purpose::Send, 8);
+        let told =
+            |number| Kind::Told(NotificationReport { gift: "g".into(), number, ..NotificationReport::default() });
         let sent = |gift: &str| Kind::Sent(Sent { gift: gift.into(), ..Sent::default() });
         assert_eq!(of_trigger(&news, told(0)), Ok(told(7)));
         assert_eq!(of_trigger(&send, sent("g")), Ok(sent("g")));

@@ -2,10 +2,11 @@
 
 use scheduler::time::Timestamp;
 
-use super::command::Stocked;
+use super::command::ItemStock;
 use super::record::{Sale, State};
 
-/// Whether an item can be ordered, or why not. The lowest value of its items is that of a sale.
+/// Whether an item can be ordered, or why not. The order of the variants matters: a sale has the lowest availability of
+/// its items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Availability {
     OnSale,
@@ -18,7 +19,7 @@ pub enum Availability {
     Closed,
 }
 
-impl Stocked {
+impl ItemStock {
     /// Returns whether a user who is admitted and within the limit can order a unit at `now`.
     pub fn availability(&self, sale: &Sale, now: Timestamp) -> Availability {
         match (sale.state(now), &self.item) {

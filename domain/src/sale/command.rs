@@ -8,7 +8,7 @@ use super::ordering::tally::Tally;
 use super::record::{Counts, Item, Sale};
 use super::waiting_line::line_record::{Line, Place};
 use crate::base::secret::Secret;
-use crate::payment::Ask;
+use crate::payment::PaymentAuthorization;
 use crate::redemption::ShopKey;
 
 /// One command. If `kind` is `None` after decoding, this build does not know the kind.
@@ -148,7 +148,7 @@ pub struct PayOrder {
     pub order: String,
     /// The payment that the payer has authorized with the provider.
     #[prost(message, optional, tag = "3")]
-    pub payment: Option<Ask>,
+    pub payment: Option<PaymentAuthorization>,
     /// The generated voucher codes, one for each unit.
     #[prost(message, repeated, tag = "4")]
     pub codes: Vec<Secret>,
@@ -216,9 +216,9 @@ pub struct MoveInLine {
     pub user: String,
     #[prost(enumeration = "Move", tag = "3")]
     pub what: i32,
-    /// The number of the command that created the place; 0: the user's newest place.
+    /// The generation of the command that created the place; 0: the user's newest place.
     #[prost(uint64, tag = "4")]
-    pub made: u64,
+    pub created_generation: u64,
     /// Whether the user joins the priority queue.
     #[prost(bool, tag = "5")]
     pub priority: bool,
@@ -370,7 +370,7 @@ pub struct Answer {
     pub sale: Option<Sale>,
     /// The sale's items, in the order of their ids.
     #[prost(message, repeated, tag = "2")]
-    pub items: Vec<Stocked>,
+    pub items: Vec<ItemStock>,
     #[prost(message, optional, tag = "3")]
     pub order: Option<Order>,
     /// The index of the voucher in the order.
@@ -390,9 +390,15 @@ pub struct Answer {
     pub is_use_unknown: bool,
 }
 
+impl Answer {
+    pub(super) fn with_order(order: Order) -> Self {
+        Self { order: Some(order), ..Self::default() }
+    }
+}
+
 /// An item with its counters.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Stocked {
+pub struct ItemStock {
     #[prost(message, optional, tag = "1")]
     pub item: Option<Item>,
     #[prost(message, optional, tag = "2")]
@@ -402,7 +408,7 @@ pub struct Stocked {
     pub taken_elsewhere: u32,
 }
 
-impl Stocked {
+impl ItemStock {
     /// Returns the units that are neither held nor sold.
     pub fn free(&self) -> u32 {
         let stock = self.item.as_ref().map_or(0, |item| item.stock);

@@ -1,26 +1,33 @@
 //! Changes of the start or the validity of an item that has orders.
 //!
 //! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
-//! dates from the item when it is read. From feature level 4 on, it keeps the best that it has ever had.
+//! dates from the item when it is read. From feature level 4 on, an order keeps the latest expiry and the latest
+//! cancellation deadline that it has ever had.
 //!
 //! From feature level 5 on, new dates are provisional for an hour. If they are replaced in that time, they count as a
 //! mistake, and only the orders that were placed under them keep them.
+//!
+//! ```text
+//! order 1 is placed                    valid until 1 May
+//! 10:00  the seller enters 1 December  order 1 shows 1 December, provisionally
+//! 10:10  order 2 is placed
+//! 10:20  the seller enters 1 June      order 1 gets 1 June, and order 2 keeps 1 December
+//! ```
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
-use super::command::Stocked;
+use super::command::ItemStock;
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Item;
 use crate::base::context::Context;
-use crate::base::event::{self, Event};
+use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 use crate::base::{keys, subject};
 use crate::ledger::Day;
 
 /// The most former dates of an item. Beyond it the oldest two are merged, in favour of their buyers.
-const FORMER_MAX: usize = 16;
+const FORMER_DATES_MAX: usize = 16;
 /// The time for which new dates must stand before earlier orders keep them.
 const PROVISIONAL_FOR: Delay = Delay::from_secs(3_600);
 
@@ -52,10 +59,10 @@ pub struct FormerDates {
 
 impl FormerDates {
     /// Returns the expiry that they gave a voucher.
-    fn voucher_ends(&self, issued: Timestamp) -> u64 {
+    fn voucher_expiry(&self, issued_at: Timestamp) -> u64 {
         match self.valid_days {
             0 => self.ends_at,
-            days => self.ends_at.max(Day(Day::of(issued).0 + days + 1).start().as_millis()),
+            days => self.ends_at.max(Day(Day::of(issued_at).0 + days + 1).start().as_millis()),
         }
     }
 }
@@ -67,9 +74,9 @@ impl Item {
     }
 
     /// Returns the latest expiry that any of its dates since an order give a voucher that is issued at this time.
-    pub(super) fn best_expiry(&self, order: &Order, issued: Timestamp) -> u64 {
-        let former = self.former_dates_of(order).map(|former| former.voucher_ends(issued));
-        former.fold(self.voucher_ends(issued), u64::max)
+    pub(super) fn best_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
+        let former = self.former_dates_of(order).map(|former| former.voucher_expiry(issued_at));
+        former.fold(self.voucher_expiry(issued_at), u64::max)
     }
 
     fn former_dates_of(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
@@ -89,92 +96,102 @@ impl Item {
 
 /// Sets the fields of an item that record changes of its dates. `old` is the stored item, and `version` is the version
 /// that the sale is about to get.
-pub(super) fn remember(cx: &Context, old: Option<&Stocked>, new: &mut Item, version: u64) {
-    (new.dates_changed, new.former_dates) = (false, Vec::new());
-    let Some(Stocked { item: Some(old), counts: Some(counts), .. }) = old else { return };
+pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Item, version: u64) {
+    new.dates_changed = false;
+    new.former_dates = Vec::new();
+    let Some(ItemStock { item: Some(old), counts: Some(counts), .. }) = old else { return };
     let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
-    let differ = dates(old) != dates(new);
+    let have_dates_changed = dates(old) != dates(new);
     let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
-    new.dates_changed = cx.has_level_0_3() && (old.dates_changed || has_tickets && differ);
+    new.dates_changed = cx.has_level_3() && (old.dates_changed || has_tickets && have_dates_changed);
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their hold ends.
-    let affected = if new.dates_changed { counts.taken() } else { counts.held };
-    if cx.level() < LEVEL_0_4 || !differ || affected == 0 {
+    let affected_units = if new.dates_changed { counts.taken() } else { counts.held };
+    if !cx.has_level_4() || !have_dates_changed || affected_units == 0 {
         return;
     }
     let last_excluded_order = old.last_provisional_order(cx.now());
     let former = &mut new.former_dates;
     // A mistake under which nothing was ordered must not be merged into other dates.
     former.retain(|dates| dates.last_excluded_order < dates.last_order);
-    if former.len() >= FORMER_MAX {
-        let oldest = former.remove(0);
-        let next = &mut former[0];
-        next.starts_at = next.starts_at.max(oldest.starts_at);
-        next.ends_at = next.ends_at.max(oldest.ends_at);
-        next.valid_days = next.valid_days.max(oldest.valid_days);
-        next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
+    if former.len() >= FORMER_DATES_MAX {
+        merge_oldest_two(former);
     }
     former.push(FormerDates {
         version,
         last_order: counts.orders,
         starts_at: old.starts_at,
-        ends_at: old.voucher_ends(Timestamp::MIN),
+        ends_at: old.voucher_expiry(Timestamp::MIN),
         valid_days: old.valid_days,
-        replaced_at: if cx.level() >= LEVEL_0_5 { cx.now().as_millis() } else { 0 },
+        replaced_at: if cx.has_level_5() { cx.now().as_millis() } else { 0 },
         last_excluded_order,
     });
 }
 
+/// Replaces the two oldest entries with one that has the better value of each date.
+fn merge_oldest_two(former: &mut Vec<FormerDates>) {
+    let oldest = former.remove(0);
+    let next = &mut former[0];
+    next.starts_at = next.starts_at.max(oldest.starts_at);
+    next.ends_at = next.ends_at.max(oldest.ends_at);
+    next.valid_days = next.valid_days.max(oldest.valid_days);
+    next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
+}
+
 /// Gives tickets the dates of their item: refunds count back from its start, and it decides their expiry.
-pub(super) fn follow(item: &Item, order: &mut Order) {
-    let started = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
+pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
+    let stored_start = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
     // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.
-    let was_moved = started != 0 && item.starts_at != 0 && item.starts_at != started;
+    let was_moved = stored_start != 0 && item.starts_at != 0 && item.starts_at != stored_start;
     if !item.dates_changed && !was_moved {
         return;
     }
-    let issued = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
-    let issued = Timestamp::from_millis(issued);
-    let latest_start = latest_start(item, order, issued);
-    if item.starts_at != started || latest_start > started {
+    let issued_at = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
+    let issued_at = Timestamp::from_millis(issued_at);
+    let latest_start = latest_start(item, order, issued_at);
+    if item.starts_at != stored_start || latest_start > stored_start {
         let terms = order.terms.get_or_insert_default();
         terms.starts_at = item.starts_at;
         terms.latest_start = terms.latest_start.max(latest_start);
     }
-    let ends = item.best_expiry(order, issued);
+    let expires_at = item.best_expiry(order, issued_at);
     // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
     let has_date = item.starts_at != 0 || item.valid_until != 0;
     let may_shrink = item.dates_changed && item.former_dates.is_empty() && has_date;
     for voucher in &mut order.vouchers {
-        voucher.expires_at = ends.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
+        voucher.expires_at = expires_at.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
     }
 }
 
 /// Returns the latest start that a stored order has had, which is the time until which it could be cancelled. It
 /// is 0 if the order has never had a start.
-fn latest_start(item: &Item, order: &Order, issued: Timestamp) -> u64 {
-    let (started, has_steps) =
+fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
+    let (stored_start, has_refund_steps) =
         order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.steps.is_empty()));
-    let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(started, u64::max);
-    if started != 0 || has_steps || latest == 0 && item.starts_at == 0 {
+    let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(stored_start, u64::max);
+    if stored_start != 0 || has_refund_steps || latest == 0 && item.starts_at == 0 {
         return latest;
     }
     // A voucher that was bought without a start could be cancelled until it expired.
     let undated = item.former_dates_of(order).take_while(|former| former.starts_at == 0);
     let stored = order.vouchers.first().map_or(0, |voucher| voucher.expires_at);
-    undated.map(|former| former.voucher_ends(issued).max(stored)).fold(latest, u64::max)
+    undated.map(|former| former.voucher_expiry(issued_at).max(stored)).fold(latest, u64::max)
 }
 
-/// Removes from an order the part of [`follow`] that nodes below feature level 4 would not store.
+/// Removes from an order the part of [`apply_item_dates`] that nodes below feature level 4 would not store.
 pub(super) fn prepare_to_store(cx: &Context, order: &mut Order) {
-    if let Some(terms) = order.terms.as_mut().filter(|_| cx.level() < LEVEL_0_4) {
+    if let Some(terms) = order.terms.as_mut().filter(|_| !cx.has_level_4()) {
         terms.latest_start = 0;
     }
 }
 
-/// Returns the row to store for a changed order, if [`follow`] has given it provisional dates. Stored dates would
-/// outlast their correction.
-pub(super) fn without_provisional(cx: &Context, item: &Item, order: &Order) -> Result<Option<Order>, DomainError> {
+/// Returns the row to store for a changed order, if [`apply_item_dates`] has given it provisional dates. Stored dates
+/// would outlast their correction.
+pub(super) fn row_without_provisional_dates(
+    cx: &Context,
+    item: &Item,
+    order: &Order,
+) -> Result<Option<Order>, DomainError> {
     if !item.dates_changed || order.number > item.last_provisional_order(cx.now()) {
         return Ok(None);
     }
@@ -182,7 +199,7 @@ pub(super) fn without_provisional(cx: &Context, item: &Item, order: &Order) -> R
     let mut row = Order { terms: stored.terms.clone(), ..order.clone() };
     for (unit, voucher) in row.vouchers.iter_mut().enumerate() {
         let firm_expiry = if stored.state() == OrderState::Pending {
-            item.former_dates_of(order).map(|former| former.voucher_ends(cx.now())).max()
+            item.former_dates_of(order).map(|former| former.voucher_expiry(cx.now())).max()
         } else {
             stored.vouchers.get(unit).map(|stored| stored.expires_at)
         };
@@ -209,15 +226,16 @@ struct DatesJson<'a> {
 /// Schedules an event in the item's topic, if this version of the sale has changed the dates of its tickets.
 pub(super) fn announce(cx: &mut Context, sale: &str, item: &Item, version: u64) -> Result<(), DomainError> {
     let Some(former) = item.dates_replaced_by(version).filter(|_| !item.topic.is_empty()) else { return Ok(()) };
-    let (name, time) = ("item.dates_changed", |ms: u64| (ms != 0).then(|| event::rfc3339(ms)));
-    let payload = event::json(&DatesJson {
+    let name = "item.dates_changed";
+    let format_time = |ms: u64| (ms != 0).then(|| event::rfc3339(ms));
+    let payload = event::encode_json(&DatesJson {
         event: name,
         sale_id: sale,
         item_id: &item.id,
-        starts_at: time(item.starts_at),
-        former_starts_at: time(former.starts_at),
+        starts_at: format_time(item.starts_at),
+        former_starts_at: format_time(former.starts_at),
         version: version.to_string(),
     })?;
     let subject = subject::of_sale(sale);
-    event::schedule(cx, Event { name, subject: &subject, purpose: Purpose::Notify, topic: &item.topic, payload })
+    event::schedule(cx, SellerEvent { name, subject: &subject, purpose: Purpose::Notify, topic: &item.topic, payload })
 }

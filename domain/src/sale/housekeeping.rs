@@ -1,11 +1,10 @@
 //! The housekeeping of a sale, which one trigger at a time drives.
 //!
-//! At the opening it admits the first users. From a day after closing it deletes places, and later the orders that are
-//! past their retention, a few in each step.
+//! At the opening it admits the first users of the waiting line. From a day after closing it deletes the users' places
+//! in that line, and later the orders that are past their retention, a few in each step.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::command::{Housekeeping, Kind};
 use super::ordering::order_record::{Order, OrderState};
@@ -16,7 +15,7 @@ use super::waiting_line::line_record::{Place, PlaceState};
 use super::waiting_line::{departures, line};
 use super::{read, timer};
 use crate::base::context::Context;
-use crate::base::triggers::{self, Named, Purpose};
+use crate::base::triggers::{self, ParsedTriggerId, Purpose};
 use crate::base::{keys, stored, subject};
 use crate::payment;
 
@@ -32,49 +31,50 @@ const ORDERS_PER_STEP: usize = 10;
 const HISTORY_PER_STEP: usize = 50;
 
 /// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
-pub(super) fn save(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
-    triggers::drop_quietly(cx, &sale.timer)?;
-    line::refill(cx, &sale)?;
+pub(super) fn save_sale(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
+    triggers::cancel_if_possible(cx, &sale.timer)?;
+    line::admit_waiting(cx, &sale)?;
     // Users may still wait in a line that was removed.
     let has_line = sale.line.is_some() || line::counters(cx, cx.namespace(), &sale.id)?.waiting() > 0;
     let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
-    let due = if opens_later { sale.opens_at } else { sweeps_from(&sale) };
+    let due = if opens_later { sale.opens_at } else { cleanup_starts_at(&sale) };
     schedule_next(cx, &mut sale, due, Housekeeping::default())
 }
 
-fn sweeps_from(sale: &Sale) -> u64 {
+fn cleanup_starts_at(sale: &Sale) -> u64 {
     sale.closes_at.saturating_add(DAY_MS)
 }
 
 fn schedule_next(cx: &mut Context, sale: &mut Sale, due: u64, progress: Housekeeping) -> Result<(), DomainError> {
     let command = Kind::Housekeeping(Housekeeping { sale: sale.id.clone(), version: sale.version, ..progress });
     let due = due.min(cx.now().as_millis() + YEAR_MS);
-    sale.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
+    sale.timer = timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
+/// Runs one step, and schedules the next.
 pub(super) fn run(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if progress.version != sale.version {
         // The sale was changed after this trigger had fired, and has a newer trigger.
         return Ok(());
     }
-    if now < sweeps_from(&sale) {
-        return save(cx, sale);
+    if now < cleanup_starts_at(&sale) {
+        return save_sale(cx, sale);
     }
-    if sweep_places(cx, &sale, &mut progress)? || departures::sweep(cx, &sale.id)? {
+    if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_blocks(cx, &sale.id)? {
         return schedule_next(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
-    let earliest = sale.closes_at + keep_ms;
-    if now < earliest {
-        return schedule_next(cx, &mut sale, earliest, Housekeeping::default());
+    let retention_ends_at = sale.closes_at + keep_ms;
+    if now < retention_ends_at {
+        return schedule_next(cx, &mut sale, retention_ends_at, Housekeeping::default());
     }
     let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
     let has_more = orders.len() == ORDERS_PER_STEP;
     for order in orders {
         let id = order.id.clone();
-        if !sweep_order(cx, order, keep_ms)? {
+        if !delete_order_if_old(cx, order, keep_ms)? {
             return schedule_next(cx, &mut sale, now, progress);
         }
         progress.after_order = id;
@@ -87,10 +87,10 @@ pub(super) fn run(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) 
 }
 
 /// Deletes some places, and returns whether there were any.
-fn sweep_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping) -> Result<bool, DomainError> {
+fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
     let from = [keys::place(namespace, &sale.id, &progress.after_user), vec![0]].concat();
-    let (_, to) = keys::within_sale(keys::PLACE, namespace, &sale.id);
+    let (_, to) = keys::first_field_range(keys::PLACE, namespace, &sale.id);
     let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_STEP)?;
     let Some(last) = places.last() else { return Ok(false) };
     progress.after_user.clone_from(&last.user);
@@ -108,41 +108,42 @@ fn sweep_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping) -> R
 
 /// Deletes an order that is old enough and settled. Its units and seats stay sold. Returns false if its history needs
 /// another step.
-fn sweep_order(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
+fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
-    let ended = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
+    let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
     // The balance of an expired gift card can still be claimed.
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
-    let is_postponed = cx.level() >= LEVEL_0_4
+    let is_postponed = cx.has_level_4()
         && order.terms.as_ref().is_some_and(Terms::is_postponed)
         && order.vouchers.iter().any(|voucher| voucher.revoked == 0 && !voucher.is_used());
     let keep_ms = if has_balance || is_postponed { keep_ms.max(u64::from(KEEP_DAYS) * DAY_MS) } else { keep_ms };
-    let is_owed = payment::get(cx, namespace, &order.subject())?.is_some_and(|payment| payment.is_refunding());
-    if cx.now().as_millis() < ended.saturating_add(keep_ms)
-        || is_owed
+    let is_refund_owed = payment::get(cx, namespace, &order.subject())?.is_some_and(|payment| payment.is_refunding());
+    if cx.now().as_millis() < last_valid_at.saturating_add(keep_ms)
+        || is_refund_owed
         || order.attention
         || order.state() == OrderState::Pending
     {
         return Ok(true);
     }
-    if !sweep_history(cx, &order)? {
+    if !delete_some_history(cx, &order)? {
         return Ok(false);
     }
-    voucher::forget(cx, &mut order)?;
+    voucher::delete_all(cx, &mut order)?;
     payment::archive(cx, &order.subject(), order.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
-    cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
+    cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
     Ok(true)
 }
 
 /// Deletes some of an order's requests and archived uses. Returns whether none is left.
-fn sweep_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
+fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
     for table in [keys::REQUEST, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
-        let found = cx.keys(keys::within_sale(table, cx.namespace(), &order.subject()), HISTORY_PER_STEP)?;
-        found.iter().try_for_each(|key| cx.delete(key))?;
-        if found.len() == HISTORY_PER_STEP {
+        let row_keys =
+            cx.first_keys(keys::first_field_range(table, cx.namespace(), &order.subject()), HISTORY_PER_STEP)?;
+        row_keys.iter().try_for_each(|key| cx.delete(key))?;
+        if row_keys.len() == HISTORY_PER_STEP {
             return Ok(false);
         }
     }
@@ -151,12 +152,12 @@ fn sweep_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
 
 /// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once. The end of a
 /// single place is left for an operator to requeue, because only its payload names the user.
-pub(crate) fn timer_dead_lettered(cx: &mut Context, id: &str, trigger: &Named) -> Result<(), DomainError> {
-    let Some((sale, _)) = subject::order_of(&trigger.subject) else { return Ok(()) };
+pub(crate) fn timer_dead_lettered(cx: &mut Context, id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
+    let Some((sale, _)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
     match trigger.purpose {
         Purpose::Offer => line::end_offers(cx, &sale),
-        Purpose::Housekeeping if sale.timer == id => save(cx, sale),
+        Purpose::Housekeeping if sale.timer == id => save_sale(cx, sale),
         _ => Ok(()),
     }
 }

@@ -1,89 +1,102 @@
 //! Creates and changes sales, and opens and closes them manually.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
-use super::command::{Answer, CloseSale, OpenSale, PutSale};
+use super::command::{Answer, CloseSale, ItemStock, OpenSale, PutSale};
 use super::record::{Counts, Item, Sale, State};
 use super::seating::pools;
-use super::validate::{check_end, check_sale, needs_level_0_4};
+use super::validate::{check_sale, check_valid_until_close, needs_level_4};
 use super::{dates, housekeeping, read, sold_out};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::{keys, stored};
 
-pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<Answered<Answer>, DomainError> {
+pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<Answer>, DomainError> {
     let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
-    if !cx.has_level_0_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
+    if !cx.has_level_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
-    let has_level_0_4 = cx.level() >= LEVEL_0_4;
-    if !has_level_0_4 && needs_level_0_4(&sale, &items) {
+    if !cx.has_level_4() && needs_level_4(&sale, &items) {
         return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
     }
     items.sort_by(|one, other| one.id.cmp(&other.id));
     let namespace = cx.namespace();
     let before = read::get(cx, namespace, &sale.id)?;
-    let found = before.as_ref().and_then(|before| before.sale.as_ref()).map_or(0, |sale| sale.version);
-    let stocked = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
-    sale.version = found;
+    let stored_version = before.as_ref().and_then(|before| before.sale.as_ref()).map_or(0, |sale| sale.version);
+    let stored_items = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
+    sale.version = stored_version;
     let old_sale = before.as_ref().and_then(|before| before.sale.clone()).unwrap_or_default();
     sale.timer.clone_from(&old_sale.timer);
     let stays_sold_out = sale.close_when_sold_out && sale.opens_at == old_sale.opens_at;
     sale.sold_out_at = if stays_sold_out { old_sale.sold_out_at } else { 0 };
-    // An operator has opened it although it is sold out.
-    let is_kept_open = sold_out::is_due(cx, &old_sale)?;
+    // If the stored sale is open although it is sold out, an operator has reopened it. This command must not close it.
+    let is_kept_open = sold_out::should_close(cx, &old_sale)?;
     for new in &mut items {
-        let old = stocked.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
-        dates::remember(cx, old, new, found + 1);
+        let old = stored_items.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
+        dates::record_change(cx, old, new, stored_version + 1);
     }
-    if has_level_0_4 {
-        pools::assign(&mut items, stocked);
+    if cx.has_level_4() {
+        pools::assign(&mut items, stored_items);
     }
-    let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
-        && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
-    if is_same {
+    let is_unchanged = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
+        && stored_items.iter().filter_map(|stock| stock.item.as_ref()).eq(items.iter());
+    if is_unchanged {
         // Nothing changes, so this may be a duplicate request.
-        return Ok(Answered::again(before.unwrap_or_default()));
+        return Ok(CommandOutcome::replayed(before.unwrap_or_default()));
     }
     if create_only && before.is_some() {
         return Err(Refusal::already_exists("sale").into());
     }
-    if expected_version != 0 && expected_version != found {
-        return Err(Refusal::version(found).into());
+    if expected_version != 0 && expected_version != stored_version {
+        return Err(Refusal::version(stored_version).into());
     }
-    for old in stocked {
-        let (item, counts) = (old.item.clone().unwrap_or_default(), old.counts.clone().unwrap_or_default());
-        let is_show_fixed = counts.orders > 0 && !(has_level_0_4 && item.show.is_empty());
+    reconcile_stored_items(cx, &sale, stored_items, &items)?;
+    pools::check(&items)?;
+    sale.version = stored_version + 1;
+    for item in &items {
+        cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
+        dates::announce(cx, &sale.id, item, sale.version)?;
+    }
+    if !is_kept_open && sold_out::should_close(cx, &sale)? {
+        sale.sold_out_at = cx.now().as_millis();
+    }
+    housekeeping::save_sale(cx, sale.clone())?;
+    sale_answer(cx, &sale.id)
+}
+
+/// Rejects changes of items that their orders do not allow, and deletes the stored items that are not in `items`.
+fn reconcile_stored_items(
+    cx: &mut Context,
+    sale: &Sale,
+    stored_items: &[ItemStock],
+    items: &[Item],
+) -> Result<(), DomainError> {
+    let namespace = cx.namespace();
+    for old in stored_items {
+        let item = old.item.clone().unwrap_or_default();
+        let counts = old.counts.clone().unwrap_or_default();
+        let is_show_fixed = counts.orders > 0 && !(cx.has_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
-            Some(new) if new.stock < counts.taken() => return Err(too_few(&item.id, &counts).into()),
-            Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => return Err(seats_lost(&item.id).into()),
-            Some(new) if is_show_fixed && new.show != item.show => return Err(show_changed(&item).into()),
+            Some(new) if new.stock < counts.taken() => return Err(stock_too_small_error(&item.id, &counts).into()),
+            Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => {
+                return Err(seats_removed_error(&item.id).into());
+            }
+            Some(new) if is_show_fixed && new.show != item.show => return Err(show_changed_error(&item).into()),
             Some(_) => {}
-            None if counts.orders > 0 => return Err(has_orders(&item.id, &counts).into()),
+            None if counts.orders > 0 => return Err(item_has_orders_error(&item.id, &counts).into()),
             None => {
                 cx.delete(&keys::item_of_sale(namespace, &sale.id, &item.id))?;
                 cx.delete(&keys::counts_of_sale(namespace, &sale.id, &item.id))?;
             }
         }
     }
-    pools::check(&items)?;
-    sale.version = found + 1;
-    for item in &items {
-        cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
-        dates::announce(cx, &sale.id, item, sale.version)?;
-    }
-    if !is_kept_open && sold_out::is_due(cx, &sale)? {
-        sale.sold_out_at = cx.now().as_millis();
-    }
-    housekeeping::save(cx, sale.clone())?;
-    whole(cx, &sale.id)
+    Ok(())
 }
 
-fn show_changed(item: &Item) -> Refusal {
+fn show_changed_error(item: &Item) -> Refusal {
     let text = format!("{:?} has orders: its show cannot change from {:?}", item.id, item.show);
     Refusal::named("WRONG_STATE", text, [Detail::text("item", &item.id)])
 }
@@ -92,12 +105,12 @@ fn keeps_seats(old: &Item, new: &Item) -> bool {
     old.seats.is_empty() == new.seats.is_empty() && old.seats.iter().all(|block| block.is_within(&new.seats))
 }
 
-fn seats_lost(item: &str) -> Refusal {
+fn seats_removed_error(item: &str) -> Refusal {
     let text = format!("{item:?} has orders: seats can be added to those it has, but none removed or renamed");
     Refusal::named("WRONG_STATE", text, [Detail::text("item", item)])
 }
 
-fn too_few(item: &str, counts: &Counts) -> Refusal {
+fn stock_too_small_error(item: &str, counts: &Counts) -> Refusal {
     let text = match counts.held {
         0 => format!("{} units of {item:?} were given out: its stock cannot be smaller", counts.sold),
         held => {
@@ -108,60 +121,66 @@ fn too_few(item: &str, counts: &Counts) -> Refusal {
     Refusal::named("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold), held])
 }
 
-fn has_orders(item: &str, counts: &Counts) -> Refusal {
+fn item_has_orders_error(item: &str, counts: &Counts) -> Refusal {
     let text = format!("{item:?} has orders: it cannot be left out, but taken off sale");
     Refusal::named("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold)])
 }
 
-pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<Answered<Answer>, DomainError> {
+pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome<Answer>, DomainError> {
     let before = find(cx, &command.sale)?;
-    let (now, state) = (cx.now().as_millis(), before.state(cx.now()));
+    let now = cx.now().as_millis();
+    let state = before.state(cx.now());
     let mut sale = Sale { sold_out_at: 0, ..before.clone() };
     if state != State::Open {
-        (sale.opens_at, sale.opens_local) = (now, None);
+        sale.opens_at = now;
+        sale.opens_local = None;
     }
     if command.closes_at != 0 {
-        (sale.closes_at, sale.closes_local) = (command.closes_at, command.closes_local);
+        sale.closes_at = command.closes_at;
+        sale.closes_local = command.closes_local;
     }
     if sale.closes_at <= now {
         return Err(Refusal::invalid("closes_at", "a moment in the future: the one it had has passed").into());
     }
     if command.closes_at != 0 {
         for item in read::items(cx, cx.namespace(), &sale.id)? {
-            check_end(sale.closes_at, &item, "closes_at")?;
+            check_valid_until_close(sale.closes_at, &item, "closes_at")?;
         }
     }
-    change(cx, &before, sale)
+    save_if_changed(cx, &before, sale)
 }
 
-pub(super) fn close(cx: &mut Context, command: &CloseSale) -> Result<Answered<Answer>, DomainError> {
+pub(super) fn close(cx: &mut Context, command: &CloseSale) -> Result<CommandOutcome<Answer>, DomainError> {
     let before = find(cx, &command.sale)?;
     let mut sale = before.clone();
     if cx.now().as_millis() < before.closes_at {
-        (sale.closes_at, sale.closes_local, sale.sold_out_at) = (cx.now().as_millis(), None, 0);
+        sale.closes_at = cx.now().as_millis();
+        sale.closes_local = None;
+        sale.sold_out_at = 0;
         if sale.opens_at >= sale.closes_at {
             // Keep the sale valid, so that a caller can read it and put it again.
-            (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
+            sale.opens_at = sale.closes_at.saturating_sub(1);
+            sale.opens_local = None;
         }
     }
-    change(cx, &before, sale)
+    save_if_changed(cx, &before, sale)
 }
 
-fn change(cx: &mut Context, before: &Sale, mut sale: Sale) -> Result<Answered<Answer>, DomainError> {
-    let is_same = *before == sale;
-    if !is_same {
+fn save_if_changed(cx: &mut Context, before: &Sale, mut sale: Sale) -> Result<CommandOutcome<Answer>, DomainError> {
+    let is_unchanged = *before == sale;
+    if !is_unchanged {
         sale.version += 1;
-        housekeeping::save(cx, sale.clone())?;
+        housekeeping::save_sale(cx, sale.clone())?;
     }
-    Ok(Answered { replayed: is_same, ..whole(cx, &sale.id)? })
+    Ok(CommandOutcome { replayed: is_unchanged, ..sale_answer(cx, &sale.id)? })
 }
 
 pub(super) fn find(cx: &Context, id: &str) -> Result<Sale, DomainError> {
-    let found: Option<Sale> = stored::read(cx, "sale", &keys::sale(cx.namespace(), id))?;
-    Ok(found.ok_or_else(|| Refusal::not_found("sale"))?)
+    let sale: Option<Sale> = stored::read(cx, "sale", &keys::sale(cx.namespace(), id))?;
+    Ok(sale.ok_or_else(|| Refusal::not_found("sale"))?)
 }
 
 /// Returns the sale with its items as the answer.
-fn whole(cx: &Context, id: &str) -> Result<Answered<Answer>, DomainError> {
-    Ok(Answered::now(read::get(cx, cx.namespace(), id)?.unwrap_or_default()))
+fn sale_answer(cx: &Context, id: &str) -> Result<CommandOutcome<Answer>, DomainError> {
+    Ok(CommandOutcome::applied(read::get(cx, cx.namespace(), id)?.unwrap_or_default()))
 }

@@ -4,8 +4,10 @@
 //! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
 //! time of the log entry. No trigger opens or closes it, but its last order may end it early.
 //!
-//! Start with `record` and `command`. In `ordering`, an order (`order_record`) passes `order`, `holds`, `pay`, `owner`
-//! and perhaps `cancel`; `transition` has what these share. A complete order gets `vouchers`.
+//! A sale has *items*, each with a stock of *units*. An *order* takes units of one item, and gets a *voucher*, which is
+//! a code, for each of them. Items that are the price classes of one performance form a *show*.
+//!
+//! Start with `record` and `command`, and continue with `ordering`.
 
 mod availability;
 mod command;
@@ -26,41 +28,42 @@ mod waiting_line;
 pub use crate::redemption::ShopKey;
 pub use availability::Availability;
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Housekeeping, Kind, Move,
-    MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher, Stocked,
+    Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Housekeeping, ItemStock,
+    Kind, Move, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher,
     UseVoucher,
 };
 pub use dates::FormerDates;
 pub use housekeeping::KEEP_DAYS;
 pub(crate) use housekeeping::timer_dead_lettered;
-pub use ordering::holds::earliest_return;
+pub use ordering::holds::earliest_hold_end;
 pub use ordering::order::{Evaluation, evaluate};
-pub use ordering::order_record::{Event, Order, OrderState, Use, Voucher, VoucherState};
-pub(crate) use ordering::owner::{Orders, dead_lettered};
-pub use ordering::payment_metrics::{Unknown, payment_outcomes, unknown_payments};
+pub use ordering::order_record::{Event, Order, OrderState, Voucher, VoucherState, VoucherUse};
+pub(crate) use ordering::owner::{OrderPaymentOwner, dead_lettered};
+pub use ordering::payment_metrics::{UnknownPayments, payment_outcomes, unknown_payments};
 pub use ordering::quote::{Quote, quote};
 pub use ordering::rejections::{REJECTIONS_MAX, Rejection, is_announced};
 pub use ordering::tally::{Tally, TallyOfItem};
-pub use ordering::transition::watched;
+pub use ordering::transition::watch_id;
 pub use ordering::withdrawal::withdrawal;
 pub use read::{
-    Voucher as FoundVoucher, attention, everywhere, get, item, list, of_user, order, orders, stocked, voucher,
+    FoundVoucher, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,
+    orders_of_user, voucher,
 };
-pub use record::{Counts, Item, Refused, Sale, State};
+pub use record::{Counts, Item, RejectionCount, Sale, State};
 pub use seating::seat_map::Block;
-pub use seating::seats::{Plan, Seat, plan};
+pub use seating::seats::{Seat, SeatOccupancy, seat_occupancy};
 pub use seating::show::free_units;
 pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
 pub use validate::{check_id, check_order, check_sale};
 pub use vouchers::uses::uses;
-pub use waiting_line::departures::Leavers;
-pub use waiting_line::line::{LineStatus, line_status, not_admitted, watched_place};
+pub use waiting_line::departures::LeaverBitmap;
+pub use waiting_line::line::{LineStatus, line_status, not_admitted, place_watch_id};
 pub use waiting_line::line_record::{Line, LineTerms, Place, PlaceState, Queue};
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
 
@@ -74,7 +77,7 @@ impl Business for Sales {
     type Command = Command;
     type Answer = Answer;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Answer>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         match command.kind {
             Some(Kind::Put(command)) => manage::put(cx, command),
             Some(Kind::Open(command)) => manage::open(cx, command),
@@ -87,13 +90,12 @@ impl Business for Sales {
             Some(Kind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
             Some(Kind::EndOrder(command)) => ordering::owner::end_hold(cx, &command),
             Some(Kind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
-            Some(Kind::EndOffers(command)) => {
-                waiting_line::line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
-            }
+            Some(Kind::EndOffers(command)) => waiting_line::line::end_offers(cx, &manage::find(cx, &command.sale)?)
+                .map(|()| CommandOutcome::default()),
             Some(Kind::Housekeeping(command)) => {
-                housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
+                housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| CommandOutcome::default())
             }
-            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_level_0_3() => {
+            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_level_3() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }
             Some(Kind::DecideOrder(command)) => ordering::approval::decide(cx, command),
@@ -104,11 +106,11 @@ impl Business for Sales {
         }
     }
 
-    fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         // Only these commands are frequent enough for prefetching to pay.
         match &command.kind {
-            Some(Kind::PlaceOrder(command)) => ordering::order::reads(command, namespace, call),
-            Some(Kind::MoveInLine(command)) => call(keys::place(namespace, &command.sale, &command.user)),
+            Some(Kind::PlaceOrder(command)) => ordering::order::reads(command, namespace, prefetch_key),
+            Some(Kind::MoveInLine(command)) => prefetch_key(keys::place(namespace, &command.sale, &command.user)),
             _ => {}
         }
     }

@@ -1,12 +1,10 @@
 //! Queries for sales, orders and vouchers.
 
-use std::ops::ControlFlow;
-
 use scheduler::store::{Read, StoreError};
 
-use super::command::{Answer, Stocked};
+use super::command::{Answer, ItemStock};
 use super::dates;
-use super::ordering::order_record::{Order, OrderPlace, VoucherPlace};
+use super::ordering::order_record::{Order, OrderLocation, VoucherLocation};
 use super::record::{Counts, Item, Sale};
 use super::seating::{pools, show};
 use crate::base::{keys, stored, subject};
@@ -14,18 +12,19 @@ use crate::base::{keys, stored, subject};
 /// Returns a sale with its items.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
-    let (items, line) = (stocked(rows, namespace, id)?, stored::read(rows, "line", &keys::line(namespace, id))?);
+    let items = item_stocks(rows, namespace, id)?;
+    let line = stored::read(rows, "line", &keys::line(namespace, id))?;
     Ok(Some(Answer { sale: Some(sale), items, line, ..Answer::default() }))
 }
 
 /// Returns the items of a sale with their counters, in the order of their ids.
-pub fn stocked(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<Stocked>, StoreError> {
+pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemStock>, StoreError> {
     let mut stocked = Vec::new();
     for item in items(rows, namespace, id)? {
         let counts: Option<Counts> = stored::read(rows, "counts", &keys::counts_of_sale(namespace, id, &item.id))?;
-        stocked.push(Stocked { item: Some(item), counts: Some(counts.unwrap_or_default()), taken_elsewhere: 0 });
+        stocked.push(ItemStock { item: Some(item), counts: Some(counts.unwrap_or_default()), taken_elsewhere: 0 });
     }
-    show::share_seats(&mut stocked);
+    show::count_shared_seats(&mut stocked);
     Ok(stocked)
 }
 
@@ -36,7 +35,7 @@ pub fn item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Op
 
 /// Returns the items of a sale, in the order of their ids.
 pub(super) fn items(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Vec<Item>, StoreError> {
-    let (from, to) = keys::within_sale(keys::ITEM, namespace, sale);
+    let (from, to) = keys::first_field_range(keys::ITEM, namespace, sale);
     stored::scan(rows, "item", &from, &to, usize::MAX)
 }
 
@@ -50,76 +49,81 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     stored::scan(rows, "sale", &from, &to, max)
 }
 
-/// Returns the namespace and id of at most `max` sales, in any namespace, that match `wanted`.
-pub fn everywhere(
+/// Returns the namespace and id of at most `max` sales, in any namespace, that match `is_wanted`.
+pub fn find_in_all_namespaces(
     rows: &dyn Read,
-    wanted: impl Fn(&Sale) -> bool,
+    is_wanted: impl Fn(&Sale) -> bool,
     max: usize,
 ) -> Result<Vec<(String, String)>, StoreError> {
-    let (mut found, mut broken) = (Vec::new(), None);
+    let mut sales = Vec::new();
+    let mut decode_error = None;
     if max == 0 {
-        return Ok(found);
+        return Ok(sales);
     }
     rows.scan(&[keys::SALE], &[keys::SALE + 1], &mut |key, value| {
         match stored::decode::<Sale>("sale", value) {
-            Ok(sale) if wanted(&sale) => found.push((keys::namespace_of(key), sale.id)),
+            Ok(sale) if is_wanted(&sale) => sales.push((keys::namespace_of(key), sale.id)),
             Ok(_) => {}
-            Err(error) => broken = Some(error),
+            Err(error) => decode_error = Some(error),
         }
-        if broken.is_some() || found.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        stored::continue_if(decode_error.is_none() && sales.len() < max)
     })?;
-    broken.map_or(Ok(found), Err)
+    decode_error.map_or(Ok(sales), Err)
 }
 
 /// Returns an order.
 pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Order>, StoreError> {
-    let found = stored::read(rows, "order", &keys::order(namespace, sale, id))?;
-    found.map(|order| follow_show(rows, namespace, order)).transpose()
+    let stored_order = stored::read(rows, "order", &keys::order(namespace, sale, id))?;
+    stored_order.map(|order| update_from_item(rows, namespace, order)).transpose()
 }
 
-/// Gives tickets the [dates](dates::follow) and the show of their item.
-fn follow_show(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
+/// Gives tickets the [dates](dates::apply_item_dates) and the show of their item.
+fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
     if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
-        dates::follow(&item, &mut order);
-        pools::follow(&item, &mut order);
+        dates::apply_item_dates(&item, &mut order);
+        pools::apply_item_show(&item, &mut order);
     }
     Ok(order)
 }
 
 /// Returns at most `max` orders of a sale whose ids follow `after`, in order.
 pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
-    let (mut from, to) = keys::within_sale(keys::ORDER, namespace, sale);
+    let (mut from, to) = keys::first_field_range(keys::ORDER, namespace, sale);
     if !after.is_empty() {
         from = keys::order(namespace, sale, after);
         from.push(0);
     }
-    stored::scan(rows, "order", &from, &to, max)?.into_iter().map(|order| follow_show(rows, namespace, order)).collect()
+    stored::scan(rows, "order", &from, &to, max)?
+        .into_iter()
+        .map(|order| update_from_item(rows, namespace, order))
+        .collect()
 }
 
 /// Returns at most `max` orders that need manual review, by sale and id. They follow the order whose payment id is
 /// `after`.
-pub fn attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
+pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::ORDER_ATTENTION, namespace);
-    if let Some((sale, id)) = subject::order_of(after) {
+    if let Some((sale, id)) = subject::parse_order(after) {
         from = keys::order_attention(namespace, sale, id);
         from.push(0);
     }
-    let (mut found, mut places) = (Vec::new(), Vec::new());
+    let mut orders = Vec::new();
+    let mut order_ids = Vec::new();
     if max > 0 {
         rows.scan(&from, &to, &mut |key, _| {
-            places.push(keys::pair_of(key));
-            if places.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            order_ids.push(keys::text_fields(key));
+            stored::continue_if(order_ids.len() < max)
         })?;
     }
-    for (sale, id) in places {
-        found.extend(order(rows, namespace, &sale, &id)?);
+    for (sale, id) in order_ids {
+        orders.extend(order(rows, namespace, &sale, &id)?);
     }
-    Ok(found)
+    Ok(orders)
 }
 
 /// Returns at most `max` orders that a user placed or holds a voucher of, newest first. Unless `before` is 0, they were
-/// created before the command with that number.
-pub fn of_user(
+/// created before the command with that generation.
+pub fn orders_of_user(
     rows: &dyn Read,
     namespace: &str,
     user: &str,
@@ -127,50 +131,51 @@ pub fn of_user(
     max: usize,
 ) -> Result<Vec<Order>, StoreError> {
     let (from, to) = keys::orders_of_user(namespace, user, before);
-    let places: Vec<OrderPlace> = stored::scan(rows, "order of a user", &from, &to, max)?;
-    let orders = places.iter().map(|place| order(rows, namespace, &place.sale, &place.order));
+    let locations: Vec<OrderLocation> = stored::scan(rows, "order of a user", &from, &to, max)?;
+    let orders = locations.iter().map(|location| order(rows, namespace, &location.sale, &location.order));
     Ok(orders.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
 /// A voucher with its order and item.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Voucher {
+pub struct FoundVoucher {
     pub order: Order,
     /// The index of the voucher in the order.
-    pub place: usize,
+    pub voucher_index: usize,
     pub item: Item,
 }
 
-impl Voucher {
+impl FoundVoucher {
     /// Returns the voucher itself.
     pub fn voucher(&self) -> &super::ordering::order_record::Voucher {
-        &self.order.vouchers[self.place]
+        &self.order.vouchers[self.voucher_index]
     }
 
     pub(super) fn voucher_mut(&mut self) -> &mut super::ordering::order_record::Voucher {
-        &mut self.order.vouchers[self.place]
+        &mut self.order.vouchers[self.voucher_index]
     }
 
     /// Converts it into the answer to a command.
     pub fn answer(self) -> Answer {
-        let voucher = u32::try_from(self.place).unwrap_or(u32::MAX);
+        let voucher = u32::try_from(self.voucher_index).unwrap_or(u32::MAX);
         Answer { order: Some(self.order), voucher, item: Some(self.item), ..Answer::default() }
     }
 }
 
 /// Returns the voucher whose code has this hash. Fails if the index points to a missing order, item or voucher.
-pub fn voucher(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<Voucher>, StoreError> {
-    let place: Option<VoucherPlace> = stored::read(rows, "voucher", &keys::voucher(namespace, code))?;
-    let Some(VoucherPlace { sale, order: id, place }) = place else { return Ok(None) };
-    let astray = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
-    let order = order(rows, namespace, &sale, &id)?.ok_or_else(astray)?;
+pub fn voucher(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<FoundVoucher>, StoreError> {
+    let location: Option<VoucherLocation> = stored::read(rows, "voucher", &keys::voucher(namespace, code))?;
+    let Some(VoucherLocation { sale, order: id, voucher_index }) = location else { return Ok(None) };
+    let dangling_index = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
+    let order = order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
     if !order.has_vouchers() {
         return Ok(None);
     }
-    let item = stored::read(rows, "item", &keys::item_of_sale(namespace, &sale, &order.item))?.ok_or_else(astray)?;
-    let place = place as usize;
-    if place >= order.vouchers.len() {
-        return Err(astray());
+    let item =
+        stored::read(rows, "item", &keys::item_of_sale(namespace, &sale, &order.item))?.ok_or_else(dangling_index)?;
+    let voucher_index = voucher_index as usize;
+    if voucher_index >= order.vouchers.len() {
+        return Err(dangling_index());
     }
-    Ok(Some(Voucher { order, place, item }))
+    Ok(Some(FoundVoucher { order, voucher_index, item }))
 }

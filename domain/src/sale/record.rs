@@ -170,7 +170,8 @@ pub struct Item {
     /// The running time of the show; 0: unknown.
     #[prost(uint64, tag = "24")]
     pub duration_ms: u64,
-    /// Its pool, if that is older than its show; otherwise empty. Set by apply.
+    /// The name under which its seats and its users' units are stored (its *pool*), if that dates from before it joined
+    /// its show; otherwise empty. Set by apply.
     #[prost(string, tag = "25")]
     pub kept_pool: String,
     /// The other pools of its show, whose units count toward the user limit too. Set by apply.
@@ -200,13 +201,19 @@ impl Item {
     /// Returns the cancellation terms that an order copies from the item.
     pub(super) fn terms(&self) -> Option<Terms> {
         let card_won = if self.card.is_some() { self.price_won } else { 0 };
-        let (steps, card, cancel) = (self.refund_steps.clone(), self.card.clone(), self.cancel.clone());
-        let terms = Terms { starts_at: self.starts_at, steps, card, card_won, cancel, latest_start: 0 };
+        let terms = Terms {
+            starts_at: self.starts_at,
+            steps: self.refund_steps.clone(),
+            card: self.card.clone(),
+            card_won,
+            cancel: self.cancel.clone(),
+            latest_start: 0,
+        };
         (terms != Terms::default()).then_some(terms)
     }
 
     /// Returns the expiry of a voucher that is issued now: `valid_until`, or else midnight in Korea after its last day.
-    pub(super) fn voucher_ends(&self, now: Timestamp) -> u64 {
+    pub(super) fn voucher_expiry(&self, now: Timestamp) -> u64 {
         match self.valid_until {
             // A ticket that is bought early must last until its show.
             0 => Day(Day::of(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1)
@@ -217,12 +224,13 @@ impl Item {
     }
 }
 
-/// The items of a show share one pool, unless they have kept another. No item id has an `@`.
-pub(super) fn pool<'a>(item: &'a str, show: &str, kept: &'a str) -> Cow<'a, str> {
-    match (show, kept) {
+/// Returns the name under which an item's seats and its users' units are stored. The items of a show share `@SHOW`,
+/// which cannot be an item id, unless they have kept an older pool.
+pub(super) fn pool<'a>(item: &'a str, show: &str, kept_pool: &'a str) -> Cow<'a, str> {
+    match (show, kept_pool) {
         ("", _) => item.into(),
         (_, "") => format!("@{show}").into(),
-        _ => kept.into(),
+        _ => kept_pool.into(),
     }
 }
 
@@ -240,7 +248,7 @@ pub struct Counts {
     pub repeated: u64,
     /// Rejections, sorted by reason.
     #[prost(message, repeated, tag = "4")]
-    pub refused: Vec<Refused>,
+    pub refused: Vec<RejectionCount>,
     /// The units of pending orders.
     #[prost(uint32, tag = "5")]
     pub held: u32,
@@ -289,7 +297,7 @@ impl Counts {
 
 /// The number of rejections for one reason.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Refused {
+pub struct RejectionCount {
     /// The public reason, such as `SOLD_OUT`.
     #[prost(string, tag = "1")]
     pub reason: String,
@@ -299,7 +307,7 @@ pub struct Refused {
 
 /// The newest tally that a sale has counted, so that none counts twice.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-pub(super) struct Tallied {
+pub(super) struct TallyId {
     /// The term of the leader that sent it.
     #[prost(uint64, tag = "1")]
     pub term: u64,

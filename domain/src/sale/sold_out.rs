@@ -3,7 +3,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::Stocked;
+use super::command::ItemStock;
 use super::ordering::order_record::Order;
 use super::ordering::transition;
 use super::record::{Counts, Sale, State};
@@ -15,27 +15,31 @@ use crate::base::keys;
 ///
 /// An item that is off sale keeps the sale open while it has units, because the seller may release them later. A sale
 /// without orders may still be waiting for its stock.
-pub(super) fn is_due(cx: &Context, sale: &Sale) -> Result<bool, DomainError> {
+pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainError> {
     if !sale.close_when_sold_out || sale.state(cx.now()) != State::Open {
         return Ok(false);
     }
-    let items = read::stocked(cx, cx.namespace(), &sale.id)?;
-    let counts = || items.iter().filter_map(|one| one.counts.as_ref());
-    let is_gone = |one: &Stocked| one.free() == 0 || one.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
-    Ok(items.iter().all(is_gone) && counts().all(|counts| counts.held == 0) && counts().any(|counts| counts.sold > 0))
+    let items = read::item_stocks(cx, cx.namespace(), &sale.id)?;
+    let counts = || items.iter().filter_map(|stock| stock.counts.as_ref());
+    let is_unavailable =
+        |stock: &ItemStock| stock.free() == 0 || stock.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
+    Ok(items.iter().all(is_unavailable)
+        && counts().all(|counts| counts.held == 0)
+        && counts().any(|counts| counts.sold > 0))
 }
 
 /// Closes the sale if this complete order was its last.
-pub(super) fn after_order(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sale = manage::find(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
     }
     // Most orders need no look at the other items. The seats of a show may be sold through another price class.
     let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
-    let (item, counts) = (transition::item(cx, order)?, cx.get::<Counts>("counts", &key)?.unwrap_or_default());
+    let item = transition::item_of(cx, order)?;
+    let counts = cx.get::<Counts>("counts", &key)?.unwrap_or_default();
     let has_more = counts.held > 0 || (item.show.is_empty() && counts.free(item.stock) > 0);
-    if has_more || !is_due(cx, &sale)? {
+    if has_more || !should_close(cx, &sale)? {
         return Ok(());
     }
     cx.put(&keys::sale(cx.namespace(), &order.sale), &Sale { sold_out_at: cx.now().as_millis(), ..sale })

@@ -83,64 +83,67 @@ impl Terms {
         self.starts_at == 0 && (self.latest_start != 0 || !self.steps.is_empty())
     }
 
-    /// Returns the refund for an unused ticket or coupon of this price, so many days after its order.
-    pub(super) fn refund(&self, price_won: u64, days: u32, now: Timestamp) -> Result<u64, Refusal> {
-        let by_steps = self.by_steps(price_won, now)?;
-        let Some(cancel) = &self.cancel else { return Ok(by_steps) };
-        if cancel.free_days.is_some_and(|free_days| days <= free_days) {
+    /// Returns the refund for an unused ticket or coupon of this price.
+    pub(super) fn refund(&self, price_won: u64, days_since_order: u32, now: Timestamp) -> Result<u64, Refusal> {
+        let refund_by_steps = self.refund_by_steps(price_won, now)?;
+        let Some(cancel) = &self.cancel else { return Ok(refund_by_steps) };
+        if cancel.free_days.is_some_and(|free_days| days_since_order <= free_days) {
             return Ok(price_won);
         }
         if cancel.not_cancellable {
             return Err(Refusal::named("NOT_CANCELLABLE", "only the seller can cancel this order", []));
         }
-        Ok(by_steps.min(price_won.saturating_sub(cancel.fee_won)))
+        Ok(refund_by_steps.min(price_won.saturating_sub(cancel.fee_won)))
     }
 
-    fn by_steps(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+    fn refund_by_steps(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
         let too_late = |text: String| Refusal::named("TOO_LATE", text, [Detail::at("startsAt", self.starts_at)]);
         if self.starts_at != 0 && now.as_millis() >= self.starts_at {
             return Err(too_late("the show has begun".to_owned()));
         }
         let Some(last) = self.steps.last() else { return Ok(price_won) };
-        let days = match self.starts_at {
+        let days_until_show = match self.starts_at {
             // The show was postponed without a new date.
             0 => u32::MAX,
             starts_at => Day::of(Timestamp::from_millis(starts_at)).0.saturating_sub(Day::of(now).0),
         };
-        match self.steps.iter().find(|step| days >= step.days_before) {
-            Some(step) => Ok(share(price_won, step.percent)),
+        match self.steps.iter().find(|step| days_until_show >= step.days_before) {
+            Some(step) => Ok(percent_of(price_won, step.percent)),
             None => Err(too_late(format!("tickets can be cancelled until {} days before the show", last.days_before))),
         }
     }
 }
 
 impl CardTerms {
-    /// Returns the refund for a card of this value, spent sum and balance, so many days after its order.
+    /// Returns the refund for a card of this value, spent sum and balance.
     pub(super) fn refund(
         &self,
-        (value_won, spent, balance_won): (u64, u64, u64),
-        days: u32,
-        expired: bool,
+        value_won: u64,
+        spent_won: u64,
+        balance_won: u64,
+        days_since_order: u32,
+        is_expired: bool,
     ) -> Result<u64, Refusal> {
-        let needed = share(value_won, self.spent_percent);
-        if expired {
-            Ok(share(balance_won, self.expired_percent))
-        } else if spent >= needed || (spent == 0 && days <= self.full_within_days) {
+        let needed_won = percent_of(value_won, self.spent_percent);
+        if is_expired {
+            Ok(percent_of(balance_won, self.expired_percent))
+        } else if spent_won >= needed_won || (spent_won == 0 && days_since_order <= self.full_within_days) {
             Ok(balance_won)
         } else {
-            let days = self.full_within_days;
+            let full_within_days = self.full_within_days;
             let text = format!(
-                "a gift card is refunded unused within {days} days, or once {needed} won are spent; {spent} are"
+                "a gift card is refunded unused within {full_within_days} days, or once {needed_won} won are spent; \
+                 {spent_won} are"
             );
             Err(Refusal::named(
                 "WRONG_STATE",
                 text,
-                [Detail::text("spentWon", spent), Detail::text("neededWon", needed)],
+                [Detail::text("spentWon", spent_won), Detail::text("neededWon", needed_won)],
             ))
         }
     }
 }
 
-fn share(won: u64, percent: u32) -> u64 {
+fn percent_of(won: u64, percent: u32) -> u64 {
     (won * u64::from(percent)).div_ceil(100)
 }

@@ -5,18 +5,18 @@ use scheduler::time::Timestamp;
 
 use super::Sales;
 use super::command::{Command, Kind};
-use crate::base::business::Own;
+use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose};
 
 /// Schedules a command, and returns the id of its trigger.
-pub(super) fn set(
+pub(super) fn schedule(
     cx: &mut Context,
     subject: &str,
     purpose: Purpose,
     due: u64,
     kind: Kind,
 ) -> Result<String, DomainError> {
-    let payload = Own::of::<Sales>(&Command { kind: Some(kind) }).to_log_command();
-    triggers::plan_internal(cx, subject, purpose, Timestamp::from_millis(due), payload)
+    let payload = BusinessCommand::of::<Sales>(&Command { kind: Some(kind) }).to_log_command();
+    triggers::schedule_internal(cx, subject, purpose, Timestamp::from_millis(due), payload)
 }

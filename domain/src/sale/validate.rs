@@ -8,6 +8,7 @@ use super::seating::show;
 use super::waiting_line::line_record::LineTerms;
 use crate::base::event::check_topic;
 use crate::base::refusal::Refusal;
+use crate::base::text;
 use crate::base::user_id::check_user;
 
 /// The most items in a sale.
@@ -21,7 +22,7 @@ const UNITS_MAX: u32 = 10;
 /// The highest price of a unit, in won.
 const PRICE_MAX: u64 = 10_000_000;
 /// The bounds of a hold, in milliseconds.
-const PAY_WITHIN: RangeInclusive<u64> = 10_000..=86_400_000;
+const HOLD_RANGE_MS: RangeInclusive<u64> = 10_000..=86_400_000;
 /// The most blocks of seats in an item.
 const BLOCKS_MAX: usize = 500;
 /// The most seats in an item.
@@ -32,7 +33,7 @@ const VALID_DAYS_MAX: u32 = 3_650;
 const REJOINS_MAX: u32 = 10;
 
 /// Returns whether a sale has settings that feature level 4 introduces.
-pub(super) fn needs_level_0_4(sale: &Sale, items: &[Item]) -> bool {
+pub(super) fn needs_level_4(sale: &Sale, items: &[Item]) -> bool {
     sale.close_when_sold_out
         || !sale.rejection_topic.is_empty()
         || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)
@@ -41,7 +42,7 @@ pub(super) fn needs_level_0_4(sale: &Sale, items: &[Item]) -> bool {
 
 /// Validates the id of a sale. `field` is its name in the request.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
-    text(field, id, 1, 24, b"_-", "1 to 24 characters of [A-Za-z0-9_-]")
+    check_name(field, id, 1, 24, b"_-", "1 to 24 characters of [A-Za-z0-9_-]")
 }
 
 /// Validates a sale and its items.
@@ -50,9 +51,11 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
     require(sale.closes_at != 0, "sale.closes_at", || "a moment, or closes_at_local".into())?;
     require(sale.closes_at > sale.opens_at, "sale.closes_at", || "a moment after opens_at".into())?;
-    let keep = sale.keep_days;
-    require(keep == 0 || (30..=36_500).contains(&keep), "sale.keep_days", || format!("30 to 36,500, got {keep}"))?;
-    require(crate::base::text::fits(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
+    let keep_days = sale.keep_days;
+    require(keep_days == 0 || (30..=36_500).contains(&keep_days), "sale.keep_days", || {
+        format!("30 to 36,500, got {keep_days}")
+    })?;
+    require(text::fits_code_point_limit(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
     sale.line.iter().try_for_each(check_line)?;
     let topic = &sale.rejection_topic;
     check_topic("sale.rejection_topic", topic)?;
@@ -60,46 +63,57 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(is_distinct, "sale.rejection_topic", || "another one than the approval_topic of an item".into())?;
     let count = items.len();
     require((1..=ITEMS_MAX).contains(&count), "sale.items", || format!("1 to {ITEMS_MAX} items, got {count}"))?;
-    for (place, item) in items.iter().enumerate() {
-        let field = |name: &str| format!("sale.items[{place}].{name}");
-        text(&field("id"), &item.id, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
-        let is_first = !items[..place].iter().any(|other| other.id == item.id);
-        require(is_first, &field("id"), || format!("every id once, got {:?} again", item.id))?;
-        require(crate::base::text::fits(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
-        check_description(item, &items[..place], &field(""))?;
-        check_seats(item, &field("seats"))?;
-        check_terms(item, &field(""))?;
-        require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
-        let limit = item.user_limit;
-        require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
-        let days = item.valid_days;
-        require(days <= VALID_DAYS_MAX, &field("valid_days"), || format!("1 to 3,650, got {days}"))?;
-        let one = (days == 0) != (item.valid_until == 0);
-        require(one, &field("valid_until"), || "either valid_days or a moment until which vouchers are valid".into())?;
-        check_end(sale.closes_at, item, &field("valid_until"))?;
-        let (won, within) = (item.price_won, item.pay_within);
-        require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
-        let fits = if won == 0 { within == 0 } else { PAY_WITHIN.contains(&within) };
-        require(fits, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
-        check_topic(&field("topic"), &item.topic)?;
-        check_approval(item, &field(""))?;
-        if !item.show.is_empty() {
-            text(&field("show"), &item.show, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
-        }
+    for (index, item) in items.iter().enumerate() {
+        check_item(sale, item, &items[..index])?;
     }
     show::check(items, SEATS_MAX)
 }
 
+/// Validates one item. `earlier` are the items before it in the request.
+fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal> {
+    let index = earlier.len();
+    let field = |name: &str| format!("sale.items[{index}].{name}");
+    check_name(&field("id"), &item.id, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+    let is_unique = !earlier.iter().any(|other| other.id == item.id);
+    require(is_unique, &field("id"), || format!("every id once, got {:?} again", item.id))?;
+    require(text::fits_code_point_limit(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
+    check_description(item, earlier, &field(""))?;
+    check_seats(item, &field("seats"))?;
+    check_terms(item, &field(""))?;
+    require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
+    let limit = item.user_limit;
+    require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
+    let days = item.valid_days;
+    require(days <= VALID_DAYS_MAX, &field("valid_days"), || format!("1 to 3,650, got {days}"))?;
+    let has_one_validity = (days == 0) != (item.valid_until == 0);
+    require(has_one_validity, &field("valid_until"), || {
+        "either valid_days or a moment until which vouchers are valid".into()
+    })?;
+    check_valid_until_close(sale.closes_at, item, &field("valid_until"))?;
+    let won = item.price_won;
+    let hold_ms = item.pay_within;
+    require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
+    let is_valid = if won == 0 { hold_ms == 0 } else { HOLD_RANGE_MS.contains(&hold_ms) };
+    require(is_valid, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
+    check_topic(&field("topic"), &item.topic)?;
+    check_approval(item, &field(""))?;
+    if !item.show.is_empty() {
+        check_name(&field("show"), &item.show, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+    }
+    Ok(())
+}
+
 /// `prefix` is the path of the item in the request.
 fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
-    let (field, topic) = (|name: &str| format!("{prefix}{name}"), &item.approval_topic);
+    let field = |name: &str| format!("{prefix}{name}");
+    let topic = &item.approval_topic;
     check_topic(&field("approval_topic"), topic)?;
     require(topic.is_empty() || *topic != item.topic, &field("approval_topic"), || {
         "another one than topic: accepting a notification would approve the order".into()
     })?;
     let has_own_hold = !topic.is_empty() && item.price_won == 0;
-    let fits = if has_own_hold { PAY_WITHIN.contains(&item.approve_within) } else { item.approve_within == 0 };
-    require(fits, &field("approve_within"), || {
+    let is_valid = if has_own_hold { HOLD_RANGE_MS.contains(&item.approve_within) } else { item.approve_within == 0 };
+    require(is_valid, &field("approve_within"), || {
         "10 seconds to a day, and only with approval_topic and without a price".into()
     })
 }
@@ -107,31 +121,32 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
 /// Checks the description and the duration against those of the `earlier` price classes of the same show.
 fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
-    require(crate::base::text::fits(&item.description, 1_000), &field("description"), || {
+    require(text::fits_code_point_limit(&item.description, 1_000), &field("description"), || {
         "at most 1,000 characters".into()
     })?;
     for other in earlier.iter().filter(|other| !item.show.is_empty() && other.show == item.show) {
-        let same = || format!("none, or the same as for {:?}: both belong to the show {:?}", other.id, item.show);
-        let (text, ms) = (&item.description, item.duration_ms);
+        let expected = || format!("none, or the same as for {:?}: both belong to the show {:?}", other.id, item.show);
+        let text = &item.description;
+        let ms = item.duration_ms;
         let has_other_text = !other.description.is_empty() && other.description != *text;
-        require(text.is_empty() || !has_other_text, &field("description"), same)?;
-        require(ms == 0 || [0, ms].contains(&other.duration_ms), &field("duration"), same)?;
+        require(text.is_empty() || !has_other_text, &field("description"), expected)?;
+        require(ms == 0 || [0, ms].contains(&other.duration_ms), &field("duration"), expected)?;
     }
     Ok(())
 }
 
 fn check_line(line: &LineTerms) -> Result<(), Refusal> {
-    within("sale.line.active_max", line.active_max, 1..=1_000_000)?;
-    within("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
-    within("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
-    require(PAY_WITHIN.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
+    check_range("sale.line.active_max", line.active_max, 1..=1_000_000)?;
+    check_range("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
+    check_range("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
+    require(HOLD_RANGE_MS.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
 }
 
 fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
     let blocks = &item.seats;
     require(blocks.len() <= BLOCKS_MAX, field, || format!("at most {BLOCKS_MAX} blocks, got {}", blocks.len()))?;
-    for (place, block) in blocks.iter().enumerate() {
-        let field = |name: &str| format!("{field}[{place}].{name}");
+    for (index, block) in blocks.iter().enumerate() {
+        let field = |name: &str| format!("{field}[{index}].{name}");
         require(block.has_valid_section(), &field("section"), || {
             format!(
                 "1 to 16 Latin or Korean letters, digits or _, with single spaces or hyphens between words, and no \
@@ -139,13 +154,13 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
                 block.section
             )
         })?;
-        within(&field("rows"), block.rows, 0..=SEATS_MAX)?;
-        within(&field("seats_per_row"), block.seats_per_row, 1..=SEATS_MAX)?;
+        check_range(&field("rows"), block.rows, 0..=SEATS_MAX)?;
+        check_range(&field("seats_per_row"), block.seats_per_row, 1..=SEATS_MAX)?;
         require(block.rows > 0 || block.first_row == 0, &field("first_row"), || {
             "nothing in a block without rows".into()
         })?;
-        within(&field("first_row"), block.first_row, u32::from(block.rows > 0)..=SEATS_MAX)?;
-        let is_new = blocks[..place].iter().all(|other| other.shared_rows(block) == 0);
+        check_range(&field("first_row"), block.first_row, u32::from(block.rows > 0)..=SEATS_MAX)?;
+        let is_new = blocks[..index].iter().all(|other| other.shared_rows(block) == 0);
         require(is_new, &field("first_row"), || {
             format!("rows that no other block of section {:?} has", block.section)
         })?;
@@ -157,20 +172,21 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
 
 /// `prefix` is the path of the item in the request.
 fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
-    let (field, steps) = (|name: &str| format!("{prefix}{name}"), &item.refund_steps);
+    let field = |name: &str| format!("{prefix}{name}");
+    let steps = &item.refund_steps;
     require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
         "a moment: refund steps count back from it".into()
     })?;
-    let lasts = item.valid_until == 0 || item.valid_until > item.starts_at;
-    require(lasts, &field("valid_until"), || "a moment after starts_at".into())?;
-    let is_ordered = steps.len() <= 16 && steps.is_sorted_by(|one, next| one.days_before > next.days_before);
+    let outlasts_start = item.valid_until == 0 || item.valid_until > item.starts_at;
+    require(outlasts_start, &field("valid_until"), || "a moment after starts_at".into())?;
+    let is_ordered = steps.len() <= 16 && steps.is_sorted_by(|earlier, next| earlier.days_before > next.days_before);
     require(is_ordered, &field("refund_steps"), || "at most 16 steps, each for another day".into())?;
     for step in steps {
         require(step.percent <= 100, &field("refund_steps"), || format!("0 to 100 percent, got {}", step.percent))?;
     }
     if let Some(cancel) = &item.cancel {
         require(item.card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
-        within(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
+        check_range(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
         require(cancel.fee_won <= item.price_won, &field("cancel_terms.fee_won"), || {
             format!("at most the price, {}, got {}", item.price_won, cancel.fee_won)
         })?;
@@ -181,43 +197,51 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
         "neither seats nor starts_at beside it".into()
     })?;
-    within(&field("gift_card.spent_percent"), card.spent_percent, 0..=100)?;
-    within(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
+    check_range(&field("gift_card.spent_percent"), card.spent_percent, 0..=100)?;
+    check_range(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
 }
 
 /// Rejects a closing time that would allow vouchers to be issued after their expiry.
-pub(super) fn check_end(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
-    let usable = item.valid_until == 0 || item.valid_until >= closes_at;
-    require(usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
+pub(super) fn check_valid_until_close(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
+    let is_usable = item.valid_until == 0 || item.valid_until >= closes_at;
+    require(is_usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
 }
 
 /// Validates an order.
 pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     check_id("sale_id", &order.sale)?;
-    text("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
-    text("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+    check_name("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
+    check_name("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
     check_user("user_id", &order.user)?;
-    let (units, seats) = (order.units, &order.seats);
-    require(crate::base::text::fits(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
+    let units = order.units;
+    let seats = &order.seats;
+    require(text::fits_code_point_limit(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
     require(seats.len() <= UNITS_MAX as usize, "seats", || format!("at most {UNITS_MAX}, got {}", seats.len()))?;
-    for (place, seat) in seats.iter().enumerate() {
+    for (index, seat) in seats.iter().enumerate() {
         require(seat.len() <= 64, "seats", || "names such as A-3-12".into())?;
-        require(!seats[..place].contains(seat), "seats", || format!("every seat once, got {seat:?} again"))?;
+        require(!seats[..index].contains(seat), "seats", || format!("every seat once, got {seat:?} again"))?;
     }
-    let fits = seats.is_empty() || seats.len() == units as usize;
-    require(fits, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
+    let is_valid = seats.is_empty() || seats.len() == units as usize;
+    require(is_valid, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
     require((1..=UNITS_MAX).contains(&units), "units", || format!("1 to {UNITS_MAX}, got {units}"))
 }
 
-fn text(field: &str, text: &str, min: usize, max: usize, others: &[u8], expected: &str) -> Result<(), Refusal> {
-    let allowed = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte));
-    require(allowed && (min..=max).contains(&text.len()), field, || expected.to_owned())
+fn check_name(
+    field: &str,
+    text: &str,
+    min: usize,
+    max: usize,
+    extra_chars: &[u8],
+    expected: &str,
+) -> Result<(), Refusal> {
+    let has_valid_chars = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || extra_chars.contains(&byte));
+    require(has_valid_chars && (min..=max).contains(&text.len()), field, || expected.to_owned())
 }
 
-fn within(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {
+fn check_range(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {
     require(range.contains(&number), field, || format!("{} to {}, got {number}", range.start(), range.end()))
 }
 
-fn require(holds: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), Refusal> {
-    if holds { Ok(()) } else { Err(Refusal::invalid(field, expected())) }
+fn require(is_valid: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), Refusal> {
+    if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected())) }
 }

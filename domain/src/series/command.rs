@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::record::{Counts, Date, ManualRun, NotRun, Series, Settings};
+use super::record::{Counts, Date, ManualRun, NotRunDate, Series, Settings};
 
 /// One command about one series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -87,7 +87,7 @@ pub struct Occur {
     pub passed: Counts,
     /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
-    pub not_run: Vec<NotRun>,
+    pub not_run: Vec<NotRunDate>,
     /// The date to run, subject to the overlap policy.
     #[prost(message, optional, tag = "5")]
     pub run: Option<Date>,

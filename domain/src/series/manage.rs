@@ -1,11 +1,14 @@
 //! Puts, pauses, resumes, excludes dates from and deletes a series, and moves its next date.
+//!
+//! A *date* is one occurrence. The leader calculates dates before it proposes, so a command checks that they still
+//! apply.
 
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, Exclude, Move, Put, Resume};
-use super::record::{Date, Rule, Series, State, Why};
-use super::{get, is_outdated, occurrence, skipping, store, timer};
-use crate::base::business::Answered;
+use super::record::{Date, NotRunReason, Rule, Series, State};
+use super::{get, have_calendars_changed, occurrence, save, skipping, timer};
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::{keys, tag};
@@ -13,15 +16,15 @@ use crate::base::{keys, tag};
 /// The most future dates that can be excluded.
 const EXCLUDED_MAX: usize = 64;
 
-type Applied = Result<Answered<Answer>, DomainError>;
+type CommandResult = Result<CommandOutcome<Answer>, DomainError>;
 
 /// Validates the id of a series.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     if tag::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag::EXPECTED)) }
 }
 
-pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> Applied {
-    if !cx.has_level_0_3() && !tag::is_plain(id) {
+pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
+    if !cx.has_level_3() && !tag::is_plain(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -29,7 +32,7 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> Applied {
     let is_new = series.version == 0;
     // Check this before the version: it may be a duplicate of the request that raised the version.
     if !is_new && series.settings == put.settings {
-        return unchanged(series);
+        return answer_unchanged(series);
     }
     if put.expected_version != 0 && put.expected_version != series.version {
         return Err(Refusal::version(series.version).into());
@@ -37,15 +40,15 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> Applied {
     if is_new || series.settings.rule != put.settings.rule {
         let field = format!("series.{}", put.settings.rule.field());
         let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates = cx.has_level_0_3() && has_same_dates(&series.settings.rule, &put.settings.rule);
+        let keeps_dates = cx.has_level_3() && has_same_dates(&series.settings.rule, &put.settings.rule);
         // The leader calculated `next` without knowing which dates are handled.
-        let is_usable = !keeps_dates && !is_outdated(cx, &put.settings.rule, put.calendar_changes)?;
-        begin_rule(cx, &mut series, put.since, is_usable.then_some(next), keeps_dates)?;
+        let is_next_usable = !keeps_dates && !have_calendars_changed(cx, &put.settings.rule, put.calendar_changes)?;
+        begin_rule(cx, &mut series, put.since, is_next_usable.then_some(next), keeps_dates)?;
     }
     series.settings = put.settings;
     series.traceparent = put.traceparent;
     series.version += 1;
-    changed(cx, series)
+    save_and_answer(cx, series)
 }
 
 /// Returns whether two rules differ at most in their days off.
@@ -64,6 +67,7 @@ fn begin_rule(
 ) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if series.state() == State::Active && series.carried.is_none() {
+        // A date of the old rule that is already due is carried over, so that the change does not lose it.
         series.carried = series.next.take().filter(|date| date.at <= now);
     }
     // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
@@ -83,50 +87,54 @@ fn begin_rule(
     timer::replace(cx, series)
 }
 
-pub(super) fn pause(cx: &mut Context, id: &str) -> Applied {
-    let mut series = not_ended(cx, id, "PAUSED")?;
+pub(super) fn pause(cx: &mut Context, id: &str) -> CommandResult {
+    let mut series = find_unless_ended(cx, id, "PAUSED")?;
     if series.state() == State::Paused {
-        return unchanged(series);
+        return answer_unchanged(series);
     }
     timer::remove(cx, &mut series)?;
     skipping::reset(cx, &mut series)?;
     series.set_state(State::Paused);
-    changed(cx, series)
+    save_and_answer(cx, series)
 }
 
-pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> Applied {
-    let mut series = not_ended(cx, id, "ACTIVE")?;
+pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResult {
+    let mut series = find_unless_ended(cx, id, "ACTIVE")?;
     if series.state() == State::Active {
-        return unchanged(series);
+        return answer_unchanged(series);
     }
     if !resume.catch_up {
-        for (date, why) in [(series.waiting.take(), Why::Overlap), (series.carried.take(), Why::Missed)] {
-            date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, why))?;
+        for (date, reason) in
+            [(series.waiting.take(), NotRunReason::Overlap), (series.carried.take(), NotRunReason::Missed)]
+        {
+            date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, reason))?;
         }
         series.done_until = series.done_until.max(cx.now().as_millis());
     }
     series.set_state(State::Active);
     // The timer is due at once, and the leader calculates the next date.
-    (series.next, series.waiting_since, series.caught_up) = (None, 0, 0);
+    series.next = None;
+    series.waiting_since = 0;
+    series.caught_up = 0;
     timer::replace(cx, &mut series)?;
-    changed(cx, series)
+    save_and_answer(cx, series)
 }
 
-pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclude) -> Applied {
-    let mut series = existing(cx, id)?;
+pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclude) -> CommandResult {
+    let mut series = find(cx, id)?;
     let now = cx.now().as_millis();
-    match (series.excluded.iter().position(|one| one.name == date.name), undo) {
-        (Some(_), false) | (None, true) => return unchanged(series),
+    match (series.excluded.iter().position(|excluded| excluded.name == date.name), undo) {
+        (Some(_), false) | (None, true) => return answer_unchanged(series),
         (Some(index), true) => drop(series.excluded.remove(index)),
         (None, false) if date.at <= now => {
             return Err(Refusal::invalid("local_time", format!("a future occurrence, got {}", date.name)).into());
         }
-        (None, false) if series.excluded.iter().filter(|one| one.at > now).count() >= EXCLUDED_MAX => {
+        (None, false) if series.excluded.iter().filter(|excluded| excluded.at > now).count() >= EXCLUDED_MAX => {
             let expected = format!("at most {EXCLUDED_MAX} excluded occurrences in a series");
             return Err(Refusal::invalid("local_time", expected).into());
         }
         (None, false) => {
-            let index = series.excluded.partition_point(|one| one.at <= date.at);
+            let index = series.excluded.partition_point(|excluded| excluded.at <= date.at);
             series.excluded.insert(index, date);
             // Past exclusions are kept for a while, so limit their number too.
             if series.excluded.len() > 2 * EXCLUDED_MAX {
@@ -134,38 +142,38 @@ pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclud
             }
         }
     }
-    changed(cx, series)
+    save_and_answer(cx, series)
 }
 
-pub(super) fn delete(cx: &mut Context, id: &str) -> Applied {
-    let Some(mut series) = get(cx, cx.namespace(), id)? else { return Ok(Answered::again(Answer::default())) };
+pub(super) fn delete(cx: &mut Context, id: &str) -> CommandResult {
+    let Some(mut series) = get(cx, cx.namespace(), id)? else { return Ok(CommandOutcome::replayed(Answer::default())) };
     timer::remove(cx, &mut series)?;
     skipping::reset(cx, &mut series)?;
     cx.delete(&keys::series(cx.namespace(), id))?;
-    Ok(Answered::now(Answer::default()))
+    Ok(CommandOutcome::applied(Answer::default()))
 }
 
-pub(super) fn move_next(cx: &mut Context, id: &str, moved: Move) -> Applied {
-    let as_read = |series: &Series| {
-        series.state() == State::Active && series.timer == moved.timer && series.revision == moved.revision
+pub(super) fn move_next(cx: &mut Context, id: &str, command: Move) -> CommandResult {
+    let is_as_leader_read_it = |series: &Series| {
+        series.state() == State::Active && series.timer == command.timer && series.revision == command.revision
     };
-    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(as_read) else {
-        return Ok(Answered::again(Answer::default()));
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(is_as_leader_read_it) else {
+        return Ok(CommandOutcome::replayed(Answer::default()));
     };
-    if is_outdated(cx, &series.settings.rule, moved.calendar_changes)? {
-        return Ok(Answered::again(Answer::default()));
+    if have_calendars_changed(cx, &series.settings.rule, command.calendar_changes)? {
+        return Ok(CommandOutcome::replayed(Answer::default()));
     }
-    series.next = Some(moved.next);
+    series.next = Some(command.next);
     timer::replace(cx, &mut series)?;
-    changed(cx, series).map(|_| Answered::now(Answer::default()))
+    save_and_answer(cx, series).map(|_| CommandOutcome::applied(Answer::default()))
 }
 
-pub(super) fn existing(cx: &Context, id: &str) -> Result<Series, DomainError> {
+pub(super) fn find(cx: &Context, id: &str) -> Result<Series, DomainError> {
     get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("series").into())
 }
 
-fn not_ended(cx: &Context, id: &str, wanted: &str) -> Result<Series, DomainError> {
-    let series = existing(cx, id)?;
+fn find_unless_ended(cx: &Context, id: &str, wanted: &str) -> Result<Series, DomainError> {
+    let series = find(cx, id)?;
     if series.state() == State::Ended {
         let details = [Detail::text("state", "ENDED"), Detail::text("wanted", wanted)];
         return Err(Refusal::named("WRONG_STATE", "the series has ended: put it with a new rule", details).into());
@@ -173,12 +181,12 @@ fn not_ended(cx: &Context, id: &str, wanted: &str) -> Result<Series, DomainError
     Ok(series)
 }
 
-fn changed(cx: &mut Context, mut series: Series) -> Applied {
+fn save_and_answer(cx: &mut Context, mut series: Series) -> CommandResult {
     series.revision += 1;
-    store(cx, &series)?;
-    Ok(Answered::now(Answer { series: Some(series), run: None }))
+    save(cx, &series)?;
+    Ok(CommandOutcome::applied(Answer { series: Some(series), run: None }))
 }
 
-fn unchanged(series: Series) -> Applied {
-    Ok(Answered::again(Answer { series: Some(series), run: None }))
+fn answer_unchanged(series: Series) -> CommandResult {
+    Ok(CommandOutcome::replayed(Answer { series: Some(series), run: None }))
 }

@@ -3,6 +3,14 @@
 //! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`],
 //! and that one command schedules both the work of an occurrence and the next timer. The leader calculates the dates
 //! and puts them in the command, so replicas with different time zone data stay identical.
+//!
+//! A *date* is one occurrence of the rule, with its time of day. Its *work* is the trigger that executors run.
+//!
+//! ```text
+//! timer fires --> leader calculates the dates --> Occur --> work of the due date
+//!      ^                                            |
+//!      `------------- timer for the next date ------'
+//! ```
 
 mod command;
 mod manage;
@@ -19,7 +27,8 @@ pub use command::{Answer, Command, Exclude, Kind, Move, Occur, Put, Resume, RunN
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
-    Counts, Date, DaysOff, ManualRun, Missed, NotRun, Overlap, Rule, RunResult, Series, Settings, State, Template, Why,
+    Counts, Date, DaysOff, ManualRun, Missed, NotRunDate, NotRunReason, Overlap, Rule, RunResult, Series, Settings,
+    State, Template,
 };
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
 pub use skipping::{SKIPS_BEFORE_WARNING, for_each_skipping};
@@ -31,7 +40,7 @@ pub use work::{LABEL, WORK_PREFIX, work};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::calendar;
@@ -49,35 +58,35 @@ impl Business for Recurring {
     type Command = Command;
     type Answer = Answer;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Answer>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let id = command.series.as_str();
         match command.kind {
             Some(Kind::Put(put)) => manage::put(cx, id, *put),
-            Some(Kind::Occur(occurred)) => {
-                occurrence::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default()))
+            Some(Kind::Occur(dates)) => {
+                occurrence::occur(cx, id, *dates).map(|()| CommandOutcome::applied(Answer::default()))
             }
             Some(Kind::Pause(())) => manage::pause(cx, id),
             Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(Kind::Delete(())) => manage::delete(cx, id),
-            Some(Kind::Move(moved)) => manage::move_next(cx, id, moved),
-            Some(Kind::RunNow(command)) if cx.has_level_0_3() => run_now::run_now(cx, id, command),
+            Some(Kind::Move(command)) => manage::move_next(cx, id, command),
+            Some(Kind::RunNow(command)) if cx.has_level_3() => run_now::run_now(cx, id, command),
             Some(Kind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }
         }
     }
 
-    fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        call(keys::series(namespace, &command.series));
+    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        prefetch_key(keys::series(namespace, &command.series));
     }
 }
 
 /// Returns whether a calendar has changed since the leader calculated the dates of this rule.
-fn is_outdated(cx: &Context, rule: &Rule, calendar_changes: u64) -> Result<bool, DomainError> {
+fn have_calendars_changed(cx: &Context, rule: &Rule, calendar_changes: u64) -> Result<bool, DomainError> {
     Ok(!rule.calendars().is_empty() && calendar::changes(cx, cx.namespace())? != calendar_changes)
 }
 
-fn store(cx: &mut Context, series: &Series) -> Result<(), DomainError> {
+fn save(cx: &mut Context, series: &Series) -> Result<(), DomainError> {
     cx.put(&keys::series(cx.namespace(), &series.id), series)
 }

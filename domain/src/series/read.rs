@@ -1,11 +1,9 @@
 //! Queries for series.
 
-use std::ops::ControlFlow;
-
 use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 
-use super::record::{Series, Why};
+use super::record::{NotRunReason, Series};
 use crate::base::{keys, stored};
 
 /// Returns the series with this id.
@@ -15,7 +13,8 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Series>,
 
 /// Returns at most `max` series whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Series>, StoreError> {
-    let (mut from, (_, to)) = (keys::series(namespace, after), keys::namespace_range(keys::SERIES, namespace));
+    let mut from = keys::series(namespace, after);
+    let (_, to) = keys::namespace_range(keys::SERIES, namespace);
     from.push(0);
     stored::scan(rows, "series", &from, &to, max)
 }
@@ -25,16 +24,16 @@ pub fn for_each(
     rows: &dyn Read,
     mut visit: impl FnMut(&str, Series) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let mut visited = Ok(());
+    let mut result = Ok(());
     rows.scan(&[keys::SERIES], &[keys::SERIES + 1], &mut |key, value| {
-        visited = stored::decode("series", value).and_then(|series| visit(&keys::namespace_of(key), series));
-        if visited.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        result = stored::decode("series", value).and_then(|series| visit(&keys::namespace_of(key), series));
+        stored::continue_if(result.is_ok())
     })?;
-    visited
+    result
 }
 
 /// Returns how many occurrences of a namespace did not run for this reason, in one partition. It includes deleted
 /// series.
-pub fn not_run_count(rows: &dyn Read, namespace: &str, why: Why) -> Result<i64, StoreError> {
-    Ok(rows.get(&keys::series_not_run(namespace, why.name()))?.map_or(0, |value| decode_counter(&value)))
+pub fn not_run_count(rows: &dyn Read, namespace: &str, reason: NotRunReason) -> Result<i64, StoreError> {
+    Ok(rows.get(&keys::series_not_run(namespace, reason.name()))?.map_or(0, |value| decode_counter(&value)))
 }

@@ -1,4 +1,6 @@
 //! The stored records of series. Fields keep their numbers and meanings. Timestamps are in milliseconds.
+//!
+//! A *date* is one occurrence, with its time of day. Its *work* is the trigger that executors run.
 
 use bytes::Bytes;
 use scheduler::command::{Label, RetryPolicy};
@@ -48,7 +50,8 @@ pub struct Series {
     #[prost(uint32, tag = "14")]
     pub caught_up: u32,
     /// The excluded dates, in order. They match by name; their timestamps only decide when they are forgotten. Since
-    /// feature level 3, a name without a time excludes a whole day, and has the end of the day on which it would run.
+    /// feature level 3, a name without a time excludes a whole day. Its timestamp is the end of the day on which it
+    /// would run.
     #[prost(message, repeated, tag = "15")]
     pub excluded: Vec<Date>,
     /// The number of its dates by result.
@@ -56,7 +59,7 @@ pub struct Series {
     pub counts: Counts,
     /// The newest dates that did not run, oldest first.
     #[prost(message, repeated, tag = "17")]
-    pub not_run: Vec<NotRun>,
+    pub not_run: Vec<NotRunDate>,
     /// The time at which it ended, if it has.
     #[prost(uint64, tag = "18")]
     pub ended_at: u64,
@@ -251,17 +254,17 @@ pub struct Date {
 
 /// An occurrence that did not run.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct NotRun {
+pub struct NotRunDate {
     #[prost(message, required, tag = "1")]
     pub date: Date,
-    #[prost(enumeration = "Why", tag = "2")]
+    #[prost(enumeration = "NotRunReason", tag = "2")]
     pub why: i32,
 }
 
 /// The reason why an occurrence did not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub enum Why {
+pub enum NotRunReason {
     /// It was found too late.
     Missed = 0,
     /// The previous work had not ended.
@@ -276,18 +279,25 @@ pub enum Why {
     DayOff = 5,
 }
 
-impl Why {
-    pub const ALL: [Why; 6] = [Why::Missed, Why::Overlap, Why::Excluded, Why::ClockChange, Why::Refused, Why::DayOff];
+impl NotRunReason {
+    pub const ALL: [NotRunReason; 6] = [
+        NotRunReason::Missed,
+        NotRunReason::Overlap,
+        NotRunReason::Excluded,
+        NotRunReason::ClockChange,
+        NotRunReason::Refused,
+        NotRunReason::DayOff,
+    ];
 
     /// Returns the name that keys and metrics use.
     pub fn name(self) -> &'static str {
         match self {
-            Why::Missed => "missed",
-            Why::Overlap => "overlap",
-            Why::Excluded => "excluded",
-            Why::ClockChange => "clock_change",
-            Why::Refused => "refused",
-            Why::DayOff => "day_off",
+            NotRunReason::Missed => "missed",
+            NotRunReason::Overlap => "overlap",
+            NotRunReason::Excluded => "excluded",
+            NotRunReason::ClockChange => "clock_change",
+            NotRunReason::Refused => "refused",
+            NotRunReason::DayOff => "day_off",
         }
     }
 }
@@ -298,36 +308,36 @@ pub struct Counts {
     /// Occurrences whose work was scheduled.
     #[prost(uint64, tag = "1")]
     pub ran: u64,
-    /// [`Why::Missed`].
+    /// [`NotRunReason::Missed`].
     #[prost(uint64, tag = "2")]
     pub missed: u64,
-    /// [`Why::Overlap`].
+    /// [`NotRunReason::Overlap`].
     #[prost(uint64, tag = "3")]
     pub overlap: u64,
-    /// [`Why::Excluded`].
+    /// [`NotRunReason::Excluded`].
     #[prost(uint64, tag = "4")]
     pub excluded: u64,
-    /// [`Why::ClockChange`].
+    /// [`NotRunReason::ClockChange`].
     #[prost(uint64, tag = "5")]
     pub clock_change: u64,
-    /// [`Why::Refused`].
+    /// [`NotRunReason::Refused`].
     #[prost(uint64, tag = "6")]
     pub refused: u64,
-    /// [`Why::DayOff`].
+    /// [`NotRunReason::DayOff`].
     #[prost(uint64, tag = "7")]
     pub day_off: u64,
 }
 
 impl Counts {
     /// Returns the counter of one reason.
-    pub fn of(&mut self, why: Why) -> &mut u64 {
-        match why {
-            Why::Missed => &mut self.missed,
-            Why::Overlap => &mut self.overlap,
-            Why::Excluded => &mut self.excluded,
-            Why::ClockChange => &mut self.clock_change,
-            Why::Refused => &mut self.refused,
-            Why::DayOff => &mut self.day_off,
+    pub fn of(&mut self, reason: NotRunReason) -> &mut u64 {
+        match reason {
+            NotRunReason::Missed => &mut self.missed,
+            NotRunReason::Overlap => &mut self.overlap,
+            NotRunReason::Excluded => &mut self.excluded,
+            NotRunReason::ClockChange => &mut self.clock_change,
+            NotRunReason::Refused => &mut self.refused,
+            NotRunReason::DayOff => &mut self.day_off,
         }
     }
 }

@@ -5,35 +5,35 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
 use super::record::{Date, ManualRun, Overlap, RunResult, Series, State};
-use super::{manage, occurrence, skipping, store, timer, work};
-use crate::base::business::Answered;
+use super::{manage, occurrence, save, skipping, timer, work};
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 
 /// The number of request ids that a series remembers.
-const REMEMBERED_MAX: usize = 8;
+const REQUEST_IDS_MAX: usize = 8;
 
-pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<Answered<Answer>, DomainError> {
-    let mut series = manage::existing(cx, id)?;
-    if let Some(first) = series.manual_runs.iter().find(|run| run.request == command.request) {
-        return Ok(Answered::again(Answer { series: None, run: Some(first.clone()) }));
+pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<CommandOutcome<Answer>, DomainError> {
+    let mut series = manage::find(cx, id)?;
+    if let Some(original) = series.manual_runs.iter().find(|run| run.request == command.request) {
+        return Ok(CommandOutcome::replayed(Answer { series: None, run: Some(original.clone()) }));
     }
-    let result = run(cx, &mut series)?;
+    let result = start_or_buffer(cx, &mut series)?;
     let request = Bytes::copy_from_slice(&command.request);
     let run = ManualRun { request, result: result.into(), work: series.work.clone() };
     if !run.request.is_empty() {
-        if series.manual_runs.len() >= REMEMBERED_MAX {
+        if series.manual_runs.len() >= REQUEST_IDS_MAX {
             series.manual_runs.remove(0);
         }
         series.manual_runs.push(run.clone());
     }
-    store(cx, &series)?;
-    Ok(Answered::now(Answer { series: None, run: Some(run) }))
+    save(cx, &series)?;
+    Ok(CommandOutcome::applied(Answer { series: None, run: Some(run) }))
 }
 
-fn run(cx: &mut Context, series: &mut Series) -> Result<RunResult, DomainError> {
+fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, DomainError> {
     let name = format!("manual-{}", cx.generation().number());
     let date = Date { name, at: cx.now().as_millis(), ..Date::default() };
-    if occurrence::is_free(cx, series)? {
+    if occurrence::can_start_work(cx, series)? {
         let work = work(cx.namespace(), series, &date);
         series.work.clone_from(&work.id);
         cx.schedule_for_caller(work)?;

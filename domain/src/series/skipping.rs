@@ -1,4 +1,5 @@
-//! Series that keep skipping because their work does not end. They have a table, so that a warning needs no full scan.
+//! Tracks the series that keep skipping occurrences because their previous work does not end. They are listed in a
+//! table of their own, so that the warning about them does not have to read every series.
 
 use std::ops::ControlFlow;
 
@@ -17,7 +18,7 @@ pub const SKIPS_BEFORE_WARNING: u32 = 3;
 
 /// Counts an occurrence that the overlap policy has skipped.
 pub(super) fn count(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    if !cx.has_level_0_3() {
+    if !cx.has_level_3() {
         return Ok(());
     }
     series.skipped_in_a_row = series.skipped_in_a_row.saturating_add(1);
@@ -38,12 +39,12 @@ pub(super) fn reset(cx: &mut Context, series: &mut Series) -> Result<(), DomainE
 /// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
 /// still not ended.
 pub fn for_each_skipping(rows: &dyn Read, mut visit: impl FnMut(&str, Series)) -> Result<(), StoreError> {
-    let mut marked = Vec::new();
+    let mut series_ids = Vec::new();
     rows.scan(&[keys::SERIES_SKIPPING], &[keys::SERIES_SKIPPING + 1], &mut |key, id| {
-        marked.push((keys::namespace_of(key), String::from_utf8_lossy(id).into_owned()));
+        series_ids.push((keys::namespace_of(key), String::from_utf8_lossy(id).into_owned()));
         ControlFlow::Continue(())
     })?;
-    for (namespace, id) in marked {
+    for (namespace, id) in series_ids {
         let Some(series) = get(rows, &namespace, &id)?.filter(|series| series.state() == State::Active) else {
             continue;
         };

@@ -5,13 +5,13 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
 use super::record::Series;
-use super::{TIMER_TOPIC, get, store};
+use super::{TIMER_TOPIC, get, save};
 use crate::base::context::Context;
 use crate::base::triggers;
 
 const PREFIX: &str = "bosingak.timer.{";
 /// The delay of the timer that replaces a dead-lettered one.
-const AGAIN_AFTER_MS: u64 = 60_000;
+const REPLACEMENT_DELAY_MS: u64 = 60_000;
 
 /// Returns the id of the series that a timer belongs to, or `None` for any other trigger.
 pub fn series_of_timer(id: &str) -> Option<&str> {
@@ -19,7 +19,7 @@ pub fn series_of_timer(id: &str) -> Option<&str> {
 }
 
 /// Schedules a new timer. The previous one must have ended.
-pub(super) fn set(cx: &mut Context, series: &mut Series, due: u64) -> Result<(), DomainError> {
+pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Result<(), DomainError> {
     series.timer = format!("{PREFIX}{}}}.{}", series.id, cx.generation().number());
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
@@ -27,7 +27,7 @@ pub(super) fn set(cx: &mut Context, series: &mut Series, due: u64) -> Result<(),
         topic: TIMER_TOPIC.to_owned(),
         when: Some(When::At(due.max(cx.now().as_millis()))),
         priority: Class::Normal as u32,
-        retry: Some(triggers::retry(10, 1_000, 10_000)),
+        retry: Some(triggers::retry_policy(10, 1_000, 10_000)),
         ..Schedule::default()
     })
 }
@@ -35,20 +35,20 @@ pub(super) fn set(cx: &mut Context, series: &mut Series, due: u64) -> Result<(),
 /// Replaces the timer with one for the next date, or with an immediate one if the leader has other dates to handle.
 pub(super) fn replace(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     remove(cx, series)?;
-    let is_settled = series.carried.is_none() && series.waiting.is_none();
-    let due = series.next.as_ref().filter(|_| is_settled).map_or(0, |next| next.at);
-    set(cx, series, due)
+    let has_no_pending_date = series.carried.is_none() && series.waiting.is_none();
+    let due = series.next.as_ref().filter(|_| has_no_pending_date).map_or(0, |next| next.at);
+    schedule(cx, series, due)
 }
 
 /// Cancels the timer. One that has fired cannot be cancelled, but its completion then does nothing.
 pub(super) fn remove(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    triggers::drop_quietly(cx, &std::mem::take(&mut series.timer))
+    triggers::cancel_and_clear(cx, &mut series.timer)
 }
 
 /// Schedules a new timer if the dead letter is the current timer of a series.
 pub(crate) fn dead_lettered(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
     let Some(id) = series_of_timer(timer) else { return Ok(()) };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == timer) else { return Ok(()) };
-    set(cx, &mut series, cx.now().as_millis() + AGAIN_AFTER_MS)?;
-    store(cx, &series)
+    schedule(cx, &mut series, cx.now().as_millis() + REPLACEMENT_DELAY_MS)?;
+    save(cx, &series)
 }

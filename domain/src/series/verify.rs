@@ -17,18 +17,18 @@ pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), St
         }
         let state = read::get(rows, namespace, &series.timer)?.map(|timer| timer.state);
         if !matches!(state, Some(Outcome::Scheduled | Outcome::Fired | Outcome::Retrying)) {
-            let wrong = format!("has no timer: {:?} has ended or is not there", series.timer);
-            report(problem(namespace, &series.id, wrong, "it does not run again until it is paused and resumed"));
+            let defect = format!("has no timer: {:?} has ended or is not there", series.timer);
+            report(problem(namespace, &series.id, defect, "it does not run again until it is paused and resumed"));
         }
         Ok(())
     })?;
     let topics = read::topics(rows)?;
     let mut timers = topics.iter().filter(|topic| topic.name == TIMER_TOPIC);
-    timers.try_for_each(|topic| strays(rows, &topic.namespace, report))
+    timers.try_for_each(|topic| report_stray_timers(rows, &topic.namespace, report))
 }
 
 /// Reports stray scheduled timers. A timer that had fired when it was replaced is fine: it could not be cancelled.
-fn strays(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
+fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
     let query = ListQuery {
         namespace: namespace.to_owned(),
         topic: Some(TIMER_TOPIC.to_owned()),
@@ -42,8 +42,8 @@ fn strays(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> 
         for timer in page.items {
             let id = series_of_timer(&timer.id).unwrap_or_default();
             if get(rows, namespace, id)?.is_none_or(|series| series.timer != timer.id) {
-                let wrong = format!("does not know its timer {:?}", timer.id);
-                report(problem(namespace, id, wrong, "that timer fires and starts nothing"));
+                let defect = format!("does not know its timer {:?}", timer.id);
+                report(problem(namespace, id, defect, "that timer fires and starts nothing"));
             }
         }
         cursor = page.next;
@@ -53,6 +53,11 @@ fn strays(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> 
     }
 }
 
-fn problem(namespace: &str, id: &str, wrong: String, means: &'static str) -> Problem {
-    Problem { key: keys::series(namespace, id), row: format!("series {namespace}/{id}"), wrong, means }
+fn problem(namespace: &str, id: &str, defect: String, consequence: &'static str) -> Problem {
+    Problem {
+        key: keys::series(namespace, id),
+        row: format!("series {namespace}/{id}"),
+        wrong: defect,
+        means: consequence,
+    }
 }

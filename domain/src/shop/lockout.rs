@@ -7,13 +7,13 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::triggers;
-use crate::notification::{Channel, News, Notice};
+use crate::notification::{Channel, Notice, NotificationKind};
 
-use super::record::{Counted, Terminal, Verdict, VerdictKind};
+use super::record::{CountedAttempt, Terminal, Verdict, VerdictKind};
 use super::terminal::{find, save};
 
 /// The delay of the alert. A code that is still being looked up may turn out to be valid.
@@ -21,7 +21,7 @@ const ALERT_AFTER: Delay = Delay::from_secs(15);
 
 /// Counts an attempt before its code is looked up.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Count {
+pub struct CountAttempt {
     #[prost(string, tag = "1")]
     pub shop: String,
     #[prost(string, tag = "2")]
@@ -39,7 +39,7 @@ pub struct Count {
 
 /// Removes a counted attempt that was not a failure: the code matched a gift, or the caller never learned the result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Forget {
+pub struct ForgetAttempt {
     #[prost(string, tag = "1")]
     pub shop: String,
     #[prost(string, tag = "2")]
@@ -51,14 +51,17 @@ pub struct Forget {
 
 /// Removes all counted attempts of a terminal.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Unlock {
+pub struct UnlockTerminal {
     #[prost(string, tag = "1")]
     pub shop: String,
     #[prost(string, tag = "2")]
     pub terminal: String,
 }
 
-pub(crate) fn count(cx: &mut Context, command: Count) -> Result<Answered<(Verdict, Option<Terminal>)>, DomainError> {
+pub(crate) fn count_attempt(
+    cx: &mut Context,
+    command: CountAttempt,
+) -> Result<CommandOutcome<(Verdict, Option<Terminal>)>, DomainError> {
     if command.code.is_empty() || command.code.len() > 64 {
         return Err(Refusal::invalid("code", "a hash of 1..64 bytes").into());
     }
@@ -73,43 +76,49 @@ pub(crate) fn count(cx: &mut Context, command: Count) -> Result<Answered<(Verdic
     };
     let now = cx.now();
     terminal.prune(now);
-    let proven = terminal.is_proven_by(&command.secret);
-    let known = terminal.counted.iter().find(|one| {
-        proven && !command.request.is_empty() && one.request == command.request && one.code == command.code
+    let is_authenticated = terminal.is_proven_by(&command.secret);
+    let original = terminal.counted.iter().find(|attempt| {
+        is_authenticated
+            && !command.request.is_empty()
+            && attempt.request == command.request
+            && attempt.code == command.code
     });
-    if let Some(known) = known {
-        let verdict = Verdict { kind: VerdictKind::Admitted.into(), number: known.number, locks: false };
-        return Ok(Answered::again((verdict, None)));
+    if let Some(original) = original {
+        let verdict = Verdict { kind: VerdictKind::Admitted.into(), number: original.number, locks: false };
+        return Ok(CommandOutcome::replayed((verdict, None)));
     }
-    if let Some(until) = terminal.locked_until(now) {
-        return Err(Refusal::locked(until, now).into());
+    if let Some(locked_until) = terminal.locked_until(now) {
+        return Err(Refusal::locked(locked_until, now).into());
     }
     let number = cx.generation().number();
-    let code = if proven { command.code } else { Bytes::new() };
-    terminal.counted.push(Counted { number, at: now.as_millis(), request: command.request, code });
-    let until = terminal.locked_until(now);
-    if let Some(until) = until {
-        terminal.alert = alert_operators(cx, &terminal, until)?;
+    let code = if is_authenticated { command.code } else { Bytes::new() };
+    terminal.counted.push(CountedAttempt { number, at: now.as_millis(), request: command.request, code });
+    let locked_until = terminal.locked_until(now);
+    if let Some(locked_until) = locked_until {
+        terminal.alert = alert_operators(cx, &terminal, locked_until)?;
     }
     save(cx, &terminal)?;
-    let kind = if proven { VerdictKind::Admitted } else { VerdictKind::Wrong };
-    let verdict = Verdict { kind: kind.into(), number, locks: until.is_some() };
-    Ok(Answered::now((verdict, Some(terminal.shown()))))
+    let kind = if is_authenticated { VerdictKind::Admitted } else { VerdictKind::Wrong };
+    let verdict = Verdict { kind: kind.into(), number, locks: locked_until.is_some() };
+    Ok(CommandOutcome::applied((verdict, Some(terminal.without_secrets()))))
 }
 
-pub(crate) fn forget(cx: &mut Context, command: Forget) -> Result<Answered<Terminal>, DomainError> {
+pub(crate) fn forget_attempt(
+    cx: &mut Context,
+    command: ForgetAttempt,
+) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
-    let before = terminal.counted.len();
-    terminal.counted.retain(|one| one.number != command.number);
-    let replayed = terminal.counted.len() == before;
+    let count_before = terminal.counted.len();
+    terminal.counted.retain(|attempt| attempt.number != command.number);
+    let replayed = terminal.counted.len() == count_before;
     if !replayed {
         cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
-    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
+    Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
 }
 
-pub(crate) fn unlock(cx: &mut Context, command: Unlock) -> Result<Answered<Terminal>, DomainError> {
+pub(crate) fn unlock(cx: &mut Context, command: UnlockTerminal) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.counted.is_empty();
     if !replayed {
@@ -117,23 +126,22 @@ pub(crate) fn unlock(cx: &mut Context, command: Unlock) -> Result<Answered<Termi
         cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
-    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
+    Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
 }
 
 /// Cancels the alert of a terminal that is no longer locked, unless it has fired.
 fn cancel_alert(cx: &mut Context, terminal: &mut Terminal) -> Result<(), DomainError> {
-    let alert = std::mem::take(&mut terminal.alert);
-    triggers::drop_quietly(cx, &alert)
+    triggers::cancel_and_clear(cx, &mut terminal.alert)
 }
 
 /// Schedules the alert about a locked terminal, and returns the id of its trigger.
-fn alert_operators(cx: &mut Context, terminal: &Terminal, until: Timestamp) -> Result<String, DomainError> {
+fn alert_operators(cx: &mut Context, terminal: &Terminal, locked_until: Timestamp) -> Result<String, DomainError> {
     let notice = Notice {
-        news: News::TerminalLocked.into(),
+        news: NotificationKind::TerminalLocked.into(),
         channels: vec![Channel::Operator.into()],
         shop: terminal.shop.clone(),
         terminal: terminal.id.clone(),
-        until: until.as_millis(),
+        until: locked_until.as_millis(),
         ..Notice::default()
     };
     let id = triggers::id_of_shop(&terminal.shop, cx.generation().number());
@@ -146,7 +154,7 @@ fn alert_operators(cx: &mut Context, terminal: &Terminal, until: Timestamp) -> R
         payload: notice.encode_to_vec().into(),
         labels: vec![Label { key: "shop".to_owned(), value: terminal.shop.clone() }],
         priority: Class::Low as u32,
-        retry: Some(triggers::retry(8, 1_000, 600_000)),
+        retry: Some(triggers::retry_policy(8, 1_000, 600_000)),
         ..Schedule::default()
     })?;
     Ok(id)

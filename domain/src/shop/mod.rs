@@ -4,25 +4,25 @@
 //! and a terminal is locked after [`FAILURES_MAX`] failures within [`WINDOW`].
 //!
 //! The failures are stored in the shop's partition, and codes in those of their gifts. An attempt is therefore counted
-//! before the code is looked up ([`Count`]), and removed if the code matched a gift ([`Forget`]). Parallel guesses
-//! cannot get ahead of the count.
+//! before the code is looked up ([`CountAttempt`]), and removed if the code matched a gift ([`ForgetAttempt`]).
+//! Parallel guesses cannot get ahead of the count.
 
 mod lockout;
 mod record;
 mod terminal;
 
-pub use lockout::{Count, Forget, Unlock};
-pub(crate) use lockout::{count, forget, unlock};
-pub use record::{Counted, FAILURES_MAX, Terminal, Verdict, VerdictKind, WINDOW};
+pub use lockout::{CountAttempt, ForgetAttempt, UnlockTerminal};
+pub(crate) use lockout::{count_attempt, forget_attempt, unlock};
+pub use record::{CountedAttempt, FAILURES_MAX, Terminal, Verdict, VerdictKind, WINDOW};
 pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, terminal, terminals};
-pub(crate) use terminal::{add, revoke};
+pub(crate) use terminal::{add_terminal, revoke_terminal};
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::{keys, stored};
+use crate::base::{keys, stored, text};
 
 /// The maximum length of a name, in characters.
 pub const NAME_CHARS_MAX: usize = 60;
@@ -75,7 +75,7 @@ pub(crate) fn put(cx: &mut Context, command: PutShop) -> Result<Shop, DomainErro
 /// Validates the id and the name of a shop.
 pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
     check_id("shop.id", id)?;
-    match !name.is_empty() && crate::base::text::fits(name, NAME_CHARS_MAX) {
+    match !name.is_empty() && text::fits_code_point_limit(name, NAME_CHARS_MAX) {
         true => Ok(()),
         false => Err(Refusal::invalid("shop.name", "1..60 characters")),
     }
@@ -83,8 +83,8 @@ pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
 
 /// Validates the id of a shop or terminal.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
-    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    match allowed && (1..=64).contains(&id.len()) {
+    let has_valid_chars = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    match has_valid_chars && (1..=64).contains(&id.len()) {
         true => Ok(()),
         false => Err(Refusal::invalid(field, "1..64 characters of [A-Za-z0-9._-]")),
     }

@@ -29,7 +29,7 @@ pub struct Terminal {
     pub request: Bytes,
     /// The counted attempts, in order. They may include expired ones; see [`Terminal::failures`].
     #[prost(message, repeated, tag = "7")]
-    pub counted: Vec<Counted>,
+    pub counted: Vec<CountedAttempt>,
     /// The id of the trigger that alerts operators to the lock, or empty.
     #[prost(string, tag = "8")]
     pub alert: String,
@@ -39,13 +39,18 @@ impl Terminal {
     /// Returns whether `secret` is the hash of the terminal's secret and the terminal is not revoked. The comparison
     /// takes constant time.
     pub fn is_proven_by(&self, secret: &[u8]) -> bool {
-        let differs = self.secret.iter().zip(secret).fold(0, |differs, (one, other)| differs | (one ^ other));
-        self.revoked == 0 && !secret.is_empty() && self.secret.len() == secret.len() && differs == 0
+        let differing_bits =
+            self.secret.iter().zip(secret).fold(0, |differing_bits, (stored, given)| differing_bits | (stored ^ given));
+        self.revoked == 0 && !secret.is_empty() && self.secret.len() == secret.len() && differing_bits == 0
     }
 
     /// Returns the terminal without its secret, code hashes and request ids.
-    pub(super) fn shown(self) -> Terminal {
-        let counted = self.counted.into_iter().map(|one| Counted { at: one.at, ..Counted::default() }).collect();
+    pub(super) fn without_secrets(self) -> Terminal {
+        let counted = self
+            .counted
+            .into_iter()
+            .map(|attempt| CountedAttempt { at: attempt.at, ..CountedAttempt::default() })
+            .collect();
         Terminal { secret: Bytes::new(), request: Bytes::new(), counted, ..self }
     }
 
@@ -55,13 +60,15 @@ impl Terminal {
             Some(_) => self.counted.len(),
             // When a lock ends, all attempts that caused it are forgotten.
             None if self.counted.len() >= FAILURES_MAX => 0,
-            None => self.counted.iter().filter(|one| Timestamp::from_millis(one.at).after(WINDOW) > now).count(),
+            None => {
+                self.counted.iter().filter(|attempt| Timestamp::from_millis(attempt.at).after(WINDOW) > now).count()
+            }
         }
     }
 
     /// Returns the end of the lock, or `None` if the terminal is not locked at `now`.
     pub fn locked_until(&self, now: Timestamp) -> Option<Timestamp> {
-        let newest = self.counted.iter().map(|one| one.at).max()?;
+        let newest = self.counted.iter().map(|attempt| attempt.at).max()?;
         let until = Timestamp::from_millis(newest).after(WINDOW);
         (self.counted.len() >= FAILURES_MAX && until > now).then_some(until)
     }
@@ -76,14 +83,14 @@ impl Terminal {
             // The alert has been sent by now, or is about to be.
             self.alert.clear();
         }
-        self.counted.retain(|one| Timestamp::from_millis(one.at).after(WINDOW) > now);
+        self.counted.retain(|attempt| Timestamp::from_millis(attempt.at).after(WINDOW) > now);
     }
 }
 
 /// A counted attempt: a wrong secret, a code that matched no gift, or a code that is being looked up.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Counted {
-    /// The number of the command that counted it.
+pub struct CountedAttempt {
+    /// The generation of the command that counted it.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     /// The time of the attempt, in replicated time.

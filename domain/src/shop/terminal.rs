@@ -4,7 +4,7 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, stored};
@@ -39,7 +39,7 @@ pub struct RevokeTerminal {
     pub terminal: String,
 }
 
-pub(crate) fn add(cx: &mut Context, command: AddTerminal) -> Result<Answered<Terminal>, DomainError> {
+pub(crate) fn add_terminal(cx: &mut Context, command: AddTerminal) -> Result<CommandOutcome<Terminal>, DomainError> {
     check_id("terminal_id", &command.terminal)?;
     if !(8..=64).contains(&command.secret.len()) {
         return Err(Refusal::invalid("secret", "a hash of 8..64 bytes").into());
@@ -47,14 +47,14 @@ pub(crate) fn add(cx: &mut Context, command: AddTerminal) -> Result<Answered<Ter
     if !matches!(command.request.len(), 0 | 16) {
         return Err(Refusal::invalid("request_id", "16 bytes").into());
     }
-    let of_shop = keys::shop(cx.namespace(), &command.shop);
-    let mut shop: Shop = cx.get("shop", &of_shop)?.ok_or_else(|| Refusal::not_found("shop"))?;
+    let shop_key = keys::shop(cx.namespace(), &command.shop);
+    let mut shop: Shop = cx.get("shop", &shop_key)?.ok_or_else(|| Refusal::not_found("shop"))?;
     let key = keys::terminal(cx.namespace(), &command.shop, &command.terminal);
     let before: Option<Terminal> = cx.get("terminal", &key)?;
-    let is_repeated =
-        |found: &Terminal| found.revoked == 0 && !command.request.is_empty() && found.request == command.request;
-    let replayed = before.as_ref().is_some_and(is_repeated);
-    if before.as_ref().is_some_and(|found| found.revoked == 0) && !replayed {
+    let is_duplicate =
+        |stored: &Terminal| stored.revoked == 0 && !command.request.is_empty() && stored.request == command.request;
+    let replayed = before.as_ref().is_some_and(is_duplicate);
+    if before.as_ref().is_some_and(|stored| stored.revoked == 0) && !replayed {
         return Err(Refusal::already_exists("terminal").into());
     }
     if before.is_none() {
@@ -62,7 +62,7 @@ pub(crate) fn add(cx: &mut Context, command: AddTerminal) -> Result<Answered<Ter
             return Err(Refusal::invalid("terminal_id", "at most 1,000 terminals of a shop").into());
         }
         shop.terminals += 1;
-        cx.put(&of_shop, &shop)?;
+        cx.put(&shop_key, &shop)?;
     }
     // Keep the counted attempts, so that registering again does not lift a lock.
     let terminal = Terminal {
@@ -76,10 +76,13 @@ pub(crate) fn add(cx: &mut Context, command: AddTerminal) -> Result<Answered<Ter
         ..before.unwrap_or_default()
     };
     cx.put(&key, &terminal)?;
-    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
+    Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
 }
 
-pub(crate) fn revoke(cx: &mut Context, command: RevokeTerminal) -> Result<Answered<Terminal>, DomainError> {
+pub(crate) fn revoke_terminal(
+    cx: &mut Context,
+    command: RevokeTerminal,
+) -> Result<CommandOutcome<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.revoked != 0;
     if !replayed {
@@ -87,13 +90,13 @@ pub(crate) fn revoke(cx: &mut Context, command: RevokeTerminal) -> Result<Answer
         terminal.secret = Bytes::new();
         save(cx, &terminal)?;
     }
-    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
+    Ok(CommandOutcome { replayed, ..CommandOutcome::applied(terminal.without_secrets()) })
 }
 
 /// Returns the terminal, or rejects with NOT_FOUND.
 pub(super) fn find(cx: &Context, shop: &str, id: &str) -> Result<Terminal, DomainError> {
-    let found = cx.get("terminal", &keys::terminal(cx.namespace(), shop, id))?;
-    Ok(found.ok_or_else(|| Refusal::not_found("terminal"))?)
+    let stored = cx.get("terminal", &keys::terminal(cx.namespace(), shop, id))?;
+    Ok(stored.ok_or_else(|| Refusal::not_found("terminal"))?)
 }
 
 pub(super) fn save(cx: &mut Context, terminal: &Terminal) -> Result<(), DomainError> {

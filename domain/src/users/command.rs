@@ -35,7 +35,7 @@ pub enum Kind {
     /// Deletes the user and begins an erasure.
     #[prost(message, tag = "7")]
     Erase(()),
-    /// Erases the user from gifts that were created before the command with this number; 0: from the newest on.
+    /// Erases the user from gifts that were created before the command with this generation; 0: from the newest on.
     #[prost(uint64, tag = "8")]
     EraseGifts(u64),
     /// Records that the erasure pass that was due at this time has covered every partition.

@@ -1,5 +1,8 @@
 //! Users and their sessions. Logins, passwords and tokens are hashed before a command is proposed, so no log contains
 //! them.
+//!
+//! The gifts of an erased user can be in any partition. They are overwritten in two *passes* over all partitions: one
+//! at once, and one an hour later.
 
 mod command;
 mod record;
@@ -7,20 +10,21 @@ mod record;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_2;
 
 pub use command::{Answer, Block, Command, Kind, LogIn, SignUp};
 pub use record::{Erasure, Password, Session, User};
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, stored};
 use crate::gift;
 
-const SESSION_MS: u64 = 30 * 86_400_000;
+const SESSION_LIFETIME_MS: u64 = 30 * 86_400_000;
 const SESSIONS_MAX: usize = 32;
 /// The delay of an erasure's second pass. By then, any reservation that was in flight during the first pass has ended.
-const SECOND_PASS_MS: u64 = 3_600_000;
+const SECOND_PASS_DELAY_MS: u64 = 3_600_000;
 
 /// The business of users.
 #[derive(Clone, Copy, Debug)]
@@ -28,11 +32,11 @@ pub struct Users;
 
 impl Business for Users {
     const NUMBER: u32 = 3;
-    const LEVEL: u32 = 2;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
-    fn apply(cx: &mut Context, Command { user: id, kind }: Command) -> Result<Answered<Answer>, DomainError> {
+    fn apply(cx: &mut Context, Command { user: id, kind }: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let kind =
             kind.ok_or_else(|| DomainError::Halt("a command about a user that this build does not know".to_owned()))?;
         let mut answer = Answer::default();
@@ -40,17 +44,15 @@ impl Business for Users {
             Kind::SignUp(command) => answer.user = sign_up(cx, id, command)?,
             Kind::LogIn(command) => answer.user = log_in(cx, &id, command)?,
             Kind::LogOut(hash) => {
-                answer.user = change(cx, &id, |user| user.sessions.retain(|session| session.hash != hash))?
+                answer.user = update(cx, &id, |user| user.sessions.retain(|session| session.hash != hash))?
             }
-            Kind::SetPassword(password) => {
-                answer.user = change(cx, &id, |user| (user.password, user.sessions) = (Some(password), Vec::new()))?
-            }
-            Kind::Block(command) => answer.user = change(cx, &id, |user| block(user, command))?,
+            Kind::SetPassword(password) => answer.user = update(cx, &id, |user| set_password(user, password))?,
+            Kind::Block(command) => answer.user = update(cx, &id, |user| block(user, command))?,
             Kind::Erase(()) => erase(cx, id)?,
             Kind::EraseGifts(before) => answer.next = gift::erase_of_sender(cx, &id, before)?,
             Kind::EndPass(due) => end_pass(cx, &id, due)?,
         }
-        Ok(Answered::now(answer))
+        Ok(CommandOutcome::applied(answer))
     }
 
     fn triggers(command: &Command) -> usize {
@@ -78,13 +80,13 @@ pub fn due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, S
 }
 
 /// Returns the id under which watchers learn of a user's changes. It cannot collide with a trigger id.
-pub fn watched(user: &str) -> String {
+pub fn watch_id(user: &str) -> String {
     format!("user {user}")
 }
 
 fn sign_up(cx: &mut Context, id: String, SignUp { login, password, session }: SignUp) -> Result<User, DomainError> {
     let key = keys::login(cx.namespace(), &login);
-    if cx.raw(&key)?.is_some() {
+    if cx.get_raw(&key)?.is_some() {
         return Err(login_taken().into());
     }
     cx.put(&key, &id)?;
@@ -113,40 +115,49 @@ fn open_session(cx: &mut Context, mut user: User, session: Session) -> Result<Us
     if user.sessions.len() >= SESSIONS_MAX {
         user.sessions.remove(0);
     }
-    user.sessions.push(Session { expires_at: cx.now().as_millis() + SESSION_MS, ..session });
+    user.sessions.push(Session { expires_at: cx.now().as_millis() + SESSION_LIFETIME_MS, ..session });
     save(cx, user)
 }
 
+/// Replaces the password, and ends all sessions.
+fn set_password(user: &mut User, password: Password) {
+    user.password = Some(password);
+    user.sessions.clear();
+}
+
 fn block(user: &mut User, Block { blocked, reason }: Block) {
-    (user.blocked, user.blocked_reason) = (blocked, if blocked { reason } else { String::new() });
+    user.blocked = blocked;
+    user.blocked_reason = if blocked { reason } else { String::new() };
     if blocked {
         user.sessions.clear();
     }
 }
 
 fn erase(cx: &mut Context, id: String) -> Result<(), DomainError> {
-    let (user, namespace, due) = (find(cx, &id)?, cx.namespace(), cx.now().as_millis());
+    let user = find(cx, &id)?;
+    let namespace = cx.namespace();
+    let due = cx.now().as_millis();
     cx.delete(&keys::login(namespace, &user.login))?;
     cx.delete(&keys::user(namespace, &id))?;
-    cx.changed(&watched(&id));
-    cx.erased()?;
+    cx.notify_watchers(&watch_id(&id));
+    cx.request_scrub()?;
     cx.put(&keys::erasure(due, &id), &Erasure { namespace: namespace.to_owned(), user: id, due, is_last: false })
 }
 
 fn end_pass(cx: &mut Context, id: &str, due: u64) -> Result<(), DomainError> {
     let key = keys::erasure(due, id);
-    let found: Option<Erasure> = cx.get("erasure", &key)?;
+    let stored_erasure: Option<Erasure> = cx.get("erasure", &key)?;
     cx.delete(&key)?;
-    let Some(first) = found.filter(|erasure| !erasure.is_last) else { return Ok(()) };
-    let due = due + SECOND_PASS_MS;
-    cx.put(&keys::erasure(due, id), &Erasure { due, is_last: true, ..first })
+    let Some(first_pass) = stored_erasure.filter(|erasure| !erasure.is_last) else { return Ok(()) };
+    let due = due + SECOND_PASS_DELAY_MS;
+    cx.put(&keys::erasure(due, id), &Erasure { due, is_last: true, ..first_pass })
 }
 
 fn find(cx: &Context, id: &str) -> Result<User, DomainError> {
     Ok(get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("user"))?)
 }
 
-fn change(cx: &mut Context, id: &str, edit: impl FnOnce(&mut User)) -> Result<User, DomainError> {
+fn update(cx: &mut Context, id: &str, edit: impl FnOnce(&mut User)) -> Result<User, DomainError> {
     let mut user = find(cx, id)?;
     edit(&mut user);
     save(cx, user)
@@ -154,6 +165,6 @@ fn change(cx: &mut Context, id: &str, edit: impl FnOnce(&mut User)) -> Result<Us
 
 fn save(cx: &mut Context, user: User) -> Result<User, DomainError> {
     cx.put(&keys::user(cx.namespace(), &user.id), &user)?;
-    cx.changed(&watched(&user.id));
+    cx.notify_watchers(&watch_id(&user.id));
     Ok(user)
 }

@@ -15,7 +15,7 @@ use crate::base::{keys, stored};
 /// The position of a movement in the history. It never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cursor {
-    /// The number of the command that made the movement.
+    /// The generation of the command that made the movement.
     Indexed(u64),
     /// The rank of a movement from before feature level 3, the oldest being 0.
     Early(usize),
@@ -37,7 +37,7 @@ impl Cursor {
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cursor::Indexed(made) => write!(f, "{made}"),
+            Cursor::Indexed(generation) => write!(f, "{generation}"),
             Cursor::Early(rank) => write!(f, "e{rank}"),
         }
     }
@@ -51,53 +51,54 @@ pub fn history(
     after: Cursor,
     max: usize,
 ) -> Result<Vec<(Cursor, Movement)>, StoreError> {
-    let (mut found, mut ranks) = (Vec::new(), usize::MAX);
+    let mut movements = Vec::new();
+    let mut rank_limit = usize::MAX;
     match after {
-        Cursor::Indexed(made) => {
-            let from = keys::wallet_history(namespace, user, made.saturating_sub(1));
+        Cursor::Indexed(generation) => {
+            let from = keys::wallet_history(namespace, user, generation.saturating_sub(1));
             let (_, to) = keys::within_wallet(keys::WALLET_HISTORY, namespace, user);
             scan(rows, (from, to), |key, movement| {
-                found.push((Cursor::Indexed(made_of(key)), movement));
-                found.len() < max
+                movements.push((Cursor::Indexed(generation_of(key)), movement));
+                movements.len() < max
             })?;
         }
-        Cursor::Early(rank) => ranks = rank,
+        Cursor::Early(rank) => rank_limit = rank,
     }
-    if found.len() < max {
-        let early = early(rows, namespace, user)?.into_iter().enumerate().take(ranks).rev();
-        found.extend(early.map(|(rank, movement)| (Cursor::Early(rank), movement)));
+    if movements.len() < max {
+        let early = unindexed_movements(rows, namespace, user)?.into_iter().enumerate().take(rank_limit).rev();
+        movements.extend(early.map(|(rank, movement)| (Cursor::Early(rank), movement)));
     }
-    found.truncate(max);
-    Ok(found)
+    movements.truncate(max);
+    Ok(movements)
 }
 
 /// Returns the movements from before feature level 3, the oldest first.
-fn early(rows: &dyn Read, namespace: &str, user: &str) -> Result<Vec<Movement>, StoreError> {
+fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<Vec<Movement>, StoreError> {
     // A log entry has one level, so the index holds all movements from its oldest entry on.
     let mut indexed_from = u64::MAX;
     let (from, to) = keys::within_wallet(keys::WALLET_HISTORY, namespace, user);
     rows.scan(&from, &to, &mut |key, _| {
-        indexed_from = Generation::from_number(made_of(key)).index();
+        indexed_from = Generation::from_number(generation_of(key)).index();
         ControlFlow::Continue(())
     })?;
-    let mut found = Vec::new();
+    let mut movements = Vec::new();
     scan(rows, keys::within_wallet(keys::WALLET_MOVEMENT, namespace, user), |_, movement| {
         if !movement.refused && movement.log_index < indexed_from {
-            found.push(movement);
+            movements.push(movement);
         }
         true
     })?;
-    found.sort_by_key(|movement| movement.log_index);
-    // Within one entry, only the balances show the order.
+    movements.sort_by_key(|movement| movement.log_index);
+    // Movements of one log entry have no stored order. Chain them: each starts at the balance that the previous left.
     let mut balance_won = 0;
-    for entry in found.chunk_by_mut(|a, b| a.log_index == b.log_index) {
-        for place in 0..entry.len() {
-            let next = entry[place..].iter().position(|movement| balance_before(movement) == balance_won);
-            entry.swap(place, place + next.unwrap_or(0));
-            balance_won = entry[place].balance_won;
+    for same_entry in movements.chunk_by_mut(|a, b| a.log_index == b.log_index) {
+        for index in 0..same_entry.len() {
+            let next = same_entry[index..].iter().position(|movement| balance_before(movement) == balance_won);
+            same_entry.swap(index, index + next.unwrap_or(0));
+            balance_won = same_entry[index].balance_won;
         }
     }
-    Ok(found)
+    Ok(movements)
 }
 
 fn balance_before(movement: &Movement) -> u64 {
@@ -107,8 +108,8 @@ fn balance_before(movement: &Movement) -> u64 {
     }
 }
 
-fn made_of(key: &[u8]) -> u64 {
-    key.last_chunk().map_or(0, |made| !u64::from_be_bytes(*made))
+fn generation_of(key: &[u8]) -> u64 {
+    key.last_chunk().map_or(0, |generation| !u64::from_be_bytes(*generation))
 }
 
 /// Visits the movements of a range while `visit` returns true.
@@ -117,10 +118,10 @@ fn scan(
     (from, to): (Vec<u8>, Vec<u8>),
     mut visit: impl FnMut(&[u8], Movement) -> bool,
 ) -> Result<(), StoreError> {
-    let mut more = Ok(true);
+    let mut should_continue = Ok(true);
     rows.scan(&from, &to, &mut |key, value| {
-        more = stored::decode("movement", value).map(|movement| visit(key, movement));
-        if matches!(more, Ok(true)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        should_continue = stored::decode("movement", value).map(|movement| visit(key, movement));
+        stored::continue_if(matches!(should_continue, Ok(true)))
     })?;
-    more.map(drop)
+    should_continue.map(drop)
 }

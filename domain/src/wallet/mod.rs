@@ -2,11 +2,11 @@
 //!
 //! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first
 //! answer is stored, even if it is a rejection, so a late duplicate changes nothing.
+//!
+//! A *charge* tops a wallet up, and a *debit* pays an order from it. Each change of the balance is a *movement*.
 
 mod history;
 mod record;
-
-use std::ops::ControlFlow;
 
 pub use history::{Cursor, history};
 pub use record::{Answer, Command, Kind, Movement, Wallet};
@@ -16,7 +16,7 @@ use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::user_id::check_user;
@@ -37,30 +37,38 @@ impl Business for Wallets {
     type Command = Command;
     type Answer = Answer;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Answer>, DomainError> {
-        let is_operators = matches!(command.kind(), Kind::Correction | Kind::Payout);
-        if is_operators && !cx.has_level_0_3() {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
+        let is_operator_debit = matches!(command.kind(), Kind::Correction | Kind::Payout);
+        if is_operator_debit && !cx.has_level_3() {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
         check(&command)?;
         let namespace = cx.namespace();
         let mut wallet = get(cx, namespace, &command.user)?;
         // Corrections and payouts are one call, so they share their request ids.
-        let key = key(namespace, &command, if is_operators { Kind::Correction } else { command.kind() }, command.part);
-        let is_forgotten = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
-        if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !is_forgotten) {
+        let key = movement_key(
+            namespace,
+            &command,
+            if is_operator_debit { Kind::Correction } else { command.kind() },
+            command.part,
+        );
+        let ignores_duplicate = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
+        if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !ignores_duplicate) {
             if (movement.kind, movement.won) != (command.kind, command.won) {
-                return Err(Refusal::already_exists(if is_operators { "debit" } else { "charge" }).into());
+                return Err(Refusal::already_exists(if is_operator_debit { "debit" } else { "charge" }).into());
             }
-            let (log_index, time) = (movement.log_index, movement.at);
-            return Ok(Answered { log_index, time, ..Answered::again(Answer { wallet, movement }) });
+            return Ok(CommandOutcome {
+                log_index: movement.log_index,
+                time: movement.at,
+                ..CommandOutcome::replayed(Answer { wallet, movement })
+            });
         }
         let balance_won = match command.kind() {
             Kind::Charge => Some(charge(cx, &wallet, &command)?),
             Kind::Debit => wallet.balance_won.checked_sub(command.won),
             Kind::Refund => Some(refund(cx, &wallet, &command)?),
-            Kind::Correction => Some(take_out(cx, &wallet, &command, Account::Payer)?),
-            Kind::Payout => Some(take_out(cx, &wallet, &command, Account::Refunded)?),
+            Kind::Correction => Some(operator_debit(cx, &wallet, &command, Account::Payer)?),
+            Kind::Payout => Some(operator_debit(cx, &wallet, &command, Account::Refunded)?),
             Kind::Unspecified => {
                 return Err(DomainError::Halt("a command about wallets that this build does not know".into()));
             }
@@ -77,9 +85,9 @@ impl Business for Wallets {
         };
         cx.put(&key, &movement)?;
         if !movement.refused {
-            book(cx, &mut wallet, &movement)?;
+            update_balance(cx, &mut wallet, &movement)?;
         }
-        Ok(Answered::now(Answer { wallet, movement }))
+        Ok(CommandOutcome::applied(Answer { wallet, movement }))
     }
 }
 
@@ -96,37 +104,39 @@ pub fn check(command: &Command) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn key(namespace: &str, command: &Command, kind: Kind, part: u32) -> Vec<u8> {
+fn movement_key(namespace: &str, command: &Command, kind: Kind, part: u32) -> Vec<u8> {
     keys::wallet_movement(namespace, &command.user, &format!("{} {part} {}", kind as i32, command.id))
 }
 
 /// Posts a charge and returns the new balance. Debits and refunds of orders are posted in the payment's partition.
 fn charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
-    let room = WON_MAX.saturating_sub(wallet.balance_won);
-    if command.won > room {
-        return Err(
-            Refusal::invalid("amount_won", format!("at most {room}: a wallet holds up to 100,000,000 won")).into()
-        );
+    let room_won = WON_MAX.saturating_sub(wallet.balance_won);
+    if command.won > room_won {
+        return Err(Refusal::invalid(
+            "amount_won",
+            format!("at most {room_won}: a wallet holds up to 100,000,000 won"),
+        )
+        .into());
     }
     ledger::post(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
     Ok(wallet.balance_won + command.won)
 }
 
 /// Posts an operator's debit and returns the new balance. A correction undoes a capture, and a payout is a refund.
-fn take_out(cx: &mut Context, wallet: &Wallet, command: &Command, to: Account) -> Result<u64, DomainError> {
-    let Some(left) = wallet.balance_won.checked_sub(command.won) else {
+fn operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to: Account) -> Result<u64, DomainError> {
+    let Some(balance_won) = wallet.balance_won.checked_sub(command.won) else {
         let text = format!("the wallet has {} of {} won", wallet.balance_won, command.won);
         let details = [Detail::text("balanceWon", wallet.balance_won)];
         return Err(Refusal::named("INSUFFICIENT_BALANCE", text, details).into());
     };
     ledger::post(cx, &command.reference, Account::Wallet, to, command.won)?;
-    Ok(left)
+    Ok(balance_won)
 }
 
 /// Records a refund on its debit and returns the new balance. That may exceed the limit of a wallet, because the money
 /// is owed.
 fn refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
-    let key = key(cx.namespace(), command, Kind::Debit, 0);
+    let key = movement_key(cx.namespace(), command, Kind::Debit, 0);
     let debit = cx.get::<Movement>("movement", &key)?;
     let debit = debit.filter(|debit| !debit.refused && debit.refunded_won + command.won <= debit.won);
     let mut debit = debit.ok_or_else(|| Refusal::invalid("amount_won", "no more than was taken from this wallet"))?;
@@ -135,14 +145,14 @@ fn refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, D
     Ok(wallet.balance_won + command.won)
 }
 
-fn book(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) -> Result<(), DomainError> {
+fn update_balance(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) -> Result<(), DomainError> {
     cx.add(&keys::wallet_total(cx.namespace()), movement.balance_won.cast_signed() - wallet.balance_won.cast_signed())?;
     wallet.balance_won = movement.balance_won;
     if wallet.movements.len() >= MOVEMENTS_MAX {
         wallet.movements.remove(0);
     }
     wallet.movements.push(movement.clone());
-    if cx.has_level_0_3() {
+    if cx.has_level_3() {
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)
@@ -150,29 +160,33 @@ fn book(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) -> Result<()
 
 /// Returns the wallet of a user. One that was never charged is empty.
 pub fn get(rows: &dyn Read, namespace: &str, user: &str) -> Result<Wallet, StoreError> {
-    let found = stored::read(rows, "wallet", &keys::wallet(namespace, user))?;
-    Ok(found.unwrap_or_else(|| Wallet { user: user.to_owned(), ..Wallet::default() }))
+    let wallet = stored::read(rows, "wallet", &keys::wallet(namespace, user))?;
+    Ok(wallet.unwrap_or_else(|| Wallet { user: user.to_owned(), ..Wallet::default() }))
 }
 
 /// Returns the debit with this id, unless it was rejected.
 pub fn debit(rows: &dyn Read, namespace: &str, user: &str, id: &str) -> Result<Option<Movement>, StoreError> {
     let command = Command { user: user.to_owned(), id: id.to_owned(), ..Command::default() };
-    let found: Option<Movement> = stored::read(rows, "movement", &key(namespace, &command, Kind::Debit, 0))?;
-    Ok(found.filter(|debit| !debit.refused))
+    let movement: Option<Movement> =
+        stored::read(rows, "movement", &movement_key(namespace, &command, Kind::Debit, 0))?;
+    Ok(movement.filter(|debit| !debit.refused))
 }
 
 /// Visits the debits and refunds of all wallets, each with its namespace, its user and the id of the debit.
-pub fn each_step(rows: &dyn Read, mut visit: impl FnMut(String, String, String, Movement)) -> Result<(), StoreError> {
+pub fn for_each_order_movement(
+    rows: &dyn Read,
+    mut visit: impl FnMut(String, String, String, Movement),
+) -> Result<(), StoreError> {
     let mut result = Ok(());
     rows.scan(&[keys::WALLET_MOVEMENT], &[keys::WALLET_MOVEMENT + 1], &mut |key, value| {
         result = stored::decode("movement", value).map(|movement: Movement| {
             if matches!(movement.kind(), Kind::Debit | Kind::Refund) {
-                let (user, name) = keys::pair_of(key);
+                let (user, name) = keys::text_fields(key);
                 let id = name.splitn(3, ' ').nth(2).unwrap_or_default().to_owned();
                 visit(keys::namespace_of(key), user, id, movement);
             }
         });
-        if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        stored::continue_if(result.is_ok())
     })?;
     result
 }

@@ -1,12 +1,12 @@
 //! The audit log.
 
 use domain::audit::{self, Audit, Entry, Write};
-use domain::{Kind, Own};
+use domain::{BusinessCommand, Kind};
 
 use crate::world::*;
 
 fn write(world: &mut World, entry: Entry) -> Entry {
-    let reply = world.ask(Kind::Own(Own::of::<Audit>(&Write { entry, retention_ms: 1_000 })));
+    let reply = world.ask(Kind::Own(BusinessCommand::of::<Audit>(&Write { entry, retention_ms: 1_000 })));
     reply.expect("written").own::<Audit>().expect("an answer").answer
 }
 

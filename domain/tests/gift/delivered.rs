@@ -1,7 +1,7 @@
 //! Delivery reports from providers, and gifts whose link was not delivered.
 
-use domain::gift::{Accept, Edit, Found, Party, ResolveSend, SendWork, State, Transfer};
-use domain::notification::{Channel, News, Notice, Told};
+use domain::gift::{Accept, Edit, Party, ResolveSend, SendCheckResult, SendWork, State, Transfer};
+use domain::notification::{Channel, Notice, NotificationKind, NotificationReport};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
@@ -30,7 +30,7 @@ fn taken_for(level: u32, recipient: Party) -> World {
     world
 }
 
-fn resolve_send(found: Found) -> Kind {
+fn resolve_send(found: SendCheckResult) -> Kind {
     let (provider_id, by) = ("m-1".into(), "provider".into());
     Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id, by, ..Default::default() })
 }
@@ -44,24 +44,24 @@ fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
         let find = world.wait_for(Purpose::Find);
         let work = SendWork::decode(find.payload.clone()).expect("work");
         assert_eq!((work.channel(), work.provider_id.as_str(), world.now - taken_at), (failed, "m-1", 5 * MINUTE));
-        world.done(&find, Some(resolve_send(Found::NotSent)));
+        world.done(&find, Some(resolve_send(SendCheckResult::NotSent)));
         assert_eq!(world.gift("g1").attention, next.is_none());
         let Some(next) = next else { break };
         let news = world.notify();
         let notice = Notice::decode(news.payload.clone()).expect("a notice");
-        assert_eq!((notice.news(), notice.channels().collect::<Vec<_>>()), (News::Arrived, vec![next]));
+        assert_eq!((notice.news(), notice.channels().collect::<Vec<_>>()), (NotificationKind::Arrived, vec![next]));
         // A duplicate report sends nothing more.
-        assert!(world.ask(resolve_send(Found::NotSent)).expect("nothing").replayed);
+        assert!(world.ask(resolve_send(SendCheckResult::NotSent)).expect("nothing").replayed);
         world.done(&news, Some(told(&news, next as i32, true)));
     }
-    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![News::Attention]));
+    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![NotificationKind::Attention]));
     assert!(world.gift("g1").trouble.contains("reached nobody"));
 }
 
 #[test]
 fn a_failure_of_the_account_costs_no_channel_for_a_day() {
-    let Kind::ResolveSend(report) = resolve_send(Found::NotSent) else { unreachable!() };
-    let report = Kind::ResolveSend(ResolveSend { account: true, ..report });
+    let Kind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!() };
+    let report = Kind::ResolveSend(ResolveSend { is_account_error: true, ..report });
     let both = [Channel::Kakao, Channel::Sms];
     for (level, expected) in [
         (LEVEL_0_4, vec![vec![Channel::Sms]]),
@@ -76,7 +76,7 @@ fn a_failure_of_the_account_costs_no_channel_for_a_day() {
             world.pass(10 * HOUR);
         }
         world.ask(report.clone()).expect("applied");
-        assert_eq!(world.told(), [News::Attention]);
+        assert_eq!(world.told(), [NotificationKind::Attention]);
     }
 }
 
@@ -86,7 +86,7 @@ fn a_gift_that_arrived_or_ended_needs_no_further_step() {
         let mut world = taken_for(level, friend());
         let find = world.wait_for(Purpose::Find);
         let mut expected = world.gift("g1");
-        world.done(&find, Some(resolve_send(Found::Sent)));
+        world.done(&find, Some(resolve_send(SendCheckResult::Sent)));
         if level >= LEVEL_0_4 {
             expected.arrived = true;
             expected.version = world.gift("g1").version;
@@ -96,10 +96,10 @@ fn a_gift_that_arrived_or_ended_needs_no_further_step() {
     // The recipient got the link another way and transferred the gift, so the report is about an old link.
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("passed on");
+    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("passed on");
     world.told();
     let find = world.wait_for(Purpose::Find);
-    world.done(&find, Some(resolve_send(Found::NotSent)));
+    world.done(&find, Some(resolve_send(SendCheckResult::NotSent)));
     assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
     // The first release makes no delivery checks.
     let world = taken_for(LEVEL_0_1, friend());
@@ -118,10 +118,10 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
             world.told();
         }
         let find = world.wait_for(Purpose::Find);
-        world.done(&find, Some(resolve_send(Found::Nothing)));
-        let expected = if waits { vec![News::Attention] } else { vec![] };
+        world.done(&find, Some(resolve_send(SendCheckResult::Nothing)));
+        let expected = if waits { vec![NotificationKind::Attention] } else { vec![] };
         assert_eq!((world.gift("g1").attention, world.told()), (waits, expected), "{level} {accepted}");
-        assert!(world.ask(resolve_send(Found::Nothing)).expect("a repeat").replayed);
+        assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("a repeat").replayed);
         // The message arrives after all.
         world.ask(accept).expect("accepted");
         assert!(!world.gift("g1").attention);
@@ -132,24 +132,24 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
 fn only_the_message_to_the_current_holder_starts_a_review() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
-    assert!(world.ask(resolve_send(Found::Nothing)).expect("about the first holder").replayed);
+    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("transferred");
+    assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the first holder").replayed);
     let news = world.notify();
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
-    world.ask(resolve_send(Found::Nothing)).expect("about the second holder");
+    world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the second holder");
     assert!(world.gift("g1").attention);
 }
 
 /// Returns a world in which the gift was transferred to a wrong address, and its notification is a dead letter.
-fn untold(level: u32) -> World {
+fn is_link_undelivered(level: u32) -> World {
     let mut world = World::at_level(level);
     world.sent("g1");
     world.told();
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("passed on");
+    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("passed on");
     let news = world.notify();
     world.failed(&news);
-    assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
+    assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
     world
 }
 
@@ -159,7 +159,7 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
     for (level, reminded, waits) in
         [(FEATURE_LEVEL, false, true), (FEATURE_LEVEL, true, false), (LEVEL_0_1, false, false)]
     {
-        let mut world = untold(level);
+        let mut world = is_link_undelivered(level);
         let remind = world.wait_for(Purpose::Remind);
         world.run_internal(&remind);
         let news = world.notify();
@@ -170,9 +170,9 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
         assert_eq!(world.gift("g1").attention, waits, "{level} {reminded}");
     }
     // A reminder's trigger also becomes a dead letter and is requeued. The link is still undelivered.
-    let mut world = untold(FEATURE_LEVEL);
+    let mut world = is_link_undelivered(FEATURE_LEVEL);
     world.all_die(Purpose::Remind);
-    let (namespace, id) = (SHOP.into(), world.gift("g1").clock_trigger);
+    let (namespace, id) = (SHOP.into(), world.gift("g1").lifetime_timer);
     let requeue = scheduler::command::Requeue { namespace, id, ..Default::default() };
     world.entry(vec![scheduler::command::Kind::Requeue(requeue)]);
     let remind = world.wait_for(Purpose::Remind);
@@ -183,15 +183,15 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
 /// Fails if a gift that was transferred to a wrong address is lost, or its invalidated link still works.
 #[test]
 fn it_can_be_given_to_another_address() {
-    let mut world = untold(FEATURE_LEVEL);
+    let mut world = is_link_undelivered(FEATURE_LEVEL);
     let (void, old_code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
-    let good = Edit { gift: "g1".into(), recipient: Some(friend()), draw, ..Edit::default() };
+    let good = Edit { gift: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() };
     for (field, wrong) in [
         ("recipient", Edit { recipient: None, ..good.clone() }),
         ("recipient", Edit { recipient: Some(Party::default()), ..good.clone() }),
         ("recipient", Edit { message: Some("late".into()), ..good.clone() }),
         ("recipient", Edit { send_at: world.now + DAY, ..good.clone() }),
-        ("draw", Edit { draw: None, ..good.clone() }),
+        ("draw", Edit { secrets: None, ..good.clone() }),
     ] {
         let refusal = world.ask(Kind::Edit(wrong)).expect_err(field);
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
@@ -204,15 +204,15 @@ fn it_can_be_given_to_another_address() {
     assert_eq!((gift.attention, gift.trouble.as_str(), gift.recipient()), (false, "", &friend()));
     let news = world.notify();
     let notice = Notice::decode(news.payload.clone()).expect("a notice");
-    assert_eq!((notice.news(), notice.holder, notice.to), (News::Arrived, 3, Some(friend())));
+    assert_eq!((notice.news(), notice.holder, notice.to), (NotificationKind::Arrived, 3, Some(friend())));
     assert_eq!(world.ask(Kind::Accept(Accept { link: void, ..Accept::default() })).expect_err("void").field, "link");
     assert!(domain::gift::by_code(&world.store, SHOP, &old_code).expect("read").is_none());
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
     // The link was delivered, so the gift belongs to that recipient from now on.
     let refusal = world.ask(Kind::Edit(good)).expect_err("sent");
     assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Sent));
-    let mut old = untold(LEVEL_0_1);
-    let again = Edit { gift: "g1".into(), recipient: Some(friend()), draw: Some(old.draw()), ..Edit::default() };
+    let mut old = is_link_undelivered(LEVEL_0_1);
+    let again = Edit { gift: "g1".into(), recipient: Some(friend()), secrets: Some(old.draw()), ..Edit::default() };
     assert_eq!(old.ask(Kind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
 }
 
@@ -222,7 +222,7 @@ fn accept(world: &mut World) {
 }
 
 fn confirm(world: &mut World) {
-    world.ask(resolve_send(Found::Sent)).expect("delivered");
+    world.ask(resolve_send(SendCheckResult::Sent)).expect("delivered");
 }
 
 /// Resends the link, and lets the notification become a dead letter.
@@ -233,15 +233,15 @@ fn fail_a_resend(world: &mut World) {
 
 fn redirect(world: &mut World) -> Result<domain::Reply, domain::Refusal> {
     let draw = Some(world.draw());
-    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(friend()), draw, ..Edit::default() }))
+    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() }))
 }
 
 #[test]
 fn a_gift_that_has_arrived_stays_arrived() {
     let failures: [fn(&mut World); 3] = [
         fail_a_resend,
-        |world| drop(world.ask(resolve_send(Found::NotSent)).expect("a late report")),
-        |world| drop(world.ask(resolve_send(Found::Nothing)).expect("the last check")),
+        |world| drop(world.ask(resolve_send(SendCheckResult::NotSent)).expect("a late report")),
+        |world| drop(world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check")),
     ];
     for arrive in [accept, confirm] {
         for fail in failures {
@@ -263,8 +263,8 @@ fn a_resend_still_falls_back_after_the_arrival() {
         let work = world.notify();
         assert_eq!(work.notice().channels().next(), Some(channel));
         let Kind::Told(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
-        world.done(&work, Some(Kind::Told(Told { provider_id: id.into(), ..told })));
-        let Kind::ResolveSend(report) = resolve_send(Found::NotSent) else { unreachable!("a report") };
+        world.done(&work, Some(Kind::Told(NotificationReport { provider_id: id.into(), ..told })));
+        let Kind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!("a report") };
         world.ask(Kind::ResolveSend(ResolveSend { provider_id: id.into(), ..report })).expect("applied");
     }
     assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
@@ -280,16 +280,16 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
     assert!(!world.gift("g1").attention);
 
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
-    world.ask(resolve_send(Found::Nothing)).expect("the last check");
+    world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check");
     world.told();
     redirect(&mut world).expect("unconfirmed");
     let mut news = world.told();
     news.sort();
-    assert_eq!(news, [News::Arrived, News::Withdrawn]);
+    assert_eq!(news, [NotificationKind::Arrived, NotificationKind::Withdrawn]);
 
     // A resend that was rejected after the last check changes nothing about that.
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
-    world.ask(resolve_send(Found::Nothing)).expect("the last check");
+    world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check");
     world.told();
     fail_a_resend(&mut world);
     redirect(&mut world).expect("unconfirmed");
@@ -300,7 +300,7 @@ fn a_new_holder_does_not_inherit_the_arrival() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     accept(&mut world);
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
+    world.ask(Kind::Transfer(Transfer { link, to, secrets: draw, ..Transfer::default() })).expect("transferred");
     confirm(&mut world);
     world.failed(&world.notify());
     assert!(world.gift("g1").attention);
@@ -315,6 +315,6 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     assert!(world.gift("g1").attention);
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
-    world.ask(Kind::Own(domain::Own::of::<domain::gift::Cleanup>(&()))).expect("applied");
+    world.ask(Kind::Own(domain::BusinessCommand::of::<domain::gift::Cleanup>(&()))).expect("applied");
     assert!(!world.gift("g1").attention);
 }

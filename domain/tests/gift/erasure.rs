@@ -1,13 +1,13 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
 use domain::gift::{
-    self, Accept, Attempt, BeginSend, Cancel, Cleanup, Edit, Party, Person, Privacy, PrivacyCommand, PrivacyKind,
-    Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer,
+    self, Accept, BeginSend, Cancel, Cleanup, Edit, Party, Person, Privacy, PrivacyCommand, PrivacyKind, Redeem,
+    Reserve, SendAttempt, State, Support, SupportCommand, SupportKind, Transfer,
 };
-use domain::notification::{Channel, Fate, KEPT_MAX, News};
+use domain::notification::{Channel, KEPT_MAX, NotificationKind, NotificationStatus};
 use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
 use domain::triggers::Purpose;
-use domain::{Kind, Own};
+use domain::{BusinessCommand, Kind};
 use scheduler::command::run_codec::{self, Success};
 use scheduler::command::{CompleteRun, Fail, Kind as Asked};
 use scheduler::lane::{Class, Generation, LaneId, Position};
@@ -63,7 +63,7 @@ fn erase(world: &mut World, person: &Person) -> Vec<String> {
     assert_eq!(next, None);
     for recipient in [true, false] {
         let erase = person.erasure(&world.store, SHOP, &gifts, recipient).expect("read");
-        let command = Own::of::<Privacy>(&PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) });
+        let command = BusinessCommand::of::<Privacy>(&PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) });
         assert!(world.ask(Kind::Own(command)).expect("applied").own::<Privacy>().expect("an answer").answer);
     }
     gifts.into_iter().map(|gift| gift.id).collect()
@@ -80,7 +80,7 @@ fn send(world: &mut World) {
     let work = world.wait_for(Purpose::Send);
     world.begin("g1", 1);
     let error = format!("no account for {}", world.gift("g1").recipient().phone);
-    let rejected = vec![Attempt { channel: Channel::Kakao.into(), error, ..Attempt::default() }];
+    let rejected = vec![SendAttempt { channel: Channel::Kakao.into(), error, ..SendAttempt::default() }];
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
     let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
     world.done(&work, Some(sent("g1", 1, turn.channel)));
@@ -88,7 +88,7 @@ fn send(world: &mut World) {
 
 fn resend(world: &mut World) -> Work {
     let command = SupportCommand { gift: "g1".into(), kind: Some(SupportKind::Resend(())), ..Default::default() };
-    world.ask(Kind::Own(Own::of::<Support>(&command))).expect("resent");
+    world.ask(Kind::Own(BusinessCommand::of::<Support>(&command))).expect("resent");
     let newest = world.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
     newest.max_by_key(|work| work.generation).expect("a notification")
 }
@@ -115,7 +115,9 @@ fn busy(level: u32) -> World {
 
 fn transfer(world: &mut World) {
     let (link, draw) = (world.link("g1"), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to: Some(eve()), draw, ..Transfer::default() })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link, to: Some(eve()), secrets: draw, ..Transfer::default() }))
+        .expect("transferred");
 }
 
 fn redeem(world: &mut World) {
@@ -127,7 +129,7 @@ fn redeem(world: &mut World) {
 fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    erase(&mut world, &Person::Sender(ann().id));
+    erase(&mut world, &Person::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()));
     send(&mut world);
     assert_gone(&world, &ann());
@@ -143,8 +145,8 @@ fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_li
     assert_gone(&world, &ann());
     let to_bob = world.news().into_iter().find(|notice| notice.to.is_some()).expect("the link");
     assert_eq!((to_bob.to, to_bob.sender_name.as_str()), (Some(bob()), "탈퇴한 회원"));
-    let fates: Vec<_> = world.notifications("g1").iter().take(3).map(|one| one.fate()).collect();
-    assert_eq!(fates, [Fate::Moot, Fate::Moot, Fate::Dead]);
+    let fates: Vec<_> = world.notifications("g1").iter().take(3).map(|one| one.status()).collect();
+    assert_eq!(fates, [NotificationStatus::Obsolete, NotificationStatus::Obsolete, NotificationStatus::Dead]);
 }
 
 #[test]
@@ -157,7 +159,7 @@ fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
     assert_eq!(world.state("g1"), State::Expired);
     assert_gone(&world, &bob());
     assert!(!is_stored(&world, MESSAGE));
-    assert!(world.news().iter().any(|notice| notice.news() == News::Sent && notice.to == Some(ann())));
+    assert!(world.news().iter().any(|notice| notice.news() == NotificationKind::Sent && notice.to == Some(ann())));
 }
 
 #[test]
@@ -171,7 +173,7 @@ fn a_replaced_recipient_is_gone_without_an_erasure() {
     pay(&mut world, "g1", ann(), bob());
     world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
     assert_gone(&world, &bob());
-    assert_eq!(world.told(), [News::Reserved]);
+    assert_eq!(world.told(), [NotificationKind::Reserved]);
 }
 
 #[test]
@@ -182,7 +184,7 @@ fn an_erased_sender_is_still_asked_to_forward_the_link() {
         erase(&mut world, &Person::Phone(ann().phone));
         send(&mut world);
         let work = world.notify();
-        assert_eq!((work.notice().news(), work.notice().to), (News::PassOn, Some(ann())));
+        assert_eq!((work.notice().news(), work.notice().to), (NotificationKind::PassOn, Some(ann())));
         if is_delivered {
             world.done(&work, Some(told(&work, Channel::Email.into(), true)));
         } else {
@@ -225,15 +227,15 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
         for (recipient, person) in [
             (by_kakao.clone(), Person::Phone(bob().phone)),
             (bob(), Person::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
-            (by_id.clone(), Person::Sender("u2".into())),
-            (by_id.clone(), Person::Recipient("u2".into())),
+            (by_id.clone(), Person::Id("u2".into())),
+            (by_id.clone(), Person::RecipientId("u2".into())),
         ] {
             let mut world = World::at_level(level);
             pay(&mut world, "g1", ann(), recipient);
-            world.ask(Kind::Own(Own::of::<gift::Backfill>(&()))).expect("indexed");
+            world.ask(Kind::Own(BusinessCommand::of::<gift::Backfill>(&()))).expect("indexed");
             world.level = FEATURE_LEVEL;
             if level == LEVEL_0_3 {
-                world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
+                world.ask(Kind::Own(BusinessCommand::of::<Cleanup>(&()))).expect("applied");
             }
             assert_eq!(erase(&mut world, &person), ["g1"]);
             world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
@@ -260,7 +262,7 @@ fn the_pages_of_an_id_have_every_gift_once() {
     world.entry((0..240).map(reservation).collect());
     let (mut ids, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
-        let (gifts, rest) = Person::Sender(ann().id).gifts(&world.store, SHOP, &after).expect("read");
+        let (gifts, rest) = Person::Id(ann().id).gifts(&world.store, SHOP, &after).expect("read");
         assert!(gifts.len() <= gift::ERASE_GIFTS_MAX);
         ids.extend(gifts.into_iter().map(|gift| gift.id));
         next = rest;
@@ -297,7 +299,7 @@ fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let refused = SettleRefund { payment, outcome: RefundOutcome::Refused.into(), error, ..SettleRefund::default() };
     let work = world.wait_for(Purpose::Refund);
     world.done(&work, Some(Kind::SettleRefund(refused)));
-    erase(&mut world, &Person::Sender(ann().id));
+    erase(&mut world, &Person::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()), "the operator must reach the sender");
     let note = format!("paid to the account of {}", ann().name);
     world.ask(Kind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
@@ -314,7 +316,7 @@ fn a_notification_that_was_completed_in_a_run_loses_its_payload() {
     assert_eq!(world.news(), []);
     world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
     assert_gone(&world, &bob());
-    erase(&mut world, &Person::Sender(ann().id));
+    erase(&mut world, &Person::Id(ann().id));
     send(&mut world);
     assert_gone(&world, &ann());
 }
@@ -341,7 +343,7 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
         resend(&mut world);
         world.told();
     }
-    erase(&mut world, &Person::Sender(ann().id));
+    erase(&mut world, &Person::Id(ann().id));
     assert_gone(&world, &ann());
 }
 
@@ -349,7 +351,7 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
 fn the_cleanup_completes_the_erasures_of_level_3() {
     type Story = fn(&mut World);
     let stories: [(Story, Party); 3] = [
-        (|world| _ = erase(world, &Person::Sender(ann().id)), ann()),
+        (|world| _ = erase(world, &Person::Id(ann().id)), ann()),
         (transfer, bob()),
         (
             |world| {
@@ -365,7 +367,7 @@ fn the_cleanup_completes_the_erasures_of_level_3() {
         assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
         world.level = FEATURE_LEVEL;
         assert_eq!(gift::is_cleaned(&world.store), Ok(false));
-        world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
+        world.ask(Kind::Own(BusinessCommand::of::<Cleanup>(&()))).expect("applied");
         assert_gone(&world, &person);
         assert_eq!(gift::is_cleaned(&world.store), Ok(true));
     }

@@ -54,7 +54,9 @@ fn a_used_gift_has_one_event_for_each_change() {
     let mut world = with_topic();
     world.accepted("g1");
     let (to, draw) = (Some(Party { name: "하니".into(), ..friend() }), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(2), to, draw })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(2), to, secrets: draw }))
+        .expect("transferred");
     redeem(&mut world);
     // This is a retry.
     redeem(&mut world);

@@ -1,8 +1,8 @@
 //! Facts that end the doubt about an e-mail: the late report of its executor, and the use of its link.
 
 use domain::Kind;
-use domain::gift::{Accept, BeginSend, Found, Party, Reserve, ResolveSend, SendUnknown, State};
-use domain::notification::News;
+use domain::gift::{Accept, BeginSend, Party, Reserve, ResolveSend, SendCheckResult, SendUnknown, State};
+use domain::notification::NotificationKind;
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
@@ -35,12 +35,12 @@ fn in_review(level: u32) -> World {
     let work = world.work(Purpose::Send);
     world.done(&work, Some(Kind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..Default::default() })));
     let find = world.wait_for(Purpose::Find);
-    world.done(&find, Some(report(Found::Nothing, 0)));
-    assert!(world.told().contains(&News::Attention));
+    world.done(&find, Some(report(SendCheckResult::Nothing, 0)));
+    assert!(world.told().contains(&NotificationKind::Attention));
     world
 }
 
-fn report(found: Found, nonce: u64) -> Kind {
+fn report(found: SendCheckResult, nonce: u64) -> Kind {
     Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), nonce, ..Default::default() })
 }
 
@@ -48,17 +48,17 @@ fn report(found: Found, nonce: u64) -> Kind {
 fn the_report_of_the_first_turn_settles_the_gift_however_late_it_is() {
     for mut world in [resumed(FEATURE_LEVEL, correspondent()), in_review(FEATURE_LEVEL)] {
         let mut sent = world.fork();
-        sent.ask(report(Found::Sent, NONCES[0])).expect("applied");
+        sent.ask(report(SendCheckResult::Sent, NONCES[0])).expect("applied");
         assert_eq!((sent.state("g1"), sent.gift("g1").attention), (State::Sent, false));
 
-        world.ask(report(Found::NotSent, NONCES[0])).expect("applied");
+        world.ask(report(SendCheckResult::NotSent, NONCES[0])).expect("applied");
         assert_eq!((world.state("g1"), world.gift("g1").attention), (State::Sending, false));
         world.pass(SECOND);
         let round = world.work(Purpose::Send).round();
         let turn = world.begin("g1", round);
         assert!(!turn.over && !turn.resumed);
         // A repeated report says nothing about the new attempt.
-        world.ask(report(Found::NotSent, NONCES[0])).expect("ignored");
+        world.ask(report(SendCheckResult::NotSent, NONCES[0])).expect("ignored");
         assert!(world.begin("g1", round).resumed);
     }
 }
@@ -71,7 +71,7 @@ fn the_report_of_a_resumed_turn_or_another_channel_proves_nothing() {
     {
         let before = world.gift("g1");
         for nonce in nonces {
-            world.ask(report(Found::NotSent, *nonce)).expect("ignored");
+            world.ask(report(SendCheckResult::NotSent, *nonce)).expect("ignored");
         }
         assert_eq!(world.gift("g1"), before);
     }
@@ -79,9 +79,10 @@ fn the_report_of_a_resumed_turn_or_another_channel_proves_nothing() {
 
 #[test]
 fn the_recipient_of_a_gift_in_review_can_accept_it() {
-    for (level, state, news) in
-        [(LEVEL_0_4, State::SendUnknown, vec![]), (FEATURE_LEVEL, State::Accepted, vec![News::Sent, News::Received])]
-    {
+    for (level, state, news) in [
+        (LEVEL_0_4, State::SendUnknown, vec![]),
+        (FEATURE_LEVEL, State::Accepted, vec![NotificationKind::Sent, NotificationKind::Received]),
+    ] {
         let mut world = in_review(level);
         let is_rejected = world.ask(Kind::Accept(Accept { link: world.link("g1"), request: request(1) })).is_err();
         assert_eq!((world.state("g1"), world.gift("g1").attention, world.told()), (state, is_rejected, news));

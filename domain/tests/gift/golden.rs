@@ -1,16 +1,19 @@
 //! The golden bytes of every key, record, payload, command and answer. `tests/golden/src/lib.rs` explains golden files.
 
 use bytes::Bytes;
-use domain::gift::prepared::{Begin, Prepared};
+use domain::gift::prepared::{Begin, PreparedGift};
 use domain::gift::{
-    Accept, Attempt, BeginSend, Cancel, Edit, Event, Expire, Gift, Party, Redeem, Remind, ResolveSend, SendLater,
-    SendUnknown, SendWork, Sending, Transfer, Turn,
+    Accept, BeginSend, Cancel, Edit, Event, Expire, Gift, Party, Redeem, Remind, ResolveSend, SendAttempt, SendLater,
+    SendProgress, SendUnknown, SendWork, Transfer, Turn,
 };
 use domain::ledger::{Account, Movement};
-use domain::notification::{Notice, Notification, Told, Way};
+use domain::notification::{MaskedAddress, Notice, Notification, NotificationReport};
 use domain::payment::{PayWork, Payment, RefundOutcome, RefundWork, Resolve, ResolveRefund, RetryRefund};
 use domain::product::{Product, PutProduct};
-use domain::shop::{AddTerminal, Count, Counted, Forget, PutShop, RevokeTerminal, Shop, Terminal, Unlock, Verdict};
+use domain::shop::{
+    AddTerminal, CountAttempt, CountedAttempt, ForgetAttempt, PutShop, RevokeTerminal, Shop, Terminal, UnlockTerminal,
+    Verdict,
+};
 use domain::{Command, Kind, Refusal, Reply, keys, triggers};
 use golden::Golden;
 use scheduler::command::LocalTime;
@@ -27,8 +30,8 @@ fn local() -> Option<LocalTime> {
     Some(LocalTime { date_time, zone, policy: 2, tzdb })
 }
 
-fn attempt(channel: i32) -> Attempt {
-    Attempt { channel, at: 11, provider_id: "m-1".into(), error: "no".into(), account: false }
+fn attempt(channel: i32) -> SendAttempt {
+    SendAttempt { channel, at: 11, provider_id: "m-1".into(), error: "no".into(), is_account_error: false }
 }
 
 fn party() -> Option<Party> {
@@ -49,8 +52,8 @@ fn gift() -> Gift {
         send_at: 1,
         local: local(),
         state: 4,
-        draw: Some(draw(3)),
-        sending: Some(Sending {
+        secrets: Some(draw(3)),
+        sending: Some(SendProgress {
             round: 2,
             begun: Some(attempt(1)),
             rejected: vec![attempt(2)],
@@ -58,7 +61,7 @@ fn gift() -> Gift {
             failures: 1,
             waiting_since: 12,
             // The other fields are newer than the golden file.
-            ..Sending::default()
+            ..SendProgress::default()
         }),
         expires_at: 2,
         remind_at: vec![3, 4],
@@ -66,20 +69,20 @@ fn gift() -> Gift {
         events: vec![Event { at: 5, state: 1, what: "reserved".into(), log_index: 6 }],
         requests: vec![Bytes::from(vec![5; 17])],
         version: 7,
-        made: 8,
+        created_generation: 8,
         created: 9,
         fingerprint: 10,
         send_trigger: "s".into(),
-        clock_trigger: "c".into(),
+        lifetime_timer: "c".into(),
         trouble: "t".into(),
         holder: 2,
         shop: "shop-1".into(),
         attention: true,
-        reminded: 1,
-        taken_back: false,
+        next_reminder: 1,
+        is_cancel_requested: false,
         unpaid: false,
-        untold: false,
-        erased: false,
+        is_link_undelivered: false,
+        sender_erased: false,
         recipient_erased: false,
         former_recipient_erased: false,
         restored_at: 0,
@@ -105,11 +108,11 @@ fn payment() -> Payment {
         refunded_at: 2,
         error: "e".into(),
         queries: 3,
-        made: 4,
+        created_generation: 4,
         trigger: "q".into(),
         // These fields are newer than the golden file.
         refund_reason: String::new(),
-        doubted: false,
+        may_still_be_captured: false,
         ..Default::default()
     }
 }
@@ -157,9 +160,9 @@ fn commands_about_shops() -> [(&'static str, Kind); 7] {
         ("put-shop", Kind::PutShop(PutShop { id: shop.clone(), name: "종로점".into(), expected_version: 2 })),
         ("add-terminal", Kind::AddTerminal(add)),
         ("revoke-terminal", Kind::RevokeTerminal(RevokeTerminal { shop: shop.clone(), terminal: terminal.clone() })),
-        ("count", Kind::Count(Count { shop: shop.clone(), terminal: terminal.clone(), secret, code, request })),
-        ("forget", Kind::Forget(Forget { shop: shop.clone(), terminal: terminal.clone(), number })),
-        ("unlock", Kind::Unlock(Unlock { shop, terminal })),
+        ("count", Kind::Count(CountAttempt { shop: shop.clone(), terminal: terminal.clone(), secret, code, request })),
+        ("forget", Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number })),
+        ("unlock", Kind::Unlock(UnlockTerminal { shop, terminal })),
     ]
 }
 
@@ -198,13 +201,13 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 send_at: 4,
                 local: local(),
                 sender: "kim".into(),
-                draw: None,
+                secrets: None,
                 checksum: 0,
             }),
         ),
         (
             "edit-address",
-            Kind::Edit(Edit { gift: id.clone(), recipient: party(), draw: Some(draw(3)), ..Edit::default() }),
+            Kind::Edit(Edit { gift: id.clone(), recipient: party(), secrets: Some(draw(3)), ..Edit::default() }),
         ),
         (
             "cancel",
@@ -222,7 +225,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 gift: id.clone(),
                 round: 2,
                 rejected: vec![attempt(1)],
-                draw: Some(draw(3)),
+                secrets: Some(draw(3)),
                 expires_at: 9,
                 remind_at: vec![7, 8],
                 ..BeginSend::default()
@@ -245,11 +248,20 @@ fn commands_of_every_kind(golden: &mut Golden) {
             }),
         ),
         ("accept", Kind::Accept(Accept { link: link.clone(), request: request.clone() })),
-        ("transfer", Kind::Transfer(Transfer { link, request: request.clone(), to: party(), draw: Some(draw(4)) })),
+        ("transfer", Kind::Transfer(Transfer { link, request: request.clone(), to: party(), secrets: Some(draw(4)) })),
         ("redeem", Kind::Redeem(Redeem { code, request, shop: "shop-1".into(), ..Redeem::default() })),
         ("remind", Kind::Remind(Remind { gift: id.clone(), number: 1 })),
         ("expire", Kind::Expire(Expire { gift: id.clone() })),
-        ("told", Kind::Told(Told { gift: id, number: 4_097, channel: 2, provider_id: "m-1".into(), moot: true })),
+        (
+            "told",
+            Kind::Told(NotificationReport {
+                gift: id,
+                number: 4_097,
+                channel: 2,
+                provider_id: "m-1".into(),
+                is_obsolete: true,
+            }),
+        ),
     ];
     let others = commands_about_shops().into_iter().chain(commands_of_operators());
     for (name, kind) in kinds.into_iter().chain(others) {
@@ -319,7 +331,7 @@ fn golden_bytes_survive_a_round_trip() {
         added: 1,
         revoked: 2,
         request: request(7),
-        counted: vec![Counted { number: 4_097, at: 3, request: request(8), code: Bytes::from(vec![2; 32]) }],
+        counted: vec![CountedAttempt { number: 4_097, at: 3, request: request(8), code: Bytes::from(vec![2; 32]) }],
         alert: "a".into(),
     };
     record(&mut golden, "terminal", terminal.clone());
@@ -333,8 +345,8 @@ fn golden_bytes_survive_a_round_trip() {
         news: 7,
         at: 1,
         to: "김***".into(),
-        ways: vec![Way { channel: 2, address: "***78".into() }],
-        fate: 1,
+        addresses: vec![MaskedAddress { channel: 2, address: "***78".into() }],
+        status: 1,
         since: 2,
         channel: 2,
         provider_id: "m-1".into(),
@@ -344,7 +356,7 @@ fn golden_bytes_survive_a_round_trip() {
     };
     record(&mut golden, "notification", notification.clone());
     record(&mut golden, "notification-undelivered", Notification { holder: 2, undelivered: true, ..notification });
-    record(&mut golden, "gift-untold", Gift { untold: true, ..gift() });
+    record(&mut golden, "gift-untold", Gift { is_link_undelivered: true, ..gift() });
     let (field, expected) = ("f".to_owned(), "x".to_owned());
     message(
         &mut golden,
@@ -356,20 +368,29 @@ fn golden_bytes_survive_a_round_trip() {
     let turn = Turn { channel: 2, resumed: true, begun_at: 3, over: true, gift: None, number: 0, later: false };
     message(&mut golden, "turn-numbered", Turn { number: 3, ..turn.clone() });
     message(&mut golden, "turn-later", Turn { number: 3, later: true, ..Turn::default() });
-    message(&mut golden, "attempt-of-account", Attempt { account: true, ..attempt(2) });
+    message(&mut golden, "attempt-of-account", SendAttempt { is_account_error: true, ..attempt(2) });
     let outcome = domain::payment::Outcome::Captured.into();
-    let settle = domain::payment::Settle { outcome, refundable_until: 9, ..domain::payment::Settle::default() };
+    let settle =
+        domain::payment::SettlePayment { outcome, refundable_until: 9, ..domain::payment::SettlePayment::default() };
     message(&mut golden, "settle-refundable", settle);
-    message(&mut golden, "sending-numbered", Sending { round: 2, turns: 3, ..Sending::default() });
+    message(&mut golden, "sending-numbered", SendProgress { round: 2, turns: 3, ..SendProgress::default() });
     let (nonce, channels) = (0x0102_0304_0506_0708, vec![1]);
-    message(&mut golden, "sending-with-nonce", Sending { nonce, was_resumed: true, ..Sending::default() });
-    message(&mut golden, "sending-with-first-nonce", Sending { first_nonce: nonce, ..Sending::default() });
-    message(&mut golden, "resolve-send-with-nonce", ResolveSend { nonce, account: true, ..ResolveSend::default() });
+    message(&mut golden, "sending-with-nonce", SendProgress { nonce, was_resumed: true, ..SendProgress::default() });
+    message(&mut golden, "sending-with-first-nonce", SendProgress { first_nonce: nonce, ..SendProgress::default() });
+    message(
+        &mut golden,
+        "resolve-send-with-nonce",
+        ResolveSend { nonce, is_account_error: true, ..ResolveSend::default() },
+    );
     let begin = BeginSend { without_provider: channels.clone(), nonce, ..BeginSend::default() };
     message(&mut golden, "begin-send-with-nonce", begin);
     let begin = Begin { passed_over: channels.clone(), channel: 2, nonce, ..Begin::default() };
     message(&mut golden, "begin-prepared-with-nonce", begin);
-    message(&mut golden, "prepared-with-nonce", Prepared { passed_over: channels, nonce, ..Prepared::default() });
+    message(
+        &mut golden,
+        "prepared-with-nonce",
+        PreparedGift { passed_over: channels, nonce, ..PreparedGift::default() },
+    );
     let turn = Some(turn);
     let (gift, payment) = (Some(gift()), Some(payment()));
     let reply =

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use domain::gift::prepared::Prepared;
+use domain::gift::prepared::PreparedGift;
 use domain::gift::{Gift, State};
 use domain::ledger::{Day, report};
-use domain::notification::{self, Fate};
+use domain::notification::{self, NotificationStatus};
 use domain::payment::{Payment, PaymentState, RefundState};
 use domain::shop::{FAILURES_MAX, Shop, Terminal};
 use domain::triggers::{self, Purpose};
@@ -95,7 +95,8 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
         // Settling a prepared gift gives it its first timer.
         let settled = |old: &Gift| {
-            old.clock_trigger.is_empty() && Gift { clock_trigger: String::new(), reminded: 0, ..gift.clone() } == *old
+            old.lifetime_timer.is_empty()
+                && Gift { lifetime_timer: String::new(), next_reminder: 0, ..gift.clone() } == *old
         };
         let is_same = before.get(id).is_some_and(|old| old == gift || settled(old));
         assert!(is_same || gift.version > version, "{id} changed and kept its version");
@@ -183,8 +184,8 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
 }
 
 /// Checks that prepared gifts are stored as RESERVED, and that exactly the sent ones wait to be settled.
-fn preparations(store: &MemoryStore) -> BTreeMap<String, Prepared> {
-    let prepared: BTreeMap<String, Prepared> = records(store, keys::PREPARED);
+fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
+    let prepared: BTreeMap<String, PreparedGift> = records(store, keys::PREPARED);
     for (id, row) in &prepared {
         let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
@@ -197,10 +198,10 @@ fn preparations(store: &MemoryStore) -> BTreeMap<String, Prepared> {
 }
 
 /// Checks that a gift has one live code and one current link, and that index rows point to existing gifts.
-fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTreeMap<String, Prepared>) {
+fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTreeMap<String, PreparedGift>) {
     let mut gifts = gifts.clone();
     for (id, row) in prepared {
-        gifts.get_mut(id).expect("a gift").draw.clone_from(&row.draw);
+        gifts.get_mut(id).expect("a gift").secrets.clone_from(&row.secrets);
     }
     let gifts = &gifts;
     let owner = |value: Vec<u8>| String::from_utf8(value).expect("an id");
@@ -212,7 +213,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     let mut with_code = BTreeSet::new();
     for (hash, id) in rows(store, keys::CODE).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
-        let code = gifts[&id].draw.as_ref().and_then(|draw| draw.code.as_ref()).expect("a code");
+        let code = gifts[&id].secrets.as_ref().and_then(|draw| draw.code.as_ref()).expect("a code");
         assert_eq!(code.hash, hash, "{id}: a code that is not its own");
         assert!(with_code.insert(id.clone()), "{id} has two codes");
     }
@@ -220,7 +221,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     let mut links: BTreeMap<String, usize> = BTreeMap::new();
     for (hash, id) in rows(store, keys::LINK).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
-        let link = gifts[&id].draw.as_ref().and_then(|draw| draw.link.as_ref()).expect("a link");
+        let link = gifts[&id].secrets.as_ref().and_then(|draw| draw.link.as_ref()).expect("a link");
         if link.hash == hash {
             with_link.insert(id.clone());
         }
@@ -229,7 +230,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     for (id, gift) in gifts {
         // A gift that could not be sent has lost both. One that was sent keeps them, so that its page still opens.
         let may_have_none = matches!(gift.state(), State::Failed | State::Refunded);
-        let has = gift.draw.is_some() && (with_code.contains(id) || !may_have_none);
+        let has = gift.secrets.is_some() && (with_code.contains(id) || !may_have_none);
         assert_eq!(with_code.contains(id), has, "{id}: its code");
         assert_eq!(with_link.contains(id), has, "{id}: its link");
         let expected = if has { 1 + usize::from(gift.transferred) } else { 0 };
@@ -239,7 +240,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
             State::Cancelled => gift.sending.as_ref().is_some_and(|sending| sending.sent.is_some()),
             _ => true,
         };
-        assert!(gift.draw.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
+        assert!(gift.secrets.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
         let usable = matches!(gift.state(), State::Sending | State::SendUnknown | State::Sent | State::Accepted);
         assert!(!usable || has, "{id} has no code in {:?}", gift.state());
     }
@@ -317,7 +318,7 @@ fn progress(
     store: &MemoryStore,
     gifts: &BTreeMap<String, Gift>,
     payments: &BTreeMap<String, Payment>,
-    prepared: &BTreeMap<String, Prepared>,
+    prepared: &BTreeMap<String, PreparedGift>,
 ) {
     let live = live(store);
     let ids: BTreeSet<&str> = live.iter().map(|view| view.id.as_str()).collect();
@@ -335,7 +336,7 @@ fn progress(
             State::Reserved | State::Sending => ids.contains(gift.send_trigger.as_str()),
             State::SendUnknown => any(Purpose::Find),
             State::Sent if prepared.contains_key(id) => true,
-            State::Sent | State::Accepted => ids.contains(gift.clock_trigger.as_str()),
+            State::Sent | State::Accepted => ids.contains(gift.lifetime_timer.as_str()),
             State::Failed | State::Cancelled | State::Expired => {
                 payment.refund() == RefundState::None || any(Purpose::Refund)
             }
@@ -363,9 +364,12 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
         assert!((1..=notification::KEPT_MAX).contains(&kept.len()), "{id}: {} pieces of news", kept.len());
         assert!(kept.is_sorted_by(|a, b| a.number < b.number), "{kept:?}");
         for one in &kept {
-            assert_eq!(one.fate() == Fate::Open, one.since == 0, "{one:?}");
-            assert!(one.fate() == Fate::Told || one.provider_id.is_empty(), "{one:?}");
-            assert!(!one.ways.is_empty() && one.ways.iter().all(|way| !way.address.contains("1234")), "{one:?}");
+            assert_eq!(one.status() == NotificationStatus::Open, one.since == 0, "{one:?}");
+            assert!(one.status() == NotificationStatus::Sent || one.provider_id.is_empty(), "{one:?}");
+            assert!(
+                !one.addresses.is_empty() && one.addresses.iter().all(|way| !way.address.contains("1234")),
+                "{one:?}"
+            );
         }
     }
     for view in live(store) {

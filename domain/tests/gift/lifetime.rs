@@ -2,7 +2,7 @@
 
 use domain::Kind;
 use domain::gift::{Expire, Party, Redeem, Remind, Reserve, State};
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
 use scheduler::command::{Kind as Asked, Requeue};
@@ -25,7 +25,7 @@ fn reminded_twice_then_expired_and_refunded_one_trigger_at_a_time() {
         assert_eq!(clocks(&world), [expires_at - before]);
         let work = world.wait_for(Purpose::Remind);
         world.run_internal(&work);
-        assert_eq!(world.told(), [News::ExpiresSoon]);
+        assert_eq!(world.told(), [NotificationKind::ExpiresSoon]);
     }
     assert_eq!(clocks(&world), [expires_at]);
     let work = world.wait_for(Purpose::Expire);
@@ -33,7 +33,7 @@ fn reminded_twice_then_expired_and_refunded_one_trigger_at_a_time() {
     assert_eq!((world.state("g1"), world.money()), (State::Expired, [0, PRICE as i64, 0, 0]));
     assert_eq!(clocks(&world), [0; 0]);
     world.refund("g1", RefundOutcome::Done);
-    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![News::Refunded]));
+    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![NotificationKind::Refunded]));
     assert_eq!(world.live_ids(), []);
 }
 
@@ -41,7 +41,7 @@ fn reminded_twice_then_expired_and_refunded_one_trigger_at_a_time() {
 #[test]
 fn an_unreachable_recipient_is_not_reminded_and_the_gift_records_it() {
     for (recipient, expected, news) in [
-        (friend(), "a reminder goes to the recipient", vec![News::ExpiresSoon]),
+        (friend(), "a reminder goes to the recipient", vec![NotificationKind::ExpiresSoon]),
         (
             Party { phone: String::new(), email: String::new(), ..friend() },
             "nobody is reminded: no channel reaches the recipient",
@@ -92,7 +92,7 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     }
     let work = world.wait_for(Purpose::Remind);
     world.run_internal(&work);
-    assert_eq!(world.told(), [News::ExpiresSoon]);
+    assert_eq!(world.told(), [NotificationKind::ExpiresSoon]);
     assert!(world.ask(Kind::Remind(Remind { gift: "g1".into(), number: 0 })).expect("nothing").replayed);
     assert_eq!((clocks(&world), world.told()), (vec![expires_at - DAY], vec![]));
 }
@@ -124,13 +124,13 @@ fn a_dead_lettered_timer_needs_manual_review_until_the_gift_ends() {
 fn a_dead_lettered_timer_continues_when_it_is_requeued() {
     for purpose in [Purpose::Remind, Purpose::Expire] {
         let mut world = World::with_gift(World::accepted);
-        while purpose == Purpose::Expire && world.gift("g1").reminded != u32::MAX {
+        while purpose == Purpose::Expire && world.gift("g1").next_reminder != u32::MAX {
             let work = world.wait_for(Purpose::Remind);
             world.run_internal(&work);
         }
         world.all_die(purpose);
         assert!(world.gift("g1").attention);
-        let requeue = Requeue { namespace: SHOP.into(), id: world.gift("g1").clock_trigger, ..Requeue::default() };
+        let requeue = Requeue { namespace: SHOP.into(), id: world.gift("g1").lifetime_timer, ..Requeue::default() };
         assert!(matches!(world.entry(vec![Asked::Requeue(requeue)])[0], Answer::Moved(_)));
         let work = world.wait_for(purpose);
         world.run_internal(&work);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::gift::{Cancel, Edit, Party, State};
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
@@ -26,7 +26,7 @@ fn taken_back_in_time() {
     assert_eq!((world.state("g1"), world.money()), (State::Cancelled, [0, PRICE as i64, 0, 0]));
     assert!(world.live_ids().iter().all(|(id, _)| id.contains(".refund.")), "{:?}", world.live_ids());
     world.refund("g1", RefundOutcome::Done);
-    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![News::Refunded]));
+    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![NotificationKind::Refunded]));
     assert_eq!(world.money(), [0, 0, 0, PRICE as i64]);
     // A duplicate gets the first receipt, whatever has happened since.
     let again = world.ask(cancel(1)).expect("the same");
@@ -78,7 +78,7 @@ fn taken_back_before_it_is_known_whether_it_is_paid() {
     world.provider(Purpose::Query, Outcome::Captured, PRICE);
     assert_eq!((world.state("g1"), world.money()), (State::Cancelled, [0, PRICE as i64, 0, 0]));
     world.refund("g1", RefundOutcome::Done);
-    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![News::Refunded]));
+    assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![NotificationKind::Refunded]));
 
     // A sender who has cancelled is not notified that the payment came too late.
     let send_at = world.reserved("g3");

@@ -1,7 +1,7 @@
 //! Stored notifications and their results.
 
-use domain::gift::{Accept, Attempt, Party, SendLater, Transfer};
-use domain::notification::{Channel, Fate, News, Notice, Told};
+use domain::gift::{Accept, Party, SendAttempt, SendLater, Transfer};
+use domain::notification::{Channel, Notice, NotificationKind, NotificationReport, NotificationStatus};
 use domain::payment::Outcome;
 use domain::triggers::{self, Purpose};
 use domain::{Kind, Reply};
@@ -16,9 +16,9 @@ fn a_sent_notification_is_recorded_and_leaves_the_gift_unchanged() {
     let mut world = World::with_gift(World::paid);
     let gift = world.gift("g1");
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.news(), known.fate(), known.since), (News::Reserved, Fate::Open, 0));
+    assert_eq!((known.news(), known.status(), known.since), (NotificationKind::Reserved, NotificationStatus::Open, 0));
     assert_eq!((known.to.as_str(), known.at), ("K***", world.now));
-    let ways: Vec<_> = known.ways.iter().map(|way| (way.channel(), way.address.as_str())).collect();
+    let ways: Vec<_> = known.addresses.iter().map(|way| (way.channel(), way.address.as_str())).collect();
     let email = (Channel::Email, "m***@example.com");
     assert_eq!(ways, [(Channel::Push, ""), (Channel::Kakao, "***78"), (Channel::Sms, "***78"), email]);
 
@@ -27,7 +27,7 @@ fn a_sent_notification_is_recorded_and_leaves_the_gift_unchanged() {
     world.now += SECOND;
     assert!(matches!(world.done(&work, Some(told(&work, Channel::Kakao as i32, true))), Answer::Decided(_)));
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.fate(), known.since), (Fate::Told, world.now));
+    assert_eq!((known.status(), known.since), (NotificationStatus::Sent, world.now));
     assert_eq!((known.channel(), known.provider_id.as_str()), (Channel::Kakao, "m-1"));
     assert_eq!(world.gift("g1"), gift, "news never change a gift");
 }
@@ -39,7 +39,7 @@ fn an_undeliverable_notification_is_a_dead_letter_until_it_is_retried() {
     let (gift, work) = (world.gift("g1"), world.notify());
     world.failed(&work);
     let known = world.notifications("g1").remove(0);
-    assert_eq!((known.fate(), known.since), (Fate::Dead, world.now));
+    assert_eq!((known.status(), known.since), (NotificationStatus::Dead, world.now));
     assert_eq!(world.gift("g1"), gift);
 
     let requeue = Requeue { namespace: SHOP.into(), id: work.id.clone(), ..Requeue::default() };
@@ -47,7 +47,7 @@ fn an_undeliverable_notification_is_a_dead_letter_until_it_is_retried() {
     let again = world.notify();
     assert_ne!(again.generation, work.generation);
     world.done(&again, Some(told(&again, Channel::Sms as i32, true)));
-    assert_eq!(world.notifications("g1")[0].fate(), Fate::Told);
+    assert_eq!(world.notifications("g1")[0].status(), NotificationStatus::Sent);
 }
 
 /// Fails if a gift with an undelivered link is not marked for review, or stays marked after the link arrives.
@@ -58,15 +58,15 @@ fn an_undelivered_link_needs_manual_review() {
         world.told();
         let to = Party { phone: "+821022222222".into(), ..Party::default() };
         let command =
-            Transfer { link: world.link("g1"), to: Some(to), draw: Some(world.draw()), ..Transfer::default() };
+            Transfer { link: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
         world.ask(Kind::Transfer(command)).expect("passed on");
         let work = world.notify();
         let notice: Notice = prost::Message::decode(work.payload.clone()).expect("a notice");
-        assert_eq!((notice.news(), notice.holder), (News::Arrived, 2));
+        assert_eq!((notice.news(), notice.holder), (NotificationKind::Arrived, 2));
         world.failed(&work);
         let gift = world.gift("g1");
         assert!(gift.attention && gift.trouble.contains("reached nobody"), "{gift:?}");
-        assert_eq!(world.told(), [News::Attention]);
+        assert_eq!(world.told(), [NotificationKind::Attention]);
 
         if accepted {
             let accept = Accept { link: world.link("g1"), ..Accept::default() };
@@ -88,7 +88,7 @@ fn notifications_outlast_a_provider_outage() {
     let mut world = World::with_gift(World::sent);
     world.told();
     let to = Party { phone: "+821022222222".into(), ..Party::default() };
-    let command = Transfer { link: world.link("g1"), to: Some(to), draw: Some(world.draw()), ..Transfer::default() };
+    let command = Transfer { link: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
     world.ask(Kind::Transfer(command)).expect("passed on");
     let lasts = |world: &mut World| {
         let (begun, id) = (world.now, world.notify().id);
@@ -124,10 +124,10 @@ fn a_sent_notification_stays_sent() {
     world.now += SECOND;
     for other in [
         report.clone(),
-        Told { channel: Channel::Email.into(), provider_id: "m-2".into(), ..report.clone() },
-        Told { moot: true, ..report.clone() },
-        Told { number: 1, ..report.clone() },
-        Told { gift: "nobody's".into(), ..report },
+        NotificationReport { channel: Channel::Email.into(), provider_id: "m-2".into(), ..report.clone() },
+        NotificationReport { is_obsolete: true, ..report.clone() },
+        NotificationReport { number: 1, ..report.clone() },
+        NotificationReport { gift: "nobody's".into(), ..report },
     ] {
         let reply = world.ask(Kind::Told(other)).expect("nothing to do");
         assert!(reply.replayed && reply.gift.is_none(), "{:?}", Reply { gift: None, ..reply });
@@ -138,8 +138,8 @@ fn a_sent_notification_stays_sent() {
 #[test]
 fn executors_that_report_no_result_are_supported() {
     let mut world = World::with_gift(World::paid);
-    assert_eq!(world.told(), [News::Reserved]);
-    assert_eq!(world.notifications("g1")[0].fate(), Fate::Open, "its trigger says that it is done");
+    assert_eq!(world.told(), [NotificationKind::Reserved]);
+    assert_eq!(world.notifications("g1")[0].status(), NotificationStatus::Open, "its trigger says that it is done");
 }
 
 /// The reservation returned PENDING_PAYMENT, and the payment is declined later.
@@ -155,12 +155,12 @@ fn a_payment_that_is_declined_later_causes_a_notification() {
     world.provider(Purpose::Pay, Outcome::Unknown, 0);
     world.provider(Purpose::Query, Outcome::Declined, 0);
     assert_eq!(world.news()[0].to.clone().map(|to| to.id), Some("kim".into()));
-    assert_eq!(world.told(), [News::Declined]);
+    assert_eq!(world.told(), [NotificationKind::Declined]);
 
     world.reserved("g3");
     world.pass(MINUTE);
     world.provider(Purpose::Pay, Outcome::Declined, 0);
-    assert_eq!(world.told(), [News::Declined], "whoever reserved it was answered before");
+    assert_eq!(world.told(), [NotificationKind::Declined], "whoever reserved it was answered before");
 
     world.reserved("g4");
     world.provider(Purpose::Pay, Outcome::Unknown, 0);
@@ -187,12 +187,12 @@ fn operators_are_alerted_without_an_address() {
     world.done(&work, Some(Kind::SendLater(later)));
     let work = world.wait_for(Purpose::Send);
     let rejected = [Channel::Kakao, Channel::Sms, Channel::Email]
-        .map(|channel| Attempt { channel: channel.into(), ..Attempt::default() });
+        .map(|channel| SendAttempt { channel: channel.into(), ..SendAttempt::default() });
     let command = domain::gift::BeginSend { rejected: rejected.to_vec(), ..world.begin_send("g1", work.round()) };
     assert!(world.ask(Kind::BeginSend(command)).expect("over").turn.expect("a turn").over);
     world.refund("g1", domain::payment::RefundOutcome::Refused);
     let known = world.notifications("g1");
-    let attention = known.iter().find(|one| one.news() == News::Attention).expect("operators are told");
-    assert_eq!((attention.to.as_str(), attention.ways.len()), ("", 1));
-    assert_eq!((attention.ways[0].channel(), attention.ways[0].address.as_str()), (Channel::Operator, ""));
+    let attention = known.iter().find(|one| one.news() == NotificationKind::Attention).expect("operators are told");
+    assert_eq!((attention.to.as_str(), attention.addresses.len()), ("", 1));
+    assert_eq!((attention.addresses[0].channel(), attention.addresses[0].address.as_str()), (Channel::Operator, ""));
 }

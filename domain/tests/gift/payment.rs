@@ -1,8 +1,8 @@
 //! The payment of a gift, until the gift is RESERVED or refunded.
 
 use domain::gift::{Cancel, State};
-use domain::notification::News;
-use domain::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, Settle};
+use domain::notification::NotificationKind;
+use domain::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, SettlePayment};
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use prost::Message;
@@ -30,10 +30,10 @@ fn a_payment_that_is_not_refundable_at_the_send_time_is_refunded_at_once() {
         let work = world.work(Purpose::Pay);
         let Kind::SettlePayment(captured) = settle("g1", Outcome::Captured, PRICE) else { panic!("a payment") };
         let refundable_until = if until == 1 { world.gift("g1").send_at } else { until };
-        world.done(&work, Some(Kind::SettlePayment(Settle { refundable_until, ..captured })));
+        world.done(&work, Some(Kind::SettlePayment(SettlePayment { refundable_until, ..captured })));
         assert_eq!(world.state("g1"), state, "{until}");
         if state == State::Failed {
-            assert_eq!(world.told(), vec![News::Failed]);
+            assert_eq!(world.told(), vec![NotificationKind::Failed]);
             world.refund("g1", RefundOutcome::Done);
             assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, PRICE as i64]));
         }
@@ -86,7 +86,7 @@ fn an_unknown_result_is_queried_with_backoff_and_then_needs_manual_review() {
     }
     assert_eq!(pauses[..11], [5, 10, 20, 40, 80, 160, 320, 640, 1_280, 2_560, 3_600]);
     assert_eq!((pauses.len(), pauses.iter().sum::<u64>() / 3_600), (32, 23));
-    assert_eq!((world.told(), world.live_ids()), (vec![News::Attention], vec![]));
+    assert_eq!((world.told(), world.live_ids()), (vec![NotificationKind::Attention], vec![]));
     assert_eq!(domain::gift::list_attention(&world.store, SHOP, "", 9).expect("read").len(), 1);
     // An operator finds the capture, less than an hour after the gift's time.
     world.ask(Kind::ResolvePayment(resolve("g1", true, 0))).expect("resolved");
@@ -110,7 +110,7 @@ fn unknown_is_found_captured_or_declined() {
 fn find_uncaptured(world: &mut World) -> Purpose {
     let work = world.wait_for(Purpose::Query);
     let Kind::SettlePayment(unknown) = settle("g1", Outcome::Unknown, 0) else { panic!("a payment") };
-    world.done(&work, Some(Kind::SettlePayment(Settle { awaits_capture: true, ..unknown })));
+    world.done(&work, Some(Kind::SettlePayment(SettlePayment { awaits_capture: true, ..unknown })));
     next(world)
 }
 
@@ -234,7 +234,10 @@ fn paid_too_late_is_refunded_and_paid_a_little_late_is_sent_at_once() {
         match state {
             State::Reserved => assert_eq!(world.work(Purpose::Send).round(), 1),
             _ => {
-                assert_eq!((world.told(), world.payment("g1").refund()), (vec![News::Failed], RefundState::Requested));
+                assert_eq!(
+                    (world.told(), world.payment("g1").refund()),
+                    (vec![NotificationKind::Failed], RefundState::Requested)
+                );
                 world.refund("g1", RefundOutcome::Done);
                 assert_eq!(world.state("g1"), State::Refunded);
             }
@@ -252,7 +255,7 @@ fn executors_that_die_over_a_payment_make_it_unknown() {
     assert_eq!(world.payment("g1").state(), PaymentState::Unknown);
     // The executors of the queries crash too, so the operators are notified.
     world.all_die(Purpose::Query);
-    assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
+    assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
 }
 
 /// Fails if `dead_lettered` does not check that the gift still waits for that trigger.
@@ -277,10 +280,13 @@ fn a_rejected_refund_needs_manual_review_and_succeeds_later() {
         (gift.state(), gift.attention, world.payment("g1").refund()),
         (State::Failed, true, RefundState::Failed)
     );
-    assert_eq!((world.told(), world.money()), (vec![News::Attention], [0, PRICE as i64 + 1, 0, 0]));
+    assert_eq!((world.told(), world.money()), (vec![NotificationKind::Attention], [0, PRICE as i64 + 1, 0, 0]));
     world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("done by hand");
     let gift = world.gift("g1");
-    assert_eq!((gift.state(), gift.attention, world.told()), (State::Refunded, false, vec![News::Refunded]));
+    assert_eq!(
+        (gift.state(), gift.attention, world.told()),
+        (State::Refunded, false, vec![NotificationKind::Refunded])
+    );
     assert!(world.ask(settle_refund("g1", RefundOutcome::Refused)).expect("nothing to do").replayed);
 }
 

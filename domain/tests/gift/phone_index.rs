@@ -75,7 +75,9 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     let (work, turn) = (world.work(Purpose::Send), world.begin("g1", 1));
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, draw) = (world.link("g1"), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to: person(PARK), draw, ..Transfer::default() })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link, to: person(PARK), secrets: draw, ..Transfer::default() }))
+        .expect("transferred");
     assert_eq!(counts(&world), [1, 0, 1]);
 
     erase(&mut world, "g1", false);

@@ -78,7 +78,7 @@ fn sending_reads_no_row_alone() {
         world.entry(commands);
         count
     };
-    let prepare = gifts.map(|id| Prepare { gift: id.into(), draw: Some(world.draw()) }).to_vec();
+    let prepare = gifts.map(|id| Prepare { gift: id.into(), secrets: Some(world.draw()) }).to_vec();
     let prepared = |command| vec![business(crate::prepared::kind(command))];
     assert_eq!(single(&mut world, prepared(prepared::Command { prepare, ..Default::default() })), 0);
     world.pass_to(send_at[1]);

@@ -1,12 +1,12 @@
 //! Prepared gifts must behave like all others, except that what follows their sending may come later.
 
 use bytes::Bytes;
-use domain::gift::prepared::{self, Begin, Command, Preparation, Prepare, Prepared};
+use domain::gift::prepared::{self, Begin, Command, Preparation, Prepare, PreparedGift};
 use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, State, Turn};
 use domain::gift::{Privacy, PrivacyCommand, PrivacyKind};
-use domain::notification::{Channel, News};
+use domain::notification::{Channel, NotificationKind};
 use domain::triggers::Purpose;
-use domain::{Kind, Own, Reason, keys, recovery};
+use domain::{BusinessCommand, Kind, Reason, keys, recovery};
 use golden::Golden;
 use prost::Message;
 use scheduler::lane::{Class, Position};
@@ -19,7 +19,7 @@ use crate::world::*;
 const PRICE_WON: i64 = PRICE as i64;
 
 pub fn kind(command: Command) -> Kind {
-    Kind::Own(Own::of::<Preparation>(&command))
+    Kind::Own(BusinessCommand::of::<Preparation>(&command))
 }
 
 fn ask(world: &mut World, command: Command) -> prepared::Answer {
@@ -29,7 +29,7 @@ fn ask(world: &mut World, command: Command) -> prepared::Answer {
 fn prepare(world: &mut World, id: &str, draw_number: u64) {
     ask(
         world,
-        Command { prepare: vec![Prepare { gift: id.into(), draw: Some(draw(draw_number)) }], ..Command::default() },
+        Command { prepare: vec![Prepare { gift: id.into(), secrets: Some(draw(draw_number)) }], ..Command::default() },
     );
 }
 
@@ -41,7 +41,7 @@ pub fn begin_command(world: &World, id: &str, version: u64) -> Begin {
 
 pub fn begin(world: &mut World, id: &str) -> Option<Turn> {
     let begin = vec![begin_command(world, id, world.gift(id).version)];
-    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::Granted::turn)
+    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::GrantedTurn::turn)
 }
 
 pub fn settle_all(world: &mut World) {
@@ -50,7 +50,7 @@ pub fn settle_all(world: &mut World) {
 }
 
 fn is_prepared(world: &World, id: &str) -> bool {
-    Prepared::exists(&world.store, SHOP, id).expect("read")
+    PreparedGift::exists(&world.store, SHOP, id).expect("read")
 }
 
 fn with_events() -> World {
@@ -91,7 +91,7 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
     usual.told();
     usual.pass(0);
     let assert_same = |fast: &World, usual: &World| {
-        let shown = |world: &World| Gift { version: 0, clock_trigger: String::new(), ..world.gift("g1") };
+        let shown = |world: &World| Gift { version: 0, lifetime_timer: String::new(), ..world.gift("g1") };
         assert_eq!((shown(fast), fast.report()), (shown(usual), usual.report()));
         assert_eq!(gift::list(&fast.store, SHOP, "", 9), Ok(vec![fast.gift("g1")]));
         assert_eq!(gift::send_outcomes(&fast.store, SHOP), gift::send_outcomes(&usual.store, SHOP));
@@ -134,7 +134,7 @@ fn the_first_turn_is_granted_once_when_due_and_for_the_version_that_was_read() {
 
     let turn = world.begin("g1", 1);
     assert_eq!((turn.resumed, turn.number, turn.begun_at), (true, 2, send_at));
-    assert_eq!((world.gift("g1").draw, world.money()), (Some(draw(1)), [0, PRICE_WON, 0, 0]));
+    assert_eq!((world.gift("g1").secrets, world.money()), (Some(draw(1)), [0, PRICE_WON, 0, 0]));
 }
 
 #[test]
@@ -160,7 +160,10 @@ fn a_recipient_does_not_wait_for_settling() {
     world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
     assert_eq!(prepared::unsettled(&world.store, 0, 9), Ok(vec![]));
     ask(&mut world, Command { settle: vec!["g1".into()], ..Command::default() });
-    assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![News::Sent, News::Received]));
+    assert_eq!(
+        (world.state("g1"), world.told()),
+        (State::Accepted, vec![NotificationKind::Sent, NotificationKind::Received])
+    );
     assert_eq!(world.events().len(), 3, "reserved, sent and accepted");
 }
 
@@ -189,7 +192,7 @@ fn a_cancellation_at_the_send_time_is_too_late() {
 fn a_dead_letter_refunds_it_only_if_it_had_no_turn() {
     let (mut world, _) = ready();
     world.all_die(Purpose::Send);
-    assert_eq!((world.state("g1"), world.gift("g1").draw), (State::Failed, None));
+    assert_eq!((world.state("g1"), world.gift("g1").secrets), (State::Failed, None));
     let (mut world, _) = in_turn();
     world.all_die(Purpose::Send);
     assert_eq!((world.state("g1"), world.money()), (State::SendUnknown, [0, PRICE_WON, 0, 0]));
@@ -202,7 +205,7 @@ fn a_failed_first_turn_continues_with_the_same_link() {
         .done(&work, Some(Kind::SendLater(SendLater { gift: "g1".into(), round: 1, turn: 1, ..SendLater::default() })));
     let work = world.wait_for(Purpose::Send);
     assert!(!world.begin("g1", work.round()).resumed);
-    assert_eq!((work.round(), world.gift("g1").draw), (2, Some(draw(1))));
+    assert_eq!((work.round(), world.gift("g1").secrets), (2, Some(draw(1))));
 }
 
 #[test]
@@ -218,17 +221,25 @@ fn an_erasure_finds_the_version_that_queries_show() {
     let mut world = sent_unsettled();
     let gifts = vec![GiftVersion { id: "g1".into(), version: world.gift("g1").version }];
     let erase = PrivacyCommand { kind: Some(PrivacyKind::Erase(Erase { recipient: false, gifts })) };
-    assert!(world.ask(Kind::Own(Own::of::<Privacy>(&erase))).unwrap().own::<Privacy>().unwrap().answer);
+    assert!(world.ask(Kind::Own(BusinessCommand::of::<Privacy>(&erase))).unwrap().own::<Privacy>().unwrap().answer);
     assert_eq!((world.state("g1"), world.gift("g1").message.as_str()), (State::Sent, ""));
 }
 
 #[test]
 fn a_restore_doubts_it_until_it_is_reported_as_sent() {
-    let doubted = |world: &World| recovery::unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
-    assert_eq!([doubted(&ready().0), doubted(&in_turn().0), doubted(&sent_unsettled())], [1, 1, 0]);
+    let may_still_be_captured =
+        |world: &World| recovery::unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
+    assert_eq!(
+        [
+            may_still_be_captured(&ready().0),
+            may_still_be_captured(&in_turn().0),
+            may_still_be_captured(&sent_unsettled())
+        ],
+        [1, 1, 0]
+    );
     let (mut world, _) = ready();
     let mark = recovery::Command { gift: "g1".into(), restored_at: world.now, ..Default::default() };
-    world.ask(Kind::Own(Own::of::<recovery::Recovery>(&mark))).expect("marked");
+    world.ask(Kind::Own(BusinessCommand::of::<recovery::Recovery>(&mark))).expect("marked");
     prepare(&mut world, "g1", 1);
     assert!(!is_prepared(&world, "g1"));
 }
@@ -280,7 +291,7 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
 fn stored_bytes_are_unchanged() {
     let world = sent_unsettled();
     let command = Command {
-        prepare: vec![Prepare { gift: "g1".into(), draw: Some(draw(1)) }],
+        prepare: vec![Prepare { gift: "g1".into(), secrets: Some(draw(1)) }],
         begin: vec![begin_command(&world, "g2", 7)],
         settle: vec!["g3".into()],
     };
@@ -289,7 +300,7 @@ fn stored_bytes_are_unchanged() {
         rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
     };
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
-    golden.bytes("command", &Own::of::<Preparation>(&command).encode_to_vec());
+    golden.bytes("command", &BusinessCommand::of::<Preparation>(&command).encode_to_vec());
     golden.bytes("prepared", &rows(keys::PREPARED));
     golden.bytes("unsettled", &rows(keys::UNSETTLED));
     golden.done();

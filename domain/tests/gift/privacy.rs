@@ -10,7 +10,7 @@ use domain::gift::{
 };
 use domain::payment::{self, Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use domain::{Kind, Own, Reason, Refusal, keys, stored};
+use domain::{BusinessCommand, Kind, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
@@ -18,8 +18,8 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 
 use crate::world::*;
 
-fn own(kind: PrivacyKind) -> Own {
-    Own::of::<Privacy>(&PrivacyCommand { kind: Some(kind) })
+fn own(kind: PrivacyKind) -> BusinessCommand {
+    BusinessCommand::of::<Privacy>(&PrivacyCommand { kind: Some(kind) })
 }
 
 fn ask(world: &mut World, kind: PrivacyKind) -> Result<bool, Refusal> {
@@ -76,7 +76,9 @@ fn dead_letters(world: &World) -> usize {
 fn a_deleted_gift_leaves_only_its_amounts() {
     let mut world = World::with_gift(World::accepted);
     let (to, draw) = (Some(Party { phone: "+821055556666".into(), ..friend() }), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(1), to, draw })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(1), to, secrets: draw }))
+        .expect("transferred");
     redeem(&mut world, "g1");
     let (report, ended) = (world.report(), world.now);
     world.pass_to(ended + 7 * DAY - 1);
@@ -240,7 +242,7 @@ fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
         let mut world = World::at_level(level);
         world.accepted("g1");
         let command = Command { user: sender().id, kind: Some(Asked::EraseGifts(0)) };
-        world.ask(Kind::Own(Own::of::<Users>(&command))).expect("erased");
+        world.ask(Kind::Own(BusinessCommand::of::<Users>(&command))).expect("erased");
         assert_eq!(world.gift("g1").fingerprint, fingerprint);
         world.level = FEATURE_LEVEL;
         erase(&mut world, "g1", false);
@@ -262,7 +264,7 @@ fn stored_bytes_are_unchanged() {
     for (name, bytes) in [
         ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
-        ("cleanup", Own::of::<gift::Cleanup>(&()).encode_to_vec()),
+        ("cleanup", BusinessCommand::of::<gift::Cleanup>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {

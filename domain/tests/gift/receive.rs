@@ -1,7 +1,7 @@
 //! Accepting, transferring and redeeming gifts.
 
 use domain::gift::{self, Accept, Party, Redeem, State, Transfer};
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use domain::{Kind, Reason};
 
 use crate::world::*;
@@ -16,7 +16,7 @@ fn redeem(code: bytes::Bytes, number: u8) -> Kind {
 
 fn pass_on(world: &mut World, number: u8) -> Transfer {
     let to = Party { name: "준호".into(), phone: "+821022222222".into(), ..Party::default() };
-    Transfer { link: world.link("g1"), request: request(number), to: Some(to), draw: Some(world.draw()) }
+    Transfer { link: world.link("g1"), request: request(number), to: Some(to), secrets: Some(world.draw()) }
 }
 
 /// Fails if the old code still finds the gift, or the link is not compared with the current holder's.
@@ -36,7 +36,7 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         assert_eq!((world.state("g1"), world.money()), (state, money), "a transfer keeps the state");
         assert_eq!(world.gift("g1").recipient().name, "준호");
         assert_eq!((world.gift("g1").holder, world.news()[0].to.clone().map(|to| to.name)), (2, Some("준호".into())));
-        assert_eq!(world.told(), [News::Arrived]);
+        assert_eq!(world.told(), [NotificationKind::Arrived]);
 
         for stale in [accept(old_link.clone(), 3), Kind::Transfer(Transfer { request: request(4), ..command })] {
             let refusal = world.ask(stale).expect_err("of an earlier holder");
@@ -65,11 +65,11 @@ fn a_transfer_needs_a_reachable_recipient_and_a_new_link_and_code() {
     let nobody = Transfer { to: Some(Party { name: "?".into(), ..Party::default() }), ..good.clone() };
     let refusal = world.ask(Kind::Transfer(nobody)).expect_err("nobody");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "to"));
-    let undrawn = Transfer { draw: None, ..good.clone() };
+    let undrawn = Transfer { secrets: None, ..good.clone() };
     assert_eq!(world.ask(Kind::Transfer(undrawn)).expect_err("nothing drawn").field, "draw");
-    let taken = Transfer { draw: world.gift("g2").draw, ..good.clone() };
+    let taken = Transfer { secrets: world.gift("g2").secrets, ..good.clone() };
     assert_eq!(world.ask(Kind::Transfer(taken)).expect_err("taken").reason(), Reason::Collision);
-    let own = Transfer { draw: world.gift("g1").draw, ..good.clone() };
+    let own = Transfer { secrets: world.gift("g1").secrets, ..good.clone() };
     assert_eq!(world.ask(Kind::Transfer(own)).expect_err("taken by itself").reason(), Reason::Collision);
     world.ask(Kind::Transfer(good)).expect("passed on");
 }

@@ -1,7 +1,7 @@
 //! Every rule has a rejection that names the field or both states.
 
 use domain::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
-use domain::payment::{Ask, Outcome, RefundOutcome};
+use domain::payment::{Outcome, PaymentAuthorization, RefundOutcome};
 use domain::product::{Product, PutProduct};
 use domain::{Kind, Reason, payment, product};
 use scheduler::command::{Business, Kind as Asked, LocalTime};
@@ -16,7 +16,7 @@ fn party(change: impl Fn(&mut Party)) -> Option<Party> {
     Some(party)
 }
 
-fn ask(change: impl Fn(&mut Ask)) -> Option<Ask> {
+fn ask(change: impl Fn(&mut PaymentAuthorization)) -> Option<PaymentAuthorization> {
     let mut ask = reserve("g1", 0).payment.expect("a payment");
     change(&mut ask);
     Some(ask)
@@ -221,7 +221,7 @@ fn texts_may_have_more_code_points_from_level_2_on() {
             Kind::Reserve(Reserve { product: Some(Product { name: text(100), ..coffee() }), ..world.reserve("d") }),
             Kind::Edit(Edit { gift: "paid".into(), recipient: named(), ..Edit::default() }),
             Kind::Edit(Edit { gift: "paid".into(), message: Some(text(500)), ..Edit::default() }),
-            Kind::Transfer(domain::gift::Transfer { link, draw, to: named(), ..Default::default() }),
+            Kind::Transfer(domain::gift::Transfer { link, secrets: draw, to: named(), ..Default::default() }),
             put(Product { brand: text(60), ..coffee() }),
             Kind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
         ] {

@@ -18,7 +18,7 @@ fn an_old_edit_does_not_undo_newer_ones() {
     let mut world = World::with_gift(World::paid);
     (1..=20).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
     // The server computes these fields again for a duplicate.
-    let repeat = Edit { expected_version: world.gift("g1").version, draw: Some(world.draw()), ..edit(1) };
+    let repeat = Edit { expected_version: world.gift("g1").version, secrets: Some(world.draw()), ..edit(1) };
     assert!(world.ask(Kind::Edit(repeat)).expect("a repeat").replayed);
     assert_eq!(world.gift("g1").message, "message 20");
     let other = Edit { request: request(1), ..edit(21) };

@@ -1,7 +1,7 @@
 //! The normal life of a gift, and the rules of a reservation.
 
 use domain::gift::{self, Accept, Redeem, State};
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
@@ -17,7 +17,7 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!((world.state("g1"), world.money()), (State::PendingPayment, [0; 4]));
     world.provider(Purpose::Pay, Outcome::Captured, PRICE);
     assert_eq!((world.state("g1"), world.money()), (State::Reserved, [PRICE as i64, 0, 0, 0]));
-    assert_eq!(world.told(), [News::Reserved]);
+    assert_eq!(world.told(), [NotificationKind::Reserved]);
 
     world.pass_to(send_at - 1);
     assert_eq!(world.fired(), []);
@@ -28,17 +28,20 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!((world.state("g1"), world.money()), (State::Sending, [0, PRICE as i64, 0, 0]));
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     assert_eq!((world.state("g1"), world.money()), (State::Sent, [0, 0, PRICE as i64, 0]));
-    assert_eq!(world.told(), [News::Sent]);
+    assert_eq!(world.told(), [NotificationKind::Sent]);
 
     let (link, code) = (world.link("g1"), world.code("g1"));
     let reply = world.ask(Kind::Accept(Accept { link: link.clone(), request: request(1) })).expect("accepted");
-    assert!(reply.gift.is_some_and(|gift| gift.draw.is_some()), "the holder is shown the code");
-    assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![News::Received]));
+    assert!(reply.gift.is_some_and(|gift| gift.secrets.is_some()), "the holder is shown the code");
+    assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![NotificationKind::Received]));
     world.pass(DAY);
     let redeem = Redeem { code, request: request(2), shop: "gangnam-1".into(), ..Redeem::default() };
     let used = world.ask(Kind::Redeem(redeem.clone())).expect("used");
     let (log_index, time) = (used.log_index, used.time);
-    assert!(used.gift.is_some_and(|gift| gift.draw.is_none() && gift.requests.is_empty()), "a shop is shown no link");
+    assert!(
+        used.gift.is_some_and(|gift| gift.secrets.is_none() && gift.requests.is_empty()),
+        "a shop is shown no link"
+    );
     assert_eq!((world.state("g1"), world.gift("g1").shop.as_str()), (State::Used, "gangnam-1"));
     assert_eq!(world.money(), [0, 0, PRICE as i64, 0]);
     assert_eq!(world.live_ids(), [], "nothing is left to be done");
@@ -80,7 +83,7 @@ fn lists_of_a_sender_are_the_newest_first_and_go_on() {
     let ids = |gifts: &[gift::Gift]| gifts.iter().map(|gift| gift.id.clone()).collect::<Vec<_>>();
     let first = list(0, 2);
     assert_eq!(ids(&first), ["c", "a"]);
-    assert_eq!(ids(&list(first[1].made, 2)), ["b"]);
+    assert_eq!(ids(&list(first[1].created_generation, 2)), ["b"]);
     assert_eq!(ids(&gift::list_of_sender(&world.store, SHOP, "ki", 0, 9).expect("read")), [""; 0]);
     assert_eq!(ids(&gift::list_of_sender(&world.store, "other", "kim", 0, 9).expect("read")), [""; 0]);
 }

@@ -1,7 +1,7 @@
 //! Operators' commands for payments and refunds that need manual review.
 
 use domain::gift::State;
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use domain::payment::{
     Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, Resolve, ResolveRefund, RetryRefund,
 };
@@ -22,7 +22,7 @@ fn unknown() -> World {
     while !world.gift("g1").attention {
         world.provider(Purpose::Query, Outcome::Unknown, 0);
     }
-    assert_eq!(world.told(), [News::Attention]);
+    assert_eq!(world.told(), [NotificationKind::Attention]);
     world
 }
 
@@ -32,7 +32,7 @@ fn refused() -> World {
     world.ask(Kind::Cancel(domain::gift::Cancel { gift: "g1".into(), ..Default::default() })).expect("cancelled");
     world.told();
     world.refund("g1", RefundOutcome::Refused);
-    assert_eq!((world.told(), world.money()), (vec![News::Attention], [0, WON, 0, 0]));
+    assert_eq!((world.told(), world.money()), (vec![NotificationKind::Attention], [0, WON, 0, 0]));
     world
 }
 
@@ -48,9 +48,9 @@ fn states(refusal: &Refusal) -> (Reason, &str, &str, &str) {
 #[test]
 fn an_operator_resolves_a_payment_as_captured_or_not() {
     for (captured, won, state, money, news) in [
-        (true, 0, State::Reserved, [WON, 0, 0, 0], News::Reserved),
-        (true, PRICE, State::Reserved, [WON, 0, 0, 0], News::Reserved),
-        (false, 0, State::Failed, [0; 4], News::Declined),
+        (true, 0, State::Reserved, [WON, 0, 0, 0], NotificationKind::Reserved),
+        (true, PRICE, State::Reserved, [WON, 0, 0, 0], NotificationKind::Reserved),
+        (false, 0, State::Failed, [0; 4], NotificationKind::Declined),
     ] {
         let mut world = unknown();
         let reply = world.ask(Kind::ResolvePayment(resolve("g1", captured, won))).expect("resolved");
@@ -96,7 +96,7 @@ fn money_that_was_given_back_by_other_means_is_back() {
     let reply = world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
     let gift = world.gift("g1");
     assert_eq!((gift.state(), gift.attention, world.money()), (State::Refunded, false, [0, 0, 0, WON]));
-    assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![News::Refunded]));
+    assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![NotificationKind::Refunded]));
     assert!(
         event_texts(&world).contains(&"lee gave the money back: transferred to an account".to_owned()),
         "{:?}",
@@ -118,10 +118,11 @@ fn a_refund_is_retried_on_every_request() {
         assert_eq!((work.amount_won, work.reason.as_str()), (PRICE, "the sender took the gift back"));
         keys.push(work.idempotency_key);
         world.refund("g1", outcome);
-        let news = if outcome == RefundOutcome::Done { News::Refunded } else { News::Attention };
+        let news =
+            if outcome == RefundOutcome::Done { NotificationKind::Refunded } else { NotificationKind::Attention };
         assert_eq!(world.told(), [news]);
     }
-    let first = format!("{SHOP}/g1/{}/refund", world.payment("g1").made);
+    let first = format!("{SHOP}/g1/{}/refund", world.payment("g1").created_generation);
     assert!(keys[0] != keys[1] && keys.iter().all(|key| key.starts_with(&format!("{first}/"))), "{keys:?}");
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, WON]));
     let asked = event_texts(&world).into_iter().filter(|what| what == "lee has the provider asked for the money again");

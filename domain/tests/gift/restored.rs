@@ -1,20 +1,22 @@
 //! The marks of a restore: a second link, cancelling a gift in doubt, and a lost gift key.
 
 use bytes::Bytes;
-use domain::gift::{self, Accept, Cancel, Draw, Edit, Found, Party, ResolveSend, SendUnknown, State, Transfer};
+use domain::gift::{
+    self, Accept, Cancel, Edit, GiftSecrets, Party, ResolveSend, SendCheckResult, SendUnknown, State, Transfer,
+};
 use domain::payment::RefundOutcome;
 use domain::recovery::{self, LostUse, Recovery};
 use domain::triggers::Purpose;
-use domain::{Kind, Own, Reason};
+use domain::{BusinessCommand, Kind, Reason};
 use scheduler::command::{Kind as Asked, Requeue};
 
 use crate::support;
 use crate::world::*;
 
-fn mark(world: &mut World, former: Option<Draw>, is_key_lost: bool) {
+fn mark(world: &mut World, former: Option<GiftSecrets>, is_key_lost: bool) {
     let command =
         recovery::Command { gift: "g1".into(), restored_at: world.now, former, is_key_lost, ..Default::default() };
-    world.ask(Kind::Own(Own::of::<Recovery>(&command))).expect("marked");
+    world.ask(Kind::Own(BusinessCommand::of::<Recovery>(&command))).expect("marked");
 }
 
 /// Returns a partition in which `g1` is due, and has come as far as this state.
@@ -53,7 +55,7 @@ fn is_listed(world: &World) -> bool {
 }
 
 fn resend(world: &mut World, number: u8) {
-    let command = gift::SupportCommand { draw: Some(world.draw()), ..support::resend(number) };
+    let command = gift::SupportCommand { secrets: Some(world.draw()), ..support::resend(number) };
     world.ask(support::kind(&command)).expect("resent");
 }
 
@@ -76,7 +78,9 @@ fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
     assert!(has_code(&world, &code) && has_code(&world, &world.code("g1")));
 
     let (to, draw) = (Some(stranger()), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link: link.clone(), request: Bytes::new(), to, draw })).expect("transferred");
+    world
+        .ask(Kind::Transfer(Transfer { link: link.clone(), request: Bytes::new(), to, secrets: draw }))
+        .expect("transferred");
     assert!(!has_code(&world, &code));
     assert!(world.ask(accept()).is_err());
 }
@@ -118,7 +122,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         }
         mark(&mut world, None, true);
         if state == State::SendUnknown {
-            let (found, by) = (Found::Sent.into(), "lee".into());
+            let (found, by) = (SendCheckResult::Sent.into(), "lee".into());
             let resolve = ResolveSend { gift: "g1".into(), found, by, ..ResolveSend::default() };
             world.ask(Kind::ResolveSend(resolve)).expect("resolved");
         }
@@ -134,7 +138,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         world.failed(&world.notify());
         assert!(is_listed(&world), "{state:?}, after the new link was not delivered");
         let (recipient, draw) = (Some(stranger()), Some(world.draw()));
-        let redirect = Edit { gift: "g1".into(), sender: sender().id, recipient, draw, ..Edit::default() };
+        let redirect = Edit { gift: "g1".into(), sender: sender().id, recipient, secrets: draw, ..Edit::default() };
         assert_eq!(world.ask(Kind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);
 
         resend(&mut world, 2);
@@ -168,7 +172,7 @@ fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
 fn a_lost_use_is_recorded_without_the_code() {
     let lost_use = Some(LostUse { shop: "cafe".into(), by: "lee".into() });
     let command = recovery::Command { gift: "g1".into(), lost_use, ..Default::default() };
-    let used = || Kind::Own(Own::of::<Recovery>(&command));
+    let used = || Kind::Own(BusinessCommand::of::<Recovery>(&command));
     assert!(due(State::Reserved).ask(used()).is_err(), "no restore found it due");
     for state in [State::Reserved, State::Sending, State::SendUnknown, State::Sent, State::Accepted] {
         let mut world = due(state);

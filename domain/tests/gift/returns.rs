@@ -5,7 +5,7 @@ use domain::gift::{Gift, Redeem, Redemption, Return, Returns, State};
 use domain::payment::RefundOutcome;
 use domain::redemption::ShopKey;
 use domain::triggers::Purpose;
-use domain::{Kind, Own, stored};
+use domain::{BusinessCommand, Kind, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
@@ -36,7 +36,10 @@ fn redeem(world: &mut World, id: u8) -> Result<(), String> {
 /// Returns a use of `g1`, and describes the answer.
 fn undo(world: &mut World, request: Bytes, shop_key: Option<ShopKey>) -> String {
     let command = Return { code: world.code("g1"), request, shop_key };
-    match world.ask(Kind::Own(Own::of::<Returns>(&command))).map(|reply| reply.own::<Returns>().expect("an answer")) {
+    match world
+        .ask(Kind::Own(BusinessCommand::of::<Returns>(&command)))
+        .map(|reply| reply.own::<Returns>().expect("an answer"))
+    {
         Ok(answered) if answered.answer.is_use_unknown => "unknown".into(),
         Ok(answered) if answered.replayed => "repeated".into(),
         Ok(_) => "returned".into(),
@@ -121,7 +124,7 @@ fn a_gift_that_is_returned_after_its_validity_expires_at_once() {
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/gift-returns"));
     let command = Return { code: request(1), request: request(2), shop_key: till() };
-    golden.bytes("return", &Own::of::<Returns>(&command).encode_to_vec());
+    golden.bytes("return", &BusinessCommand::of::<Returns>(&command).encode_to_vec());
     golden.bytes("redeem", &Redeem { shop_key: till(), ..Redeem::default() }.encode_to_vec());
     let redemption = Some(Box::new(Redemption { request: request(2), key_id: "k".into(), returned_at: 3 }));
     golden.bytes("gift", &stored::encode(&Gift { redemption, ..Gift::default() }));

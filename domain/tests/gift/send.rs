@@ -1,7 +1,7 @@
 //! Sending: turns, channels, retries, outages, crashes and unknown results.
 
-use domain::gift::{Attempt, BeginSend, Edit, Found, Party, ResolveSend, SendLater, SendUnknown, State};
-use domain::notification::{Channel, News};
+use domain::gift::{BeginSend, Edit, Party, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, State};
+use domain::notification::{Channel, NotificationKind};
 use domain::payment::RefundOutcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
@@ -18,7 +18,7 @@ fn unknown(round: u32) -> Kind {
     Kind::SendUnknown(SendUnknown { gift: "g1".into(), round, error: "cut off".into(), turn: 0 })
 }
 
-fn resolve(found: Found, by: &str) -> Kind {
+fn resolve(found: SendCheckResult, by: &str) -> Kind {
     Kind::ResolveSend(ResolveSend {
         gift: "g1".into(),
         found: found.into(),
@@ -28,8 +28,8 @@ fn resolve(found: Found, by: &str) -> Kind {
     })
 }
 
-fn refused(channel: Channel) -> Attempt {
-    Attempt { channel: channel.into(), error: "not a user".into(), ..Attempt::default() }
+fn refused(channel: Channel) -> SendAttempt {
+    SendAttempt { channel: channel.into(), error: "not a user".into(), ..SendAttempt::default() }
 }
 
 /// Returns a world with a paid gift that is due.
@@ -69,7 +69,7 @@ fn channels_are_tried_in_order_until_one_takes_it() {
     world.done(&work, Some(sent("g1", 1, Channel::Email.into())));
     let sending = world.gift("g1").sending.expect("sent");
     assert_eq!((sending.rejected.len(), sending.sent.expect("sent").channel()), (2, Channel::Email));
-    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![News::Sent]));
+    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![NotificationKind::Sent]));
 }
 
 /// Requests a turn for an executor that has no provider for these channels. Returns its channel, and if it is resumed.
@@ -123,7 +123,7 @@ fn a_gift_in_manual_review_keeps_the_cause_of_its_unknown_result() {
         world.begin("g1", 1);
         world.done(&work, Some(unknown(1)));
         let find = world.wait_for(Purpose::Find);
-        world.done(&find, Some(resolve(Found::Nothing, "provider")));
+        world.done(&find, Some(resolve(SendCheckResult::Nothing, "provider")));
         assert_eq!(world.gift("g1").trouble, format!("nobody knows whether it was sent{cause}"));
     }
 }
@@ -135,7 +135,7 @@ fn a_gift_that_every_channel_rejects_fails_and_is_refunded() {
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
     assert!(world.ask(Kind::BeginSend(command)).expect("over").turn.expect("a turn").over);
     world.done(&work, None);
-    assert_eq!((world.state("g1"), world.told()), (State::Failed, vec![News::Failed]));
+    assert_eq!((world.state("g1"), world.told()), (State::Failed, vec![NotificationKind::Failed]));
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, PRICE as i64]));
 }
@@ -146,7 +146,7 @@ fn a_gift_that_every_channel_rejects_fails_and_is_refunded() {
 #[test]
 fn a_gift_waits_for_a_provider_that_rejects_all_messages() {
     let mut world = due();
-    let account = |channel| Attempt { account: true, ..refused(channel) };
+    let account = |channel| SendAttempt { is_account_error: true, ..refused(channel) };
     let work = world.work(Purpose::Send);
     world.begin("g1", 1);
     let rejected = vec![account(Channel::Kakao), account(Channel::Sms)];
@@ -168,7 +168,7 @@ fn a_gift_waits_for_a_provider_that_rejects_all_messages() {
     // The account is fixed. The mailbox that rejected the gift permanently is not tried again.
     let work = world.wait_for(Purpose::Send);
     assert_eq!(world.begin("g1", 2).channel(), Channel::Kakao);
-    let kept: Vec<_> = world.gift("g1").sending.expect("begun").rejected.iter().map(Attempt::channel).collect();
+    let kept: Vec<_> = world.gift("g1").sending.expect("begun").rejected.iter().map(SendAttempt::channel).collect();
     assert_eq!(kept, [Channel::Email]);
     world.done(&work, Some(sent("g1", 2, Channel::Kakao.into())));
     assert_eq!(world.state("g1"), State::Sent);
@@ -179,7 +179,7 @@ fn a_gift_waits_for_a_provider_that_rejects_all_messages() {
 fn channels_that_the_recipient_does_not_have_are_not_kept() {
     let mut world = due();
     for channel in [-1, 0, 4, 5, 99, i32::MAX] {
-        let rejected = vec![Attempt { channel, ..Attempt::default() }];
+        let rejected = vec![SendAttempt { channel, ..SendAttempt::default() }];
         let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
         world.ask(Kind::BeginSend(command)).expect("a turn");
     }
@@ -198,7 +198,7 @@ fn whom_no_channel_reaches_the_sender_passes_the_link_on() {
     let turn = world.begin("g1", 1);
     assert_eq!(turn.channel(), Channel::Unspecified);
     world.done(&work, Some(sent("g1", 1, turn.channel)));
-    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![News::PassOn]));
+    assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![NotificationKind::PassOn]));
 }
 
 /// Kakao is not tried for a number outside Korea.
@@ -223,7 +223,7 @@ fn three_retries_with_growing_pauses_then_failed_and_refunded() {
         world.done(&work, Some(later(round, false, 0)));
     }
     assert_eq!(pauses, [0, 5, 20, 80]);
-    assert_eq!((world.state("g1"), world.told()), (State::Failed, vec![News::Failed]));
+    assert_eq!((world.state("g1"), world.told()), (State::Failed, vec![NotificationKind::Failed]));
     assert_eq!(world.gift("g1").trouble, "503");
     world.refund("g1", RefundOutcome::Done);
     assert_eq!(world.state("g1"), State::Refunded);
@@ -339,10 +339,10 @@ fn a_report_about_an_earlier_turn_does_not_count() {
 #[test]
 fn unknown_is_asked_about_after_a_minute_and_found() {
     for (found, by, state) in [
-        (Found::Sent, "provider", State::Sent),
-        (Found::NotSent, "provider", State::Failed),
-        (Found::Sent, "lee", State::Sent),
-        (Found::NotSent, "lee", State::Failed),
+        (SendCheckResult::Sent, "provider", State::Sent),
+        (SendCheckResult::NotSent, "provider", State::Failed),
+        (SendCheckResult::Sent, "lee", State::Sent),
+        (SendCheckResult::NotSent, "lee", State::Failed),
     ] {
         let (mut world, work) = begun();
         world.done(&work, Some(unknown(1)));
@@ -353,17 +353,17 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
         if by == "provider" {
             world.done(&work, Some(resolve(found, by)));
         } else {
-            world.done(&work, Some(resolve(Found::Nothing, "provider")));
-            assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
+            world.done(&work, Some(resolve(SendCheckResult::Nothing, "provider")));
+            assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
             world.ask(resolve(found, by)).expect("a human found out");
         }
         assert_eq!((world.state("g1"), world.gift("g1").attention), (state, false));
-        let refusal = world.ask(resolve(Found::Sent, "lee")).expect_err("known by now");
+        let refusal = world.ask(resolve(SendCheckResult::Sent, "lee")).expect_err("known by now");
         assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, state, State::Sent));
         // The delivery check of a message that was sent reports in the same way.
-        let confirms = found == Found::Sent;
-        assert_eq!(world.ask(resolve(Found::Sent, "provider")).expect("a report").replayed, !confirms);
-        assert!(world.ask(resolve(Found::Sent, "provider")).expect("a repetition").replayed);
+        let confirms = found == SendCheckResult::Sent;
+        assert_eq!(world.ask(resolve(SendCheckResult::Sent, "provider")).expect("a report").replayed, !confirms);
+        assert!(world.ask(resolve(SendCheckResult::Sent, "provider")).expect("a repetition").replayed);
     }
 }
 
@@ -393,7 +393,7 @@ fn a_turn_is_granted_when_it_is_due_and_in_the_named_round() {
     }
     let good = world.begin_send("g1", 1);
     for (field, command) in [
-        ("draw", BeginSend { draw: None, ..good.clone() }),
+        ("draw", BeginSend { secrets: None, ..good.clone() }),
         ("expires_at", BeginSend { expires_at: world.now, remind_at: vec![], ..good.clone() }),
         ("expires_at", BeginSend { expires_at: u64::MAX, ..good.clone() }),
         ("expires_at", BeginSend { expires_at: world.now + 3_653 * DAY, ..good.clone() }),
@@ -418,7 +418,7 @@ fn a_code_that_is_taken_is_generated_again() {
     world.sent("g0");
     let send_at = world.paid("g1");
     world.pass_to(send_at);
-    let taken = BeginSend { draw: world.gift("g0").draw, ..world.begin_send("g1", 1) };
+    let taken = BeginSend { secrets: world.gift("g0").secrets, ..world.begin_send("g1", 1) };
     let refusal = world.ask(Kind::BeginSend(taken)).expect_err("taken");
     assert_eq!(refusal.reason(), Reason::Collision);
     assert_eq!(world.state("g1"), State::Reserved);
@@ -439,7 +439,7 @@ fn executors_that_die_over_a_gift() {
             world.all_die(Purpose::Find);
             assert!(world.gift("g1").attention);
         } else {
-            assert_eq!(world.told(), [News::Failed]);
+            assert_eq!(world.told(), [NotificationKind::Failed]);
             world.refund("g1", RefundOutcome::Done);
         }
     }

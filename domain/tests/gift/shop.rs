@@ -4,7 +4,8 @@ use bytes::Bytes;
 use domain::gift::{Accept, Redeem, State};
 use domain::product::{CodeForm, Product};
 use domain::shop::{
-    self, AddTerminal, Count, FAILURES_MAX, Forget, PutShop, RevokeTerminal, Terminal, Unlock, VerdictKind,
+    self, AddTerminal, CountAttempt, FAILURES_MAX, ForgetAttempt, PutShop, RevokeTerminal, Terminal, UnlockTerminal,
+    VerdictKind,
 };
 use domain::{Kind, Reason, Refusal, Reply};
 use proptest::prelude::*;
@@ -26,15 +27,15 @@ fn add(terminal: &str, secret: &'static [u8], request: Bytes) -> Kind {
 
 fn count(secret: &'static [u8], code: u32, request: Bytes) -> Kind {
     let (shop, terminal, code) = ("jongno".into(), "till-1".into(), Bytes::copy_from_slice(&code.to_be_bytes()));
-    Kind::Count(Count { shop, terminal, secret: Bytes::from_static(secret), code, request })
+    Kind::Count(CountAttempt { shop, terminal, secret: Bytes::from_static(secret), code, request })
 }
 
 fn forget(number: u64) -> Kind {
-    Kind::Forget(Forget { shop: "jongno".into(), terminal: "till-1".into(), number })
+    Kind::Forget(ForgetAttempt { shop: "jongno".into(), terminal: "till-1".into(), number })
 }
 
 fn unlock() -> Kind {
-    Kind::Unlock(Unlock { shop: "jongno".into(), terminal: "till-1".into() })
+    Kind::Unlock(UnlockTerminal { shop: "jongno".into(), terminal: "till-1".into() })
 }
 
 fn revoke() -> Kind {
@@ -209,7 +210,7 @@ fn wrong_secrets_are_counted_too() {
     }
     assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::Locked);
     for (shop, terminal) in [("jongno", "till-9"), ("elsewhere", "till-1")] {
-        let command = Count {
+        let command = CountAttempt {
             shop: shop.into(),
             terminal: terminal.into(),
             secret: Bytes::from_static(RIGHT),
@@ -231,7 +232,8 @@ fn operators_are_alerted_to_a_lockout() {
     world.pass(15 * SECOND);
     let alerts = world.alerts();
     assert_eq!(alerts.len(), 1);
-    let expected = (domain::notification::News::TerminalLocked, "jongno", "till-1", world.now - 15 * SECOND + HOUR);
+    let expected =
+        (domain::notification::NotificationKind::TerminalLocked, "jongno", "till-1", world.now - 15 * SECOND + HOUR);
     let told = &alerts[0];
     assert_eq!((told.news(), told.shop.as_str(), told.terminal.as_str(), told.until), expected);
     for _ in 0..3 {
@@ -252,7 +254,7 @@ fn an_operator_lets_it_try_again() {
     world.attempt(1).expect("admitted");
     world.pass(MINUTE);
     assert!(world.alerts().is_empty(), "who unlocks it knows");
-    let nobody = Unlock { shop: "jongno".into(), terminal: "till-9".into() };
+    let nobody = UnlockTerminal { shop: "jongno".into(), terminal: "till-9".into() };
     assert_eq!(world.ask(Kind::Unlock(nobody)).expect_err("nobody").field, "terminal");
 }
 

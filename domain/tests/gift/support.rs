@@ -4,10 +4,10 @@ use bytes::Bytes;
 use domain::gift::{
     self, Accept, Correction, Gift, Party, Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer,
 };
-use domain::notification::{Channel, News, Notice};
+use domain::notification::{Channel, Notice, NotificationKind};
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use domain::{Answered, Detail, Kind, Own, Reason, Refusal, keys, stored};
+use domain::{BusinessCommand, CommandOutcome, Detail, Kind, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -18,12 +18,12 @@ use crate::world::*;
 const WON: i64 = PRICE as i64;
 
 pub fn kind(command: &SupportCommand) -> Kind {
-    Kind::Own(Own::of::<Support>(command))
+    Kind::Own(BusinessCommand::of::<Support>(command))
 }
 
 pub fn resend(number: u8) -> SupportCommand {
     let kind = Some(SupportKind::Resend(()));
-    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind, draw: None }
+    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind, secrets: None }
 }
 
 pub fn refund(number: u8) -> SupportCommand {
@@ -33,13 +33,13 @@ pub fn refund(number: u8) -> SupportCommand {
 const RIGHT: &str = "+821055556666";
 
 fn correct(world: &mut World, number: u8, phone: &str) -> SupportCommand {
-    let to = Correction { phone: phone.into(), draw: Some(world.draw()), checksum: phone.len() as u32 };
+    let to = Correction { phone: phone.into(), secrets: Some(world.draw()), checksum: phone.len() as u32 };
     SupportCommand { kind: Some(SupportKind::Correct(to)), ..resend(number) }
 }
 
-fn ask(world: &mut World, command: SupportCommand) -> Result<Answered<Gift>, Refusal> {
+fn ask(world: &mut World, command: SupportCommand) -> Result<CommandOutcome<Gift>, Refusal> {
     let answered = world.ask(kind(&command))?.own::<Support>().expect("an answer");
-    assert_eq!(answered.answer.draw, None);
+    assert_eq!(answered.answer.secrets, None);
     Ok(answered)
 }
 
@@ -59,15 +59,15 @@ fn the_same_link_goes_to_the_current_holder_once_per_request() {
     let mut world = sent_to(friend());
     let to = Party { phone: "+821055556666".into(), push_token: "p-2".into(), ..friend() };
     let (link, draw) = (world.link("g1"), Some(world.draw()));
-    let transfer = Transfer { link, to: Some(to.clone()), draw: draw.clone(), ..Transfer::default() };
+    let transfer = Transfer { link, to: Some(to.clone()), secrets: draw.clone(), ..Transfer::default() };
     world.ask(Kind::Transfer(transfer)).expect("transferred");
     world.told();
     let [first, again] = [(); 2].map(|()| ask(&mut world, resend(1)).expect("resent"));
     assert_eq!((first.replayed, again.replayed, again.log_index), (false, true, first.log_index));
     let [notice] = world.news().try_into().expect("one notification");
     assert_eq!(notice.channels().collect::<Vec<_>>(), [Channel::Kakao, Channel::Sms, Channel::Email]);
-    assert_eq!((notice.news(), notice.holder, notice.to), (News::Arrived, 2, Some(to)));
-    assert_eq!((world.gift("g1").draw, world.state("g1")), (draw, State::Sent));
+    assert_eq!((notice.news(), notice.holder, notice.to), (NotificationKind::Arrived, 2, Some(to)));
+    assert_eq!((world.gift("g1").secrets, world.state("g1")), (draw, State::Sent));
     assert_eq!(ask(&mut world, refund(1)).expect_err("the id of a resend").field, "request_id");
 }
 
@@ -86,14 +86,14 @@ fn a_link_is_resent_three_times_in_any_24_hours() {
     world.pass(1);
     assert!(!ask(&mut world, resend(4)).expect("resent").replayed);
     assert_eq!(ask(&mut world, resend(5)).expect_err("too many").details, [Detail::at("retryAt", start + DAY + HOUR)]);
-    assert_eq!(world.told(), [News::Arrived; 4]);
+    assert_eq!(world.told(), [NotificationKind::Arrived; 4]);
 }
 
 #[test]
 fn the_sender_gets_the_link_of_a_recipient_without_an_address() {
     let mut world = sent_to(Party::default());
     ask(&mut world, resend(1)).expect("resent");
-    assert_eq!(world.told(), [News::PassOn]);
+    assert_eq!(world.told(), [NotificationKind::PassOn]);
     crate::privacy::erase(&mut world, "g1", false);
     assert_eq!(ask(&mut world, resend(2)).expect_err("no address is left").name, "WRONG_STATE");
 }
@@ -111,14 +111,14 @@ fn a_resend_that_fails_needs_review_until_another_succeeds_or_the_gift_is_refund
         let mut world = sent_to(friend());
         ask(&mut world, resend(1)).expect("resent");
         world.failed(&world.notify());
-        assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
+        assert_eq!((world.gift("g1").attention, world.told()), (true, vec![NotificationKind::Attention]));
         ask(&mut world, next).expect("applied");
         if world.state("g1") == State::Sent {
             let work = world.notify();
             world.done(&work, Some(told(&work, Channel::Sms.into(), true)));
         }
         let gift = world.gift("g1");
-        assert_eq!((gift.attention, gift.untold, gift.trouble.as_str()), (false, false, ""));
+        assert_eq!((gift.attention, gift.is_link_undelivered, gift.trouble.as_str()), (false, false, ""));
     }
 }
 
@@ -134,12 +134,12 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
         let command = SupportCommand { expected_version: version, ..refund(1) };
         let first = ask(&mut world, command.clone()).expect("refunded");
         assert_eq!((first.answer.state(), world.money()), (State::Cancelled, [0, WON, 0, 0]));
-        assert_eq!(world.told(), [News::Withdrawn]);
+        assert_eq!(world.told(), [NotificationKind::Withdrawn]);
 
         let (link, code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
         for void in [
             Kind::Accept(Accept { link: link.clone(), request: Bytes::new() }),
-            Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() }),
+            Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }),
             Kind::Redeem(Redeem { code, ..Redeem::default() }),
         ] {
             let refusal = world.ask(void).expect_err("void");
@@ -149,7 +149,7 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
         let again = ask(&mut world, command).expect("a retry");
         assert_eq!((again.replayed, again.log_index, again.answer.state()), (true, first.log_index, State::Refunded));
         assert_eq!(ask(&mut world, refund(2)).expect_err("another request").name, "WRONG_STATE");
-        assert_eq!((world.told(), world.money()), (vec![News::Refunded], [0, 0, 0, WON]));
+        assert_eq!((world.told(), world.money()), (vec![NotificationKind::Refunded], [0, 0, 0, WON]));
         assert_eq!(world.live_ids(), [], "no reminder and no expiry is left");
     }
 }
@@ -199,8 +199,8 @@ fn a_gift_that_is_not_sent_yet_is_rejected_with_its_state() {
 #[test]
 fn a_prepared_gift_is_settled_first() {
     for (command, state, news) in [
-        (resend(1), State::Sent, [News::Sent, News::Arrived]),
-        (refund(1), State::Cancelled, [News::Sent, News::Withdrawn]),
+        (resend(1), State::Sent, [NotificationKind::Sent, NotificationKind::Arrived]),
+        (refund(1), State::Cancelled, [NotificationKind::Sent, NotificationKind::Withdrawn]),
     ] {
         let mut world = crate::prepared::sent_unsettled();
         let expected_version = world.gift("g1").version;
@@ -217,17 +217,19 @@ fn a_refund_is_announced_to_a_recipient_who_may_have_the_link() {
     let mut world = sent_to(friend());
     ask(&mut world, refund(1)).expect("refunded");
     let work = world.notify();
-    assert_eq!((work.notice().news(), work.notice().to), (News::Withdrawn, Some(friend())));
+    assert_eq!((work.notice().news(), work.notice().to), (NotificationKind::Withdrawn, Some(friend())));
     // An executor of 0.3.0 reads a reminder, finds no link for it, and drops it.
     let old = Notice::decode(work.payload).expect("a notice");
-    assert_eq!((old.news(), old.holder, old.channels().next()), (News::ExpiresSoon, 1, Some(Channel::Sms)));
+    assert_eq!((old.news(), old.holder, old.channels().next()), (NotificationKind::ExpiresSoon, 1, Some(Channel::Sms)));
 
     let erased: fn(&mut World) = |world| {
         crate::privacy::erase(world, "g1", true);
     };
     let never_reached: fn(&mut World) = |world| {
         let (link, draw) = (world.link("g1"), Some(world.draw()));
-        world.ask(Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() })).expect("applied");
+        world
+            .ask(Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+            .expect("applied");
         world.failed(&world.notify());
         world.told();
     };
@@ -256,7 +258,7 @@ fn a_correction_voids_the_strangers_link_and_sends_a_new_one_once() {
     let right = Party { phone: RIGHT.into(), email: String::new(), ..friend() };
     let mut news: Vec<_> = world.news().into_iter().map(|one| (one.news(), one.holder, one.to)).collect();
     news.sort_by_key(|one| one.1);
-    assert_eq!(news, [(News::Withdrawn, 1, Some(friend())), (News::Arrived, 2, Some(right))]);
+    assert_eq!(news, [(NotificationKind::Withdrawn, 1, Some(friend())), (NotificationKind::Arrived, 2, Some(right))]);
     assert_eq!(gift::by_link(&world.store, SHOP, &link), Ok(None));
     assert_eq!(gift::by_code(&world.store, SHOP, &code), Ok(None));
 
@@ -284,7 +286,9 @@ fn an_accepted_gift_that_was_transferred_to_an_unreachable_number_is_corrected()
     let mut world = World::with_gift(World::accepted);
     world.told();
     let (link, draw) = (world.link("g1"), Some(world.draw()));
-    world.ask(Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() })).expect("applied");
+    world
+        .ask(Kind::Transfer(Transfer { link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+        .expect("applied");
     let command = correct(&mut world, 1, RIGHT);
     assert_eq!(ask(&mut world, command.clone()).expect_err("the holder may see the code").name, "WRONG_STATE");
     world.failed(&world.notify());
@@ -323,7 +327,7 @@ fn the_commands_need_feature_level_3() {
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/support"));
-    let command = |command| Own::of::<Support>(&command).encode_to_vec();
+    let command = |command| BusinessCommand::of::<Support>(&command).encode_to_vec();
     golden.bytes("resend", &command(resend(7)));
     golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
     golden.bytes("correct", &command(correct(&mut World::default(), 7, RIGHT)));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use domain::gift::{self, Backfill, Edit};
-use domain::{Kind, Own, keys, stored};
+use domain::{BusinessCommand, Kind, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
@@ -15,7 +15,12 @@ use crate::world::*;
 const MIDNIGHT: u64 = START + 31 * HOUR;
 
 pub fn backfill(world: &mut World) -> bool {
-    world.ask(Kind::Own(Own::of::<Backfill>(&()))).expect("applied").own::<Backfill>().expect("an answer").answer
+    world
+        .ask(Kind::Own(BusinessCommand::of::<Backfill>(&())))
+        .expect("applied")
+        .own::<Backfill>()
+        .expect("an answer")
+        .answer
 }
 
 fn reserve_all(world: &mut World, gifts: impl IntoIterator<Item = (String, u64)>) {
@@ -100,7 +105,7 @@ fn stored_bytes_are_unchanged() {
     let key = keys::gift_of_day(SHOP, 20_835, "g000");
     assert_eq!(stored::read(&world.store, "gift index", &key), Ok(Some(MIDNIGHT)));
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/time-index"));
-    golden.bytes("command", &Own::of::<Backfill>(&()).encode_to_vec());
+    golden.bytes("command", &BusinessCommand::of::<Backfill>(&()).encode_to_vec());
     golden.bytes("key", &key);
     golden.bytes("progress", &progress);
     golden.done();

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::gift::{Gift, Redeem};
 use domain::users::{self, Answer, Block, Command, Erasure, Kind, LogIn, Password, Session, SignUp, User, Users};
-use domain::{Own, Refusal, audit, keys, stored};
+use domain::{BusinessCommand, Refusal, audit, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
@@ -11,7 +11,7 @@ use scheduler::time::Timestamp;
 use crate::world::*;
 
 fn ask(world: &mut World, kind: Kind) -> Result<Answer, Refusal> {
-    let command = Own::of::<Users>(&Command { user: sender().id, kind: Some(kind) });
+    let command = BusinessCommand::of::<Users>(&Command { user: sender().id, kind: Some(kind) });
     Ok(world.ask(domain::Kind::Own(command))?.own::<Users>().expect("an answer").answer)
 }
 
@@ -97,7 +97,7 @@ fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
             world
                 .notifications(id)
                 .iter()
-                .all(|news| news.to.is_empty() && news.ways.iter().all(|way| way.address.is_empty())),
+                .all(|news| news.to.is_empty() && news.addresses.iter().all(|way| way.address.is_empty())),
             "{id}"
         );
     }
@@ -117,7 +117,7 @@ fn stored_bytes_are_unchanged() {
         Kind::EndPass(6),
     ];
     let commands = commands.map(|kind| {
-        Own::of::<Users>(&Command { user: "u_1".into(), kind: Some(kind) }).encode_length_delimited_to_vec()
+        BusinessCommand::of::<Users>(&Command { user: "u_1".into(), kind: Some(kind) }).encode_length_delimited_to_vec()
     });
     let user = User {
         id: "u_1".into(),
@@ -142,9 +142,12 @@ fn stored_bytes_are_unchanged() {
         ("user", stored::encode(&user)),
         ("answer", Answer { user, next: 8 }.encode_to_vec()),
         ("erasure", stored::encode(&Erasure { namespace: "shop".into(), user: "u_1".into(), due: 9, is_last: true })),
-        ("gift-erased", stored::encode(&Gift { erased: true, ..Gift::default() })),
+        ("gift-erased", stored::encode(&Gift { sender_erased: true, ..Gift::default() })),
         ("audit-entry", stored::encode(&entry)),
-        ("audit-command", Own::of::<audit::Audit>(&audit::Write { entry, retention_ms: 4 }).encode_to_vec()),
+        (
+            "audit-command",
+            BusinessCommand::of::<audit::Audit>(&audit::Write { entry, retention_ms: 4 }).encode_to_vec(),
+        ),
     ] {
         golden.bytes(name, &bytes);
     }

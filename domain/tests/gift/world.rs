@@ -1,12 +1,12 @@
 //! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
 use bytes::Bytes;
-use domain::gift::{self, BeginSend, Draw, Gift, Party, Reserve, Secret, SendWork, Sent, State, Turn};
+use domain::gift::{self, BeginSend, Gift, GiftSecrets, Party, Reserve, Secret, SendWork, Sent, State, Turn};
 use domain::ledger::{Report, report};
-use domain::notification::{News, Notice};
+use domain::notification::{Notice, NotificationKind};
 use domain::payment::{
-    self, Ask, Outcome, PayWork, Payment, RefundOutcome, RefundState, RefundWork, Resolve, ResolveRefund, RetryRefund,
-    Settle, SettleRefund,
+    self, Outcome, PayWork, Payment, PaymentAuthorization, RefundOutcome, RefundState, RefundWork, Resolve,
+    ResolveRefund, RetryRefund, SettlePayment, SettleRefund,
 };
 use domain::product::Product;
 use domain::triggers::{self, Purpose};
@@ -167,7 +167,7 @@ impl World {
     }
 
     /// Completes all waiting notifications, and returns their kinds in order.
-    pub fn told(&mut self) -> Vec<News> {
+    pub fn told(&mut self) -> Vec<NotificationKind> {
         let works: Vec<Work> = self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify).collect();
         let mut news = Vec::new();
         for work in works {
@@ -275,7 +275,7 @@ impl World {
     }
 
     /// Returns a new link and code.
-    pub fn draw(&mut self) -> Draw {
+    pub fn draw(&mut self) -> GiftSecrets {
         self.drawn += 1;
         draw(self.drawn)
     }
@@ -316,7 +316,7 @@ impl World {
     pub fn begin_send(&mut self, id: &str, round: u32) -> BeginSend {
         let (expires_at, draw) = (self.now + 30 * DAY, Some(self.draw()));
         let remind_at = vec![expires_at - 3 * DAY, expires_at - DAY];
-        BeginSend { gift: id.into(), round, draw, expires_at, remind_at, ..BeginSend::default() }
+        BeginSend { gift: id.into(), round, secrets: draw, expires_at, remind_at, ..BeginSend::default() }
     }
 
     /// Reserves, pays and sends a gift.
@@ -331,12 +331,12 @@ impl World {
 
     /// Returns the hash of the gift's current link.
     pub fn link(&self, id: &str) -> Bytes {
-        self.gift(id).draw.and_then(|draw| draw.link).expect("a link").hash
+        self.gift(id).secrets.and_then(|draw| draw.link).expect("a link").hash
     }
 
     /// Returns the hash of the gift's current code.
     pub fn code(&self, id: &str) -> Bytes {
-        self.gift(id).draw.and_then(|draw| draw.code).expect("a code").hash
+        self.gift(id).secrets.and_then(|draw| draw.code).expect("a code").hash
     }
 
     pub fn accepted(&mut self, id: &str) {
@@ -358,7 +358,7 @@ impl World {
 /// Decodes the payload of a notification, with the kind that an executor of this release reads from it.
 pub fn notice_of(payload: Bytes) -> Notice {
     let notice = Notice::decode(payload).expect("a notice");
-    if notice.withdrawn { Notice { news: News::Withdrawn.into(), ..notice } } else { notice }
+    if notice.withdrawn { Notice { news: NotificationKind::Withdrawn.into(), ..notice } } else { notice }
 }
 
 fn is_of_shop(id: &str) -> bool {
@@ -370,13 +370,13 @@ pub fn fail(work: &Work) -> Asked {
 }
 
 pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
-    Kind::SettlePayment(Settle {
+    Kind::SettlePayment(SettlePayment {
         payment: id.into(),
         outcome: outcome.into(),
         captured_won,
         method: "CARD".into(),
         error: if outcome == Outcome::Captured { String::new() } else { "said the provider".into() },
-        ..Settle::default()
+        ..SettlePayment::default()
     })
 }
 
@@ -385,7 +385,7 @@ pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
     let named = triggers::parse(&work.id).expect("a trigger of a gift");
     let provider_id = if told { "m-1".into() } else { String::new() };
     let (gift, number) = (named.subject, named.number);
-    Kind::Told(domain::notification::Told { gift, number, channel, provider_id, moot: !told })
+    Kind::Told(domain::notification::NotificationReport { gift, number, channel, provider_id, is_obsolete: !told })
 }
 
 pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
@@ -425,12 +425,12 @@ pub fn taken(id: &str, round: u32, channel: i32) -> Kind {
     Kind::Sent(Sent { gift: id.into(), round, channel, provider_id: "m-1".into() })
 }
 
-pub fn draw(number: u64) -> Draw {
+pub fn draw(number: u64) -> GiftSecrets {
     let secret = |kind: u8| Secret {
         hash: [vec![kind; 24], number.to_be_bytes().to_vec()].concat().into(),
         sealed: vec![kind; 48].into(),
     };
-    Draw { link: Some(secret(1)), code: Some(secret(2)) }
+    GiftSecrets { link: Some(secret(1)), code: Some(secret(2)) }
 }
 
 pub fn friend() -> Party {
@@ -464,8 +464,12 @@ pub fn coffee() -> Product {
 }
 
 pub fn reserve(id: &str, send_at: u64) -> Reserve {
-    let payment =
-        Ask { provider: "toss".into(), payment_key: format!("key-{id}"), order_id: id.into(), amount_won: PRICE };
+    let payment = PaymentAuthorization {
+        provider: "toss".into(),
+        payment_key: format!("key-{id}"),
+        order_id: id.into(),
+        amount_won: PRICE,
+    };
     Reserve {
         gift: id.into(),
         sender: Some(sender()),

@@ -1,9 +1,9 @@
 //! Gifts that follow their local time after an update of the zone data.
 
-use domain::gift::{self, Move, Moves, Reserve};
+use domain::gift::{self, Reserve, ZoneMove, ZoneMoves};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Kind, Own};
+use domain::{BusinessCommand, Kind};
 use prost::Message;
 use scheduler::command::LocalTime;
 
@@ -20,8 +20,13 @@ fn reserved(world: &mut World, id: &str) {
 }
 
 fn moves(world: &mut World, from: u64, to: u64, zone: &str) -> bool {
-    let command = Move { gift: "g1".into(), from, to, local: local(zone, "new") };
-    world.ask(Kind::Own(Own::of::<Moves>(&command))).expect("answered").own::<Moves>().expect("read").answer
+    let command = ZoneMove { gift: "g1".into(), from, to, local: local(zone, "new") };
+    world
+        .ask(Kind::Own(BusinessCommand::of::<ZoneMoves>(&command)))
+        .expect("answered")
+        .own::<ZoneMoves>()
+        .expect("read")
+        .answer
 }
 
 #[test]
@@ -69,7 +74,7 @@ fn pages_find_every_waiting_gift_and_trigger_once() {
 
 #[test]
 fn stored_bytes_keep_their_meaning() {
-    let own = Own::of::<Moves>(&Move { gift: "g".into(), from: 1, to: 2, local: local("z", "v") });
+    let own = BusinessCommand::of::<ZoneMoves>(&ZoneMove { gift: "g".into(), from: 1, to: 2, local: local("z", "v") });
     assert_eq!(
         own.encode_to_vec(),
         b"\x08\x08\x12\x14\x0a\x01g\x10\x01\x18\x02\x22\x0b\x0a\x01t\x12\x01z\x18\x01\x22\x01v"

@@ -1,8 +1,8 @@
 //! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
 
 use bytes::Bytes;
-use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, Remembered, Round};
-use domain::{Answered, Own, keys, stored, triggers};
+use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, RememberedCall, Round};
+use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::{Cancel, Fail, Kind as Proposed, Pause, Report, Schedule, SetNamespace};
@@ -13,13 +13,13 @@ use scheduler::reply::Outcome;
 use crate::world::{OPENS, SHOP, World};
 
 /// Returns a call with a quiet time of 10 s and a maximum wait of 60 s.
-fn command(payload: &str, request: Bytes) -> Own {
+fn command(payload: &str, request: Bytes) -> BusinessCommand {
     let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
     let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request };
-    Own::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
+    BusinessCommand::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
 }
 
-fn ask(world: &mut World, at_ms: u64, own: Own) -> Answered<Round> {
+fn ask(world: &mut World, at_ms: u64, own: BusinessCommand) -> CommandOutcome<Round> {
     world.now = OPENS + at_ms;
     world.command(domain::Kind::Own(own)).expect("taken").own::<Debounces>().expect("an answer")
 }
@@ -83,7 +83,7 @@ fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
     // Long after the time for which the row is usually kept, the first round is still running.
     assert_eq!(states(&mut world, 500_000, [&first, &first])[0], Outcome::Fired);
     let second = call(&mut world, 500_000, "newer");
-    assert_eq!((second.waits_for, second.due().as_millis()), (first.number, OPENS + 510_000));
+    assert_eq!((second.awaited_round, second.due().as_millis()), (first.number, OPENS + 510_000));
     assert_eq!(states(&mut world, 900_000, [&first, &second]), [Outcome::Fired, Outcome::Scheduled]);
     assert_eq!(call(&mut world, 900_000, "newest").number, second.number);
     assert_eq!(run(&mut world, 900_001), ["old"]);
@@ -105,7 +105,7 @@ fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
     };
     run(&mut world, 5_000_000);
     assert_eq!(dead(&world), 1);
-    assert_eq!(call(&mut world, 5_000_000, "new").waits_for, 0);
+    assert_eq!(call(&mut world, 5_000_000, "new").awaited_round, 0);
     assert_eq!(dead(&world), 0, "a requeue would apply the old payload last");
 }
 
@@ -116,7 +116,7 @@ fn a_round_after_a_cancelled_one_waits_for_the_round_that_still_runs() {
     let id = debounce::trigger_id("doc-42", call(&mut world, 11_000, "cancelled").number);
     world.apply(vec![Proposed::Cancel(Cancel { namespace: SHOP.into(), id, ..Cancel::default() })]).expect("applied");
     let third = call(&mut world, 12_000, "new");
-    assert_eq!((third.calls, third.waits_for), (1, first.number));
+    assert_eq!((third.calls, third.awaited_round), (1, first.number));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/debounce"));
     let request = Bytes::from_static(&[7; 16]);
     golden.bytes("command-call", &command("a", request.clone()).encode_to_vec());
-    let remove = Own::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Remove(())) });
+    let remove = BusinessCommand::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Remove(())) });
     golden.bytes("command-remove", &remove.encode_to_vec());
     golden.bytes("key", &keys::debounce(SHOP, "doc-42"));
     let round = Round {
@@ -178,9 +178,9 @@ fn stored_bytes_are_unchanged() {
         receipt: StoredReceipt { due: 4, ..Default::default() },
         ..Round::default()
     };
-    let parked = Round { waits_for: 6, wanted_due: 7, ..round.clone() };
+    let parked = Round { awaited_round: 6, wanted_due: 7, ..round.clone() };
     golden.bytes("round-parked", &parked.encode_to_vec());
-    let row = Debounce { round: round.clone(), timer_due: 5, requests: vec![Remembered { request, round }] };
+    let row = Debounce { round: round.clone(), timer_due: 5, requests: vec![RememberedCall { request, round }] };
     golden.value("row", row, stored::encode, |kept| stored::decode("debounce", &kept).expect("a row"));
     golden.done();
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{Kind, Leavers, Line, LineTerms, Move, MoveInLine, PlaceState, Queue};
+use domain::sale::{Kind, LeaverBitmap, Line, LineTerms, Move, MoveInLine, PlaceState, Queue};
 use domain::{keys, stored};
 use proptest::prelude::*;
 use scheduler::overlay::Overlay;
@@ -34,7 +34,7 @@ fn deserted(count: u64) -> World {
         bits[(number % BLOCK / 8) as usize] |= 1 << (number % 8);
     }
     for (block, bits) in blocks {
-        overlay.put(&keys::leavers(SHOP, "spring", false, block), stored::encode(&Leavers { bits }));
+        overlay.put(&keys::leavers(SHOP, "spring", false, block), stored::encode(&LeaverBitmap { bits }));
     }
     let writes = overlay.into_writes();
     world.store.write(writes);

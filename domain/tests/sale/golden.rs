@@ -1,13 +1,14 @@
 //! The golden bytes of every key, record, command and answer of sales.
 
 use bytes::Bytes;
-use domain::payment::Ask;
+use domain::payment::PaymentAuthorization;
 use domain::sale::{
-    Answer, CancelOrder, CloseSale, Command, Counts, EndOrder, Event, Item, Kind, OpenSale, Order, PayOrder,
-    PlaceOrder, PutSale, Refused, ReturnVoucher, Sale, Sales, Stocked, Tally, TallyOfItem, Use, UseVoucher, Voucher,
+    Answer, CancelOrder, CloseSale, Command, Counts, EndOrder, Event, Item, ItemStock, Kind, OpenSale, Order, PayOrder,
+    PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, Sales, Tally, TallyOfItem, UseVoucher, Voucher,
+    VoucherUse,
 };
 use domain::secret::Secret;
-use domain::{Detail, Kind as Asked, Own, Refusal, Reply, keys};
+use domain::{BusinessCommand, Detail, Kind as Asked, Refusal, Reply, keys};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::LocalTime;
@@ -58,13 +59,13 @@ fn counts() -> Counts {
         sold: 1,
         orders: 2,
         repeated: 3,
-        refused: vec![Refused { reason: "SOLD_OUT".into(), count: 4 }],
+        refused: vec![RejectionCount { reason: "SOLD_OUT".into(), count: 4 }],
         ..Counts::default()
     }
 }
 
 fn order() -> Order {
-    let used = Use {
+    let used = VoucherUse {
         request: Bytes::from(vec![3; 16]),
         at: 6,
         log_index: 7,
@@ -89,7 +90,7 @@ fn order() -> Order {
             revoked: 0,
             ..Default::default()
         }],
-        made: 9,
+        created_generation: 9,
         ..Order::default()
     }
 }
@@ -142,7 +143,7 @@ fn golden_bytes_survive_a_round_trip() {
         codes: vec![secret()],
         ..Default::default()
     };
-    let refused = vec![Refused { reason: "SOLD_OUT".into(), count: 4 }];
+    let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count: 4 }];
     let tally = TallyOfItem { item: "coupon".into(), repeated: 3, refused };
     for (name, kind) in [
         (
@@ -157,7 +158,7 @@ fn golden_bytes_survive_a_round_trip() {
             Kind::PayOrder(PayOrder {
                 sale: spring.clone(),
                 order: "order-1".into(),
-                payment: Some(Ask {
+                payment: Some(PaymentAuthorization {
                     provider: "toss".into(),
                     payment_key: "key".into(),
                     order_id: "spring-order-1-6".into(),
@@ -184,10 +185,10 @@ fn golden_bytes_survive_a_round_trip() {
         ("return-voucher", Kind::ReturnVoucher(ReturnVoucher { code, request, ..Default::default() })),
     ] {
         // Wrap the command as the log stores it.
-        let own = Own::of::<Sales>(&Command { kind: Some(kind) });
+        let own = BusinessCommand::of::<Sales>(&Command { kind: Some(kind) });
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Own(own)) });
     }
-    let items = vec![Stocked { item: Some(item()), counts: Some(counts()), taken_elsewhere: 0 }];
+    let items = vec![ItemStock { item: Some(item()), counts: Some(counts()), taken_elsewhere: 0 }];
     let answer = Answer {
         sale: Some(sale()),
         items,
@@ -238,7 +239,7 @@ fn tickets(golden: &mut Golden) {
     let vouchers = vec![Voucher {
         value_won: 1,
         spent_won: 2,
-        uses: vec![Use { amount_won: 3, ..Use::default() }],
+        uses: vec![VoucherUse { amount_won: 3, ..VoucherUse::default() }],
         ..Voucher::default()
     }];
     let seats = || vec!["A-1-2".to_owned()];
@@ -254,7 +255,7 @@ fn tickets(golden: &mut Golden) {
         normal: queue(2),
         active: 3,
         entered: 4,
-        step_at: 5,
+        offer_expiry_at: 5,
         minute: 6,
         ended: 7,
         ended_before: 8,
@@ -264,7 +265,7 @@ fn tickets(golden: &mut Golden) {
         state: 2,
         priority: true,
         number: 3,
-        made: 4,
+        created_generation: 4,
         ends_at: 5,
         has_ordered: true,
         timer: "t".into(),
@@ -282,7 +283,13 @@ fn tickets(golden: &mut Golden) {
     for (name, kind) in [
         (
             "move",
-            Kind::MoveInLine(MoveInLine { sale: "s".into(), user: "kim".into(), what: 2, made: 3, priority: true }),
+            Kind::MoveInLine(MoveInLine {
+                sale: "s".into(),
+                user: "kim".into(),
+                what: 2,
+                created_generation: 3,
+                priority: true,
+            }),
         ),
         ("end-offers", Kind::EndOffers(EndOffers { sale: "s".into() })),
         (
@@ -319,10 +326,14 @@ fn money(golden: &mut Golden) {
     message(golden, "refund-part", RefundWork { part: 1, balance_won: 2, ..Default::default() });
     let limited = Payment { whole_refund_only: true, refundable_until: 1, ..Default::default() };
     record(golden, "payment-with-refund-limits", limited);
-    message(golden, "settle-whole-only", domain::payment::Settle { whole_refund_only: true, ..Default::default() });
+    message(
+        golden,
+        "settle-whole-only",
+        domain::payment::SettlePayment { whole_refund_only: true, ..Default::default() },
+    );
     let repeated = Payment { is_confirmed_again: true, refunded_manually: true, ..Default::default() };
     record(golden, "payment-confirmed-again", repeated);
-    message(golden, "settle-uncaptured", domain::payment::Settle { awaits_capture: true, ..Default::default() });
+    message(golden, "settle-uncaptured", domain::payment::SettlePayment { awaits_capture: true, ..Default::default() });
     message(golden, "settle-part", SettleRefund { part: 1, ..Default::default() });
     let movement = Movement {
         kind: 2,
@@ -338,7 +349,7 @@ fn money(golden: &mut Golden) {
     message(golden, "answer-with-wallet", wallet::Answer { wallet, movement });
     let command =
         wallet::Command { kind: 3, user: "kim".into(), id: "a".into(), part: 1, reference: "r".into(), won: 2 };
-    message(golden, "command-wallet", Own::of::<Wallets>(&command));
+    message(golden, "command-wallet", BusinessCommand::of::<Wallets>(&command));
 }
 
 fn shows_and_history(golden: &mut Golden) {
@@ -367,14 +378,14 @@ fn shows_and_history(golden: &mut Golden) {
     message(golden, "terms-with-latest-start", Terms { latest_start: 1, ..Terms::default() });
     record(golden, "counts-with-uses", Counts { rejected: 1, used: 2, spent_won: 3, ..counts() });
     record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });
-    let uses = vec![Use { key_id: "k".into(), ..Use::default() }];
+    let uses = vec![VoucherUse { key_id: "k".into(), ..VoucherUse::default() }];
     let vouchers =
         vec![Voucher { uses, refunded_won: 1, archived: 2, extended_until: 3, is_counted: true, ..Voucher::default() }];
     let (show, rejection) = ("s".into(), "r".into());
     let approval_trigger = "t".into();
     let of_show = Order { show, awaits_approval: true, rejection, approval_trigger, terms, vouchers, ..order() };
     record(golden, "order-of-show", of_show);
-    let items = vec![Stocked { taken_elsewhere: 1, ..Stocked::default() }];
+    let items = vec![ItemStock { taken_elsewhere: 1, ..ItemStock::default() }];
     message(golden, "answer-with-unknown-use", Answer { items, is_use_unknown: true, ..Answer::default() });
     let key = || Some(ShopKey { id: "k".into(), shop: "s".into() });
     let text = |text: &str| text.to_owned();
@@ -412,9 +423,9 @@ fn shows_and_history(golden: &mut Golden) {
 }
 
 fn leavers(golden: &mut Golden) {
-    use domain::sale::{Leavers, Line, Place, Queue};
+    use domain::sale::{LeaverBitmap, Line, Place, Queue};
     golden.bytes("key-leavers", &keys::leavers("shop", "spring", true, 2));
-    record(golden, "leavers", Leavers { bits: vec![0, 6] });
+    record(golden, "leavers", LeaverBitmap { bits: vec![0, 6] });
     record(golden, "line-with-leavers", Line { normal: Queue { leavers: 1, ..Queue::default() }, ..Line::default() });
     record(golden, "place-extended", Place { first_order: "order-1".into(), added_ms: 1, ..Place::default() });
 }

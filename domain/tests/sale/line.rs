@@ -3,7 +3,7 @@
 use domain::payment::Outcome;
 use domain::sale::{self, Answer, CloseSale, Kind, Line, LineStatus, LineTerms, Move, MoveInLine, PlaceState, Sale};
 use domain::triggers::Purpose;
-use domain::{Answered, Refusal};
+use domain::{CommandOutcome, Refusal};
 use scheduler::time::Timestamp;
 
 use crate::paid::{cancel, capture, pay, product, provider};
@@ -31,7 +31,7 @@ pub fn command(what: Move, user: u32) -> MoveInLine {
     MoveInLine { sale: "spring".into(), user: user.to_string(), what: what.into(), ..MoveInLine::default() }
 }
 
-pub fn make(world: &mut World, what: Move, user: u32) -> Result<Answered<Answer>, Refusal> {
+pub fn make(world: &mut World, what: Move, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {
     world.ask(Kind::MoveInLine(command(what, user)))
 }
 
@@ -112,7 +112,7 @@ fn a_paid_order_ends_the_place_and_admits_the_next_in_one_entry() {
 #[test]
 fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     let mut world = opened(2, 4, 2);
-    let made = line_status(&world, 2).place.expect("a place").made;
+    let made = line_status(&world, 2).place.expect("a place").created_generation;
     world.now = OPENS + 299_999;
     world.place(order("order-1", "1")).expect("in time");
     world.now += 1;
@@ -120,7 +120,10 @@ fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     all(&mut world, Move::Join, [2]);
     // Neither the trigger nor the token of the old place affects the new one.
     world.run_internal();
-    assert_eq!(refused(world.ask(Kind::MoveInLine(MoveInLine { made, ..command(Move::Leave, 2) }))), "place");
+    assert_eq!(
+        refused(world.ask(Kind::MoveInLine(MoveInLine { created_generation: made, ..command(Move::Leave, 2) }))),
+        "place"
+    );
     assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
 }
 
@@ -201,7 +204,7 @@ fn offers_end_at_the_second_step_and_a_user_who_missed_one_is_next() {
     assert_eq!((place(&world, 1).0, line(&world).normal.admitted), (PlaceState::Active, 12));
     // If there is room, a late user enters at once. An idle line has no steps.
     world.until(200);
-    assert_eq!(line(&world).step_at, 0);
+    assert_eq!(line(&world).offer_expiry_at, 0);
     all(&mut world, Move::Enter, [2]);
     assert_eq!(place(&world, 2).0, PlaceState::Active);
 }

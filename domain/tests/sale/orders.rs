@@ -1,7 +1,7 @@
 //! Opening times, stock and user limits.
 
 use domain::Reason;
-use domain::sale::{CloseSale, Item, Kind, OpenSale, Refused, Tally, TallyOfItem};
+use domain::sale::{CloseSale, Item, Kind, OpenSale, RejectionCount, Tally, TallyOfItem};
 use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;
@@ -102,7 +102,7 @@ fn a_sale_is_opened_and_closed_by_hand() {
 fn a_tally_counts_once() {
     let mut world = World::open(coupon(100));
     let tally = |term, number, count| {
-        let refused = vec![Refused { reason: "SOLD_OUT".into(), count }];
+        let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count }];
         let gone = TallyOfItem { item: "gone".into(), repeated: 9, refused: Vec::new() };
         let items = vec![TallyOfItem { item: "coupon".into(), repeated: 2, refused }, gone];
         Kind::Tally(Tally { sale: "spring".into(), term, number, items, ..Tally::default() })
@@ -111,7 +111,7 @@ fn a_tally_counts_once() {
         assert_eq!(world.ask(tally(term, number, count)).expect("told").replayed, replayed, "{term}, {number}");
     }
     let counts = world.stocked()[0].counts.clone().expect("counted");
-    assert_eq!((counts.repeated, counts.refused), (4, vec![Refused { reason: "SOLD_OUT".into(), count: 6 }]));
+    assert_eq!((counts.repeated, counts.refused), (4, vec![RejectionCount { reason: "SOLD_OUT".into(), count: 6 }]));
 }
 
 /// Fails if this build applies a command at which the first release halts. Their rows would differ.

@@ -1,10 +1,12 @@
 //! Orders with a price: holds, payments, cancellations and refunds.
 
-use domain::notification::{News, Notice};
-use domain::payment::{Ask, Outcome, PayWork, PaymentState, RefundOutcome, Resolve, Settle, SettleRefund};
+use domain::notification::{Notice, NotificationKind};
+use domain::payment::{
+    Outcome, PayWork, PaymentAuthorization, PaymentState, RefundOutcome, Resolve, SettlePayment, SettleRefund,
+};
 use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, Order, OrderState, PayOrder};
 use domain::triggers::Purpose;
-use domain::{Answered, Kind as Asked, Reason, Refusal};
+use domain::{CommandOutcome, Kind as Asked, Reason, Refusal};
 use prost::Message;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
@@ -19,9 +21,13 @@ pub fn product(stock: u32) -> Item {
     Item { price_won: PRICE, pay_within: 5 * MINUTE, ..coupon(stock) }
 }
 
-pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<Answered<sale::Answer>, Refusal> {
-    let payment =
-        Ask { provider: "toss".into(), payment_key: key.into(), order_id: format!("spring={id}"), amount_won: won };
+pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<CommandOutcome<sale::Answer>, Refusal> {
+    let payment = PaymentAuthorization {
+        provider: "toss".into(),
+        payment_key: key.into(),
+        order_id: format!("spring={id}"),
+        amount_won: won,
+    };
     let units = world.order(id).units;
     let codes = (0..units).map(|_| world.draw()).collect();
     world.ask(Kind::PayOrder(PayOrder { sale: "spring".into(), order: id.into(), payment: Some(payment), codes }))
@@ -34,7 +40,7 @@ pub fn capture(world: &mut World, id: &str) {
     provider(world, Purpose::Pay, Outcome::Captured, won);
 }
 
-pub fn cancel(world: &mut World, id: &str) -> Result<Answered<sale::Answer>, Refusal> {
+pub fn cancel(world: &mut World, id: &str) -> Result<CommandOutcome<sale::Answer>, Refusal> {
     world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into(), ..Default::default() }))
 }
 
@@ -42,7 +48,13 @@ pub fn cancel(world: &mut World, id: &str) -> Result<Answered<sale::Answer>, Ref
 pub fn provider(world: &mut World, purpose: Purpose, outcome: Outcome, captured_won: u64) {
     let work = world.due(purpose).remove(0);
     let payment = PayWork::decode(work.payload.clone()).expect("work").payment;
-    let settle = Settle { payment, outcome: outcome.into(), captured_won, error: "REJECT".into(), ..Settle::default() };
+    let settle = SettlePayment {
+        payment,
+        outcome: outcome.into(),
+        captured_won,
+        error: "REJECT".into(),
+        ..SettlePayment::default()
+    };
     world.done(&work, Some(Asked::SettlePayment(settle)));
 }
 
@@ -159,7 +171,7 @@ fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
         world.now += 5 * MINUTE;
         let query = world.due(Purpose::Query).remove(0);
         let (payment, outcome) = ("spring=order-1".to_owned(), Outcome::Unknown.into());
-        let uncaptured = Settle { payment, outcome, awaits_capture: true, ..Settle::default() };
+        let uncaptured = SettlePayment { payment, outcome, awaits_capture: true, ..SettlePayment::default() };
         world.done(&query, Some(Asked::SettlePayment(uncaptured)));
         assert_eq!(world.due(Purpose::Pay).len(), usize::from(is_repeated));
         if is_repeated {
@@ -201,7 +213,7 @@ fn a_late_buyer_learns_when_units_may_return() {
     assert_eq!(reason(&refusal, "held"), ("SOLD_OUT", "2".to_owned()));
     let earliest = |world: &World| {
         let now = Timestamp::from_millis(world.now);
-        let at = sale::earliest_return(&world.store, SHOP, "spring", "coupon", now).expect("read");
+        let at = sale::earliest_hold_end(&world.store, SHOP, "spring", "coupon", now).expect("read");
         at.map(|at| at.as_millis() - OPENS)
     };
     assert_eq!(earliest(&world), Some(5 * MINUTE));
@@ -244,7 +256,7 @@ fn a_capture_after_an_operator_failed_the_payment_is_refunded() {
         provider(&mut world, Purpose::Query, Outcome::Unknown, 0);
     }
     let payment = resolve(&mut world).expect("ten minutes are enough").payment.expect("the payment");
-    assert_eq!((payment.state(), payment.doubted), (PaymentState::Fail, true));
+    assert_eq!((payment.state(), payment.may_still_be_captured), (PaymentState::Fail, true));
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Failed, (0, 0)));
     assert!(world.place(order("order-2", "lee")).is_ok());
     // The queries continue, even after a dead letter.
@@ -298,7 +310,7 @@ fn a_cancelled_order_gives_units_and_money_back() {
 
 #[test]
 fn a_payment_that_cannot_be_settled_needs_manual_review() {
-    let waiting = |world: &World| sale::attention(&world.store, SHOP, "", 10).expect("read").len();
+    let waiting = |world: &World| sale::orders_in_review(&world.store, SHOP, "", 10).expect("read").len();
     let mut world = paid(1);
     cancel(&mut world, "order-1").expect("cancelled");
     refund(&mut world, RefundOutcome::Refused);
@@ -336,7 +348,7 @@ fn operators_are_notified_of_an_order_in_review_from_level_5_on() {
         for work in due {
             assert_eq!(work.topic, "notify.operator");
             let notice = Notice::decode(&work.payload[..]).expect("a notice");
-            assert_eq!((notice.gift.as_str(), notice.news()), ("spring=order-1", News::Attention));
+            assert_eq!((notice.gift.as_str(), notice.news()), ("spring=order-1", NotificationKind::Attention));
             world.fail(&work);
         }
         assert!(world.due(Purpose::Notify).is_empty(), "a dead letter causes no further notification");

@@ -201,6 +201,6 @@ fn most_of_an_expired_gift_card_is_refunded() {
         world.now += 31 * DAY;
         cancel(&mut world, CancelOrder::default()).expect("cancelled");
         assert_eq!(provider(&mut world, RefundOutcome::Refused), (1, won, price));
-        assert_eq!(domain::sale::attention(&world.store, SHOP, "", 9).expect("read").len(), 1);
+        assert_eq!(domain::sale::orders_in_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
     }
 }

@@ -25,7 +25,7 @@ pub fn reissue(world: &mut World, voucher: u32, user: &str, request: u8) -> Resu
 }
 
 fn finds_the_order(world: &World, user: &str) -> bool {
-    !sale::of_user(&world.store, SHOP, user, 0, 10).expect("read").is_empty()
+    !sale::orders_of_user(&world.store, SHOP, user, 0, 10).expect("read").is_empty()
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn entered(rejoin_max: u32, users: u32) -> World {
 #[test]
 fn a_user_goes_to_the_end_with_the_same_token_a_limited_number_of_times() {
     let mut world = entered(1, 3);
-    let made = |world: &World| line_status(world, 1).place.expect("a place").made;
+    let made = |world: &World| line_status(world, 1).place.expect("a place").created_generation;
     let first = made(&world);
     world.until(60);
     assert_eq!([1, 2, 3].map(|user| place(&world, user)), [(Waiting, 2), (Waiting, 0), (Waiting, 1)]);
@@ -43,7 +43,7 @@ fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
     assert_eq!(line(&world).offers(), 1);
     world.until(120);
     let line = line(&world);
-    assert_eq!((line.active, line.offers(), line.waiting(), line.entered, line.step_at), (0, 0, 0, 1, 0));
+    assert_eq!((line.active, line.offers(), line.waiting(), line.entered, line.offer_expiry_at), (0, 0, 0, 1, 0));
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub fn wish(user: &str, seats: &str) -> PlaceOrder {
 }
 
 pub fn plan(world: &World) -> String {
-    sale::plan(&world.store, SHOP, "spring", "coupon", Timestamp::from_millis(world.now))
+    sale::seat_occupancy(&world.store, SHOP, "spring", "coupon", Timestamp::from_millis(world.now))
         .expect("read")
         .expect("there")
         .seats

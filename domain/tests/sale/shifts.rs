@@ -1,7 +1,7 @@
 //! The record of bulk shifts, in the same partition as the tests of sales.
 
 use domain::shifts::{self, Command, KEPT_FOR, SHIFTS_MAX, Shifts};
-use domain::{Own, keys};
+use domain::{BusinessCommand, keys};
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
@@ -14,7 +14,7 @@ fn command(token: &str, is_finished: bool) -> Command {
 
 fn record(world: &mut World, at_ms: u64, token: &str, is_finished: bool) {
     world.now = OPENS + at_ms;
-    world.command(domain::Kind::Own(Own::of::<Shifts>(&command(token, is_finished)))).expect("taken");
+    world.command(domain::Kind::Own(BusinessCommand::of::<Shifts>(&command(token, is_finished)))).expect("taken");
 }
 
 fn recent(world: &World, at_ms: u64) -> Vec<(String, u64, Option<u64>)> {
@@ -45,7 +45,7 @@ fn stored_bytes_do_not_change() {
     let mut world = World::default();
     record(&mut world, 1, "a", false);
     record(&mut world, 2, "a", true);
-    golden.bytes("command", &Own::of::<Shifts>(&command("a", true)).encode_to_vec());
+    golden.bytes("command", &BusinessCommand::of::<Shifts>(&command("a", true)).encode_to_vec());
     golden.bytes("key", &keys::shifts(SHOP));
     golden.bytes("row", &world.store.rows()[&keys::shifts(SHOP)]);
     golden.done();

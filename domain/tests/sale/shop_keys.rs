@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::sale::{Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
-use domain::{Answered, Refusal, keys};
+use domain::{CommandOutcome, Refusal, keys};
 
 use crate::refunds::card;
 use crate::reissue::reissue;
@@ -20,7 +20,7 @@ fn use_of(world: &World, shop_key: &Option<ShopKey>, id: u128) -> UseVoucher {
     UseVoucher { code, request, shop, key_id, shop_key: shop_key.clone(), amount_won: 1, ..UseVoucher::default() }
 }
 
-fn spend(world: &mut World, key: &Option<ShopKey>, id: u128) -> Result<Answered<Answer>, Refusal> {
+fn spend(world: &mut World, key: &Option<ShopKey>, id: u128) -> Result<CommandOutcome<Answer>, Refusal> {
     world.ask(Kind::UseVoucher(use_of(world, key, id)))
 }
 

@@ -1,7 +1,7 @@
 //! Price classes of one show, gates, and changes of a sale that has orders.
 
 use domain::Reason;
-use domain::sale::{self, CancelOrder, Item, Kind, PlaceOrder, PutSale, Stocked, UseVoucher};
+use domain::sale::{self, CancelOrder, Item, ItemStock, Kind, PlaceOrder, PutSale, UseVoucher};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
@@ -28,12 +28,12 @@ fn seat(item: &str, user: &str, seats: &str) -> PlaceOrder {
 
 fn free(world: &World) -> (Vec<u32>, u32) {
     let items = world.stocked();
-    (items.iter().map(Stocked::free).collect(), sale::free_units(&items.iter().collect::<Vec<_>>()))
+    (items.iter().map(ItemStock::free).collect(), sale::free_units(&items.iter().collect::<Vec<_>>()))
 }
 
 fn plan(world: &World, item: &str) -> String {
     let now = Timestamp::from_millis(world.now);
-    sale::plan(&world.store, SHOP, "spring", item, now).expect("read").expect("there").seats
+    sale::seat_occupancy(&world.store, SHOP, "spring", item, now).expect("read").expect("there").seats
 }
 
 #[test]

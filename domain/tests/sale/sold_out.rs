@@ -2,7 +2,8 @@
 
 use domain::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
 use domain::sale::{
-    self, Item, Kind, LineTerms, Order, Place, PlaceOrder, PutSale, Refused, Rejection, Sale, State, Tally, TallyOfItem,
+    self, Item, Kind, LineTerms, Order, Place, PlaceOrder, PutSale, Rejection, RejectionCount, Sale, State, Tally,
+    TallyOfItem,
 };
 use domain::triggers::Purpose;
 use golden::Golden;
@@ -116,7 +117,7 @@ fn a_put_closes_only_a_sale_that_it_sells_out() {
 }
 
 fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
-    let refused = refused.iter().map(|&(reason, count)| Refused { reason: reason.into(), count }).collect();
+    let refused = refused.iter().map(|&(reason, count)| RejectionCount { reason: reason.into(), count }).collect();
     let [order, item, user, reason] = ["order-7", "coupon", "lee", "SOLD_OUT"].map(String::from);
     let rejections = vec![Rejection { order, item, user, units: 1, reason, at: OPENS }; listed];
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 5, refused }];

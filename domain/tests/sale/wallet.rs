@@ -1,11 +1,11 @@
 //! An order in one partition, paid from a wallet in another. The tests carry the cross-partition steps.
 
-use domain::payment::{Ask, RetryRefund};
+use domain::payment::{PaymentAuthorization, RetryRefund};
 use domain::remote::Step;
 use domain::sale::{Item, Kind, OrderState, PayOrder, PlaceOrder};
 use domain::triggers::{Purpose, REMOTE};
 use domain::wallet::{self, Command, Wallets};
-use domain::{Kind as Asked, Own, Refusal, Reply, ledger};
+use domain::{BusinessCommand, Kind as Asked, Refusal, Reply, ledger};
 use scheduler::time::Timestamp;
 
 use crate::paid::product;
@@ -15,7 +15,7 @@ use crate::world::*;
 fn charge(users: &mut World, id: &str, won: u64) -> Result<Reply, Refusal> {
     let command =
         Command { kind: wallet::Kind::Charge.into(), user: "kim".into(), id: id.into(), won, ..Command::default() };
-    users.command(Asked::Own(Own::of::<Wallets>(&command)))
+    users.command(Asked::Own(BusinessCommand::of::<Wallets>(&command)))
 }
 
 fn balance(users: &World) -> u64 {
@@ -27,7 +27,7 @@ fn paying() -> World {
     let mut world = World::open(Item { user_limit: 2, ..product(2) });
     world.place(PlaceOrder { units: 2, ..order("order-1", "kim") }).expect("placed");
     let mut pay = |user: &str| {
-        let payment = Some(Ask {
+        let payment = Some(PaymentAuthorization {
             provider: "wallet".into(),
             payment_key: user.into(),
             order_id: "spring=order-1".into(),

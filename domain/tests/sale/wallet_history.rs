@@ -1,7 +1,7 @@
 //! The history of a wallet, and an operator's debits.
 
 use domain::wallet::{self, Command, Cursor, Kind, Wallets};
-use domain::{Kind as Asked, Own, ledger};
+use domain::{BusinessCommand, Kind as Asked, ledger};
 use prost::Message;
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::time::Timestamp;
@@ -11,7 +11,7 @@ use crate::world::*;
 
 fn moving(kind: Kind, id: &str, won: u64) -> Asked {
     let command = Command { kind: kind.into(), user: "kim".into(), id: id.into(), reference: id.into(), won, part: 0 };
-    Asked::Own(Own::of::<Wallets>(&command))
+    Asked::Own(BusinessCommand::of::<Wallets>(&command))
 }
 
 fn proposed(kind: Asked) -> Proposed {

@@ -3,7 +3,7 @@
 use domain::Kind as Asked;
 use domain::payment::RefundObstacle::{DeadlinePassed, WholeOnly};
 use domain::payment::RefundOutcome::{Done, Refused};
-use domain::payment::{self, Outcome, Payment, RefundState, ResolveRefund, RetryRefund, Settle, SettleRefund};
+use domain::payment::{self, Outcome, Payment, RefundState, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
 use domain::sale::{self, CancelOrder, Item, OrderState, PlaceOrder};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
@@ -24,8 +24,14 @@ fn paid_at(level: u32, whole_refund_only: bool, refundable_until: u64) -> World 
     world.place(PlaceOrder { units: 2, ..order("order-1", "kim") }).expect("placed");
     pay(&mut world, "order-1", "key", 2_000).expect("asked for");
     let (payment, outcome) = (PAYMENT.into(), Outcome::Captured.into());
-    let settle =
-        Settle { payment, outcome, captured_won: 2_000, whole_refund_only, refundable_until, ..Settle::default() };
+    let settle = SettlePayment {
+        payment,
+        outcome,
+        captured_won: 2_000,
+        whole_refund_only,
+        refundable_until,
+        ..SettlePayment::default()
+    };
     let work = world.due(Purpose::Pay).remove(0);
     world.done(&work, Some(Asked::SettlePayment(settle)));
     world
@@ -36,7 +42,7 @@ fn payment(world: &World) -> Payment {
 }
 
 fn needs_review(world: &World) -> bool {
-    let is_listed = !sale::attention(&world.store, SHOP, "", 1).expect("read").is_empty();
+    let is_listed = !sale::orders_in_review(&world.store, SHOP, "", 1).expect("read").is_empty();
     assert_eq!(world.order("order-1").attention, is_listed);
     is_listed
 }

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, Answer, Command, Counts, Item, Kind, Order, PlaceOrder, PutSale, Sale, Sales, Stocked, UseVoucher,
+    self, Answer, Command, Counts, Item, ItemStock, Kind, Order, PlaceOrder, PutSale, Sale, Sales, UseVoucher,
 };
 use domain::secret::Secret;
 use domain::triggers::{self, Purpose};
-use domain::{Answered, Domains, Kind as Asked, Own, Refusal, Reply};
+use domain::{BusinessCommand, CommandOutcome, Domains, Kind as Asked, Refusal, Reply};
 use prost::Message;
 use scheduler::command::{Command as Stored, Complete, Entry, Fail, Kind as Proposed};
 use scheduler::machine::{FEATURE_LEVEL, Halt, Machine};
@@ -64,17 +64,17 @@ impl World {
         world
     }
 
-    pub fn put(&mut self, items: Vec<Item>) -> Result<Answered<Answer>, Refusal> {
+    pub fn put(&mut self, items: Vec<Item>) -> Result<CommandOutcome<Answer>, Refusal> {
         self.ask(Kind::Put(PutSale { sale: Some(spring()), items, ..Default::default() }))
     }
 
     /// Applies a command of sales in an entry of its own, at the current time.
-    pub fn ask(&mut self, kind: Kind) -> Result<Answered<Answer>, Refusal> {
+    pub fn ask(&mut self, kind: Kind) -> Result<CommandOutcome<Answer>, Refusal> {
         self.entry(vec![kind]).expect("no entry of these tests halts").remove(0)
     }
 
-    pub fn entry(&mut self, kinds: Vec<Kind>) -> Result<Vec<Result<Answered<Answer>, Refusal>>, Halt> {
-        let own = |kind| business(Asked::Own(Own::of::<Sales>(&Command { kind: Some(kind) })));
+    pub fn entry(&mut self, kinds: Vec<Kind>) -> Result<Vec<Result<CommandOutcome<Answer>, Refusal>>, Halt> {
+        let own = |kind| business(Asked::Own(BusinessCommand::of::<Sales>(&Command { kind: Some(kind) })));
         let replies = self.apply(kinds.into_iter().map(own).collect())?;
         let answer = |reply: Reply| reply.own::<Sales>().expect("an answer");
         Ok(replies.into_iter().map(|reply| decoded(reply).map(answer)).collect())
@@ -94,7 +94,7 @@ impl World {
     }
 
     /// Places an order with generated codes, as a node does.
-    pub fn place(&mut self, mut order: PlaceOrder) -> Result<Answered<Answer>, Refusal> {
+    pub fn place(&mut self, mut order: PlaceOrder) -> Result<CommandOutcome<Answer>, Refusal> {
         order.codes = (0..order.units).map(|_| self.draw()).collect();
         self.ask(Kind::PlaceOrder(order))
     }
@@ -105,7 +105,7 @@ impl World {
         Secret { hash: code.clone(), sealed: code }
     }
 
-    pub fn stocked(&self) -> Vec<Stocked> {
+    pub fn stocked(&self) -> Vec<ItemStock> {
         sale::get(&self.store, SHOP, "spring").expect("read").expect("there").items
     }
 
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    pub fn put_sale(&mut self, sale: Sale, item: Item) -> Result<Answered<Answer>, Refusal> {
+    pub fn put_sale(&mut self, sale: Sale, item: Item) -> Result<CommandOutcome<Answer>, Refusal> {
         self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], ..Default::default() }))
     }
 
@@ -186,7 +186,7 @@ impl World {
 }
 
 /// Returns the order in an answer.
-pub fn placed(answered: &Answered<Answer>) -> &Order {
+pub fn placed(answered: &CommandOutcome<Answer>) -> &Order {
     answered.answer.order.as_ref().expect("an order")
 }
 

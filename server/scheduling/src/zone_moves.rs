@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, LocalGift, Move, Moves};
+use domain::gift::{self, LocalGift, ZoneMove, ZoneMoves};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
@@ -154,9 +154,9 @@ impl Pass<'_> {
             let mut awaited = Vec::new();
             for LocalGift { namespace, id, send_at, local } in page {
                 if let Some((to, local)) = self.changed(&namespace, &id, send_at, local) {
-                    let command = Move { gift: id, from: send_at, to, local: Some(local) };
+                    let command = ZoneMove { gift: id, from: send_at, to, local: Some(local) };
                     awaited.push(async move {
-                        match partition.commit_as::<Moves>(&namespace, command).await {
+                        match partition.commit_as::<ZoneMoves>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
                             answer => answer.map(|answered| u64::from(answered.answer)),

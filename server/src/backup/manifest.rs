@@ -100,7 +100,7 @@ impl Accounts {
 
     /// Adds the ledger of a partition as of a time.
     pub fn add(&mut self, rows: &dyn Read, time_ms: u64) -> Result<(), StoreError> {
-        for namespace in recovery::ledgers(rows)? {
+        for namespace in recovery::ledger_namespaces(rows)? {
             let report = ledger::report(rows, &namespace, Timestamp::from_millis(time_ms))?;
             let totals = self.0.entry(namespace).or_default();
             for (account, won) in [

@@ -90,7 +90,7 @@ pub(super) fn align_calendars(replicas: &mut [Restored]) -> Result<(), Error> {
 /// Closes every open or scheduled sale, because stock that was sold after the backup looks available.
 pub(super) fn close_sales(replica: &mut Restored) -> Result<Vec<ClosedSale>, Error> {
     let mut sales = Vec::new();
-    recovery::each(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
+    recovery::for_each_record(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
         if sale.state(replica.watermark()) != sale::State::Closed {
             sales.push(ClosedSale {
                 namespace,
@@ -136,7 +136,7 @@ pub(super) fn mark_key_lost(replica: &mut Restored, now: Timestamp, lost: &mut L
         let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
         replica.run_at(LEVEL_0_4, wrapped::<Recovery>(&namespace, &command))?;
     }
-    Ok(recovery::each(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
+    Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
         let states = order.vouchers.iter().map(|one| order.voucher_state(one, now, LEVEL_0_4));
         let issued = states.filter(|state| *state == VoucherState::Issued).count();
         if issued > 0 {

@@ -44,13 +44,13 @@ pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = 
         if fits { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     for replica in replicas {
-        recovery::each(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
-            open(&["link", &namespace, &gift.id], gift.draw.as_ref().and_then(|draw| draw.link.as_ref()))
+        recovery::for_each_record(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
+            open(&["link", &namespace, &gift.id], gift.secrets.as_ref().and_then(|draw| draw.link.as_ref()))
         })?;
-        for (namespace, gift, prepared) in prepared::first(&replica.rows(), PREPARED_TRIED)? {
-            let _ = open(&["link", &namespace, &gift], prepared.draw.as_ref().and_then(|draw| draw.link.as_ref()));
+        for (namespace, gift, prepared) in prepared::list_prepared(&replica.rows(), PREPARED_TRIED)? {
+            let _ = open(&["link", &namespace, &gift], prepared.secrets.as_ref().and_then(|draw| draw.link.as_ref()));
         }
-        recovery::each(&replica.rows(), keys::ORDER, |namespace, order: Order| {
+        recovery::for_each_record(&replica.rows(), keys::ORDER, |namespace, order: Order| {
             let names = commerce::sale::names_of_code(&namespace, &order.sale, &order.id);
             open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;

@@ -40,7 +40,7 @@ pub(super) fn check_backup(replicas: &[Restored]) -> Result<(), Error> {
 /// Moves the open sessions of users into the new epoch, which would otherwise end them. Call it before `begin_epoch`.
 pub(super) fn keep_sessions(replica: &Restored, epoch: u64) -> Result<(), Error> {
     let (old_epoch, mut written) = (replica.epoch(), Ok(()));
-    recovery::each(&replica.rows(), keys::USER, |namespace, mut user: User| {
+    recovery::for_each_record(&replica.rows(), keys::USER, |namespace, mut user: User| {
         if user.sessions.is_empty() {
             return ControlFlow::Continue(());
         }

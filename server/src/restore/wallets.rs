@@ -56,12 +56,15 @@ pub(super) fn compare(replicas: &[Restored]) -> Result<Vec<Difference>, Error> {
     let home = |namespace: &str, id: &str| &replicas[routing::partition(namespace, id, replicas.len() as u32) as usize];
     let mut suspects = BTreeSet::new();
     for replica in replicas {
-        wallet::each_step(&replica.rows(), |namespace, user, debit_id, Movement { reference, at, .. }| {
-            if subject::order_of(&reference).is_some_and(|(sale, _)| may_lack(home(&namespace, sale), at)) {
-                suspects.insert(Suspect { namespace, user, payment: reference, debit_id });
-            }
-        })?;
-        recovery::each(&replica.rows(), keys::PAYMENT, |namespace, found: Payment| {
+        wallet::for_each_order_movement(
+            &replica.rows(),
+            |namespace, user, debit_id, Movement { reference, at, .. }| {
+                if subject::parse_order(&reference).is_some_and(|(sale, _)| may_lack(home(&namespace, sale), at)) {
+                    suspects.insert(Suspect { namespace, user, payment: reference, debit_id });
+                }
+            },
+        )?;
+        recovery::for_each_record(&replica.rows(), keys::PAYMENT, |namespace, found: Payment| {
             let at = found.captured_at.max(found.refunded_at);
             if found.is_from_wallet() && may_lack(home(&namespace, &found.payment_key), at) {
                 let debit_id = payment::debit_id(&namespace, &found);
@@ -72,7 +75,7 @@ pub(super) fn compare(replicas: &[Restored]) -> Result<Vec<Difference>, Error> {
     }
     let mut differences = Vec::new();
     for Suspect { namespace, user, payment, debit_id } in suspects {
-        let Some((sale, order)) = subject::order_of(&payment) else { continue };
+        let Some((sale, order)) = subject::parse_order(&payment) else { continue };
         let debit = wallet::debit(&home(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
         // An order can be paid again after a failed payment, which replaces the row.
         let found = payment::get(&home(&namespace, sale).rows(), &namespace, &payment)?

@@ -1,6 +1,6 @@
 //! Gifts that the leader prepares before a burst, and the index of send times.
 
-use domain::gift::prepared::Prepared;
+use domain::gift::prepared::PreparedGift;
 use node::time::clock::Clock;
 use proto::gift::v1::batch_begin_send_result::Result as Item;
 use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
@@ -13,8 +13,8 @@ use crate::world::{World, on, reservation};
 
 const GIFTS: [&str; 6] = ["g0", "g1", "g2", "g3", "g4", "g5"];
 
-fn row(world: &World, id: &str) -> Option<Prepared> {
-    replica(world.one.partition_of(id)).read_local(|rows| Prepared::get(rows, "default", id)).unwrap()
+fn row(world: &World, id: &str) -> Option<PreparedGift> {
+    replica(world.one.partition_of(id)).read_local(|rows| PreparedGift::get(rows, "default", id)).unwrap()
 }
 
 async fn turns(world: &World, ids: &[&str]) -> Vec<gift::BeginSendResponse> {

@@ -1,7 +1,7 @@
 //! Days off and excluded days, in the state machine. Times are in February 2027 in Seoul, where the 1st is a Monday.
 
 use domain::calendar::{self, KOREAN, Update};
-use domain::series::{Date, Exclude, Kind, Why};
+use domain::series::{Date, Exclude, Kind, NotRunReason};
 use proto::series::v1::{DayOff, Missed, Series};
 use scheduling::series::Snapshot;
 
@@ -27,7 +27,7 @@ fn skip_leaves_out_holidays_but_not_weekends() {
     let mut world = World::with(with("0 9,18 * * *", DayOff::Skip), "05T12:00");
     world.until("10T12:00");
     assert_eq!(world.ran(), ["05T18:00", "10T09:00"]);
-    assert_eq!(world.not_run(Why::DayOff), ["06T18:00", "07T18:00", "08T18:00", "09T18:00"]);
+    assert_eq!(world.not_run(NotRunReason::DayOff), ["06T18:00", "07T18:00", "08T18:00", "09T18:00"]);
     assert_eq!(world.series().not_run[1].date.note, "2027-02-07 is 설날 (kr-holidays)");
     world.until("13T12:00");
     assert_eq!(world.ran().last(), Some(&"13T09:00"));
@@ -49,7 +49,7 @@ fn a_moved_date_keeps_its_name_and_colliding_dates_run_once() {
         let mut world = World::with(with("0 9 7,8 * *", day_off), "01T00:00");
         world.until("20T00:00");
         assert_eq!((world.ran(), world.starts()), (vec![name], vec![at(start)]));
-        assert_eq!(world.not_run(Why::DayOff), [merged]);
+        assert_eq!(world.not_run(NotRunReason::DayOff), [merged]);
     }
     let mut world = World::with(with("0 9 * * *", DayOff::Next), "12T00:00");
     world.until("15T12:00");
@@ -177,7 +177,7 @@ fn dates_that_were_calculated_before_a_calendar_changed_are_calculated_again() {
     world.apply_calendar(add(&[15]));
     world.complete(outdated);
     world.until("15T12:00");
-    assert_eq!((world.ran().len(), world.not_run(Why::DayOff)), (0, vec!["15T09:00".to_owned()]));
+    assert_eq!((world.ran().len(), world.not_run(NotRunReason::DayOff)), (0, vec!["15T09:00".to_owned()]));
 
     let outdated = world.putting(with("0 9 25 * *", DayOff::Previous), 0);
     world.apply_calendar(add(&[25]));

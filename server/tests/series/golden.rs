@@ -2,10 +2,10 @@
 
 use domain::calendar::{self, Calendar, Calendars};
 use domain::series::{
-    Answer, Command, Counts, Date, DaysOff, Exclude, Kind, ManualRun, Missed, Move, NotRun, Occur, Overlap, Put,
-    Recurring, Resume, Rule, RunNow, RunResult, Series, Settings, State, Template, Why,
+    Answer, Command, Counts, Date, DaysOff, Exclude, Kind, ManualRun, Missed, Move, NotRunDate, NotRunReason, Occur,
+    Overlap, Put, Recurring, Resume, Rule, RunNow, RunResult, Series, Settings, State, Template,
 };
-use domain::{Own, keys, stored};
+use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::{Label, RetryPolicy};
@@ -34,10 +34,16 @@ fn settings() -> Settings {
 fn golden_bytes_of_series() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/series"));
     golden.bytes("key-series", &keys::series("shop", "nightly"));
-    let reasons = [Why::Missed, Why::Overlap, Why::Excluded, Why::ClockChange, Why::Refused];
+    let reasons = [
+        NotRunReason::Missed,
+        NotRunReason::Overlap,
+        NotRunReason::Excluded,
+        NotRunReason::ClockChange,
+        NotRunReason::Refused,
+    ];
     golden.bytes("key-not-run", &reasons.map(|why| keys::series_not_run("shop", why.name())).concat());
     let counts = Counts { ran: 1, missed: 2, overlap: 3, excluded: 4, clock_change: 5, refused: 6, day_off: 0 };
-    let not_run = reasons.map(|why| NotRun { date: date(13), why: why.into() }).to_vec();
+    let not_run = reasons.map(|why| NotRunDate { date: date(13), why: why.into() }).to_vec();
     let timer = "bosingak.timer.{nightly}.8192".to_owned();
     let series = Series {
         id: "nightly".into(),
@@ -98,8 +104,8 @@ fn golden_bytes_of_series() {
         golden.value(
             &format!("command-{name}"),
             Command { series: "nightly".into(), kind: Some(kind) },
-            |command| Own::of::<Recurring>(command).encode_to_vec(),
-            |bytes| Command::decode(Own::decode(bytes).expect("of a business").command).expect("a command"),
+            |command| BusinessCommand::of::<Recurring>(command).encode_to_vec(),
+            |bytes| Command::decode(BusinessCommand::decode(bytes).expect("of a business").command).expect("a command"),
         );
     }
     days_off(&mut golden);
@@ -111,12 +117,12 @@ fn days_off(golden: &mut Golden) {
     let days_off = Some(DaysOff { calendars: vec!["office".into()], weekend: 0b110_0000, policy: 3 });
     golden.bytes("rule-with-days-off", &Rule { dialect: 2, days_off, ..Rule::default() }.encode_to_vec());
     let day_off = Date { is_day_off: true, note: "2027-02-14 is a Sunday".into(), ..date(14) };
-    let not_run = vec![NotRun { date: day_off, why: Why::DayOff.into() }];
+    let not_run = vec![NotRunDate { date: day_off, why: NotRunReason::DayOff.into() }];
     let passed = Counts { day_off: 1, ..Counts::default() };
     golden.bytes("occur-day-off", &Occur { passed, not_run, calendar_changes: 5, ..Occur::default() }.encode_to_vec());
     golden.bytes("put-with-calendars", &Put { calendar_changes: 5, ..Put::default() }.encode_to_vec());
     golden.bytes("move-with-calendars", &Move { calendar_changes: 5, ..Move::default() }.encode_to_vec());
-    golden.bytes("key-day-off", &keys::series_not_run("shop", Why::DayOff.name()));
+    golden.bytes("key-day-off", &keys::series_not_run("shop", NotRunReason::DayOff.name()));
 }
 
 fn calendars(golden: &mut Golden) {
@@ -134,6 +140,6 @@ fn calendars(golden: &mut Golden) {
         ("copy", calendar::Kind::Copy(row)),
     ] {
         let command = calendar::Command { id: "office".into(), kind: Some(kind) };
-        golden.bytes(&format!("command-calendar-{name}"), &Own::of::<Calendars>(&command).encode_to_vec());
+        golden.bytes(&format!("command-calendar-{name}"), &BusinessCommand::of::<Calendars>(&command).encode_to_vec());
     }
 }

@@ -1,7 +1,7 @@
 //! The state machine with the leader's calculation. Times are in February 2027 in Seoul.
 
 use domain::Reason;
-use domain::series::{self, Kind, Resume, State, Why};
+use domain::series::{self, Kind, NotRunReason, Resume, State};
 use node::time::zones::Zones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
@@ -87,7 +87,7 @@ fn a_completion_that_was_calculated_before_a_change_is_calculated_again() {
     world.put(with("0 9 * * *", Missed::None, Overlap::Skip));
     world.complete(completion);
     world.until("15T12:00");
-    assert_eq!((world.ran().len(), world.not_run(Why::Missed)), (0, vec!["15T09:00".to_owned()]));
+    assert_eq!((world.ran().len(), world.not_run(NotRunReason::Missed)), (0, vec!["15T09:00".to_owned()]));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn exclusions_persist() {
     world.until("19T12:00");
     assert_eq!(world.ran(), ["15T00:00", "17T00:00", "18T00:00", "19T00:00"]);
     assert!(world.runs.iter().all(|work| work.content.as_ref().is_some_and(|work| work.payload == "second")));
-    assert_eq!((world.not_run(Why::Excluded), world.series().excluded), (vec!["16T00:00".to_owned()], vec![]));
+    assert_eq!((world.not_run(NotRunReason::Excluded), world.series().excluded), (vec!["16T00:00".to_owned()], vec![]));
     let taken = (0..70).map(|n| world.exclude(&format!("25T0{}:0{}", n / 10, n % 10), false)).filter(Result::is_ok);
     assert_eq!(taken.count(), 64);
 }
@@ -146,7 +146,7 @@ fn overlap_skips_buffers_or_allows() {
         world.work_s = 130;
         world.until("15T00:06:59");
         assert_eq!(world.ran(), minutes(ran), "{overlap:?}");
-        assert_eq!(world.not_run(Why::Overlap), minutes(skipped), "{overlap:?}");
+        assert_eq!(world.not_run(NotRunReason::Overlap), minutes(skipped), "{overlap:?}");
         if overlap == Overlap::BufferOne {
             assert!(world.starts().windows(2).all(|two| (130_000..=134_000).contains(&(two[1] - two[0]))));
         }
@@ -160,11 +160,11 @@ fn the_missed_policy_applies_after_an_outage() {
         world.away_until("15T01:02");
         world.until("15T01:06");
         let dates: Vec<String> = (1..=13).map(|n| format!("15T0{}:{:02}", n / 12, n % 12 * 5)).collect();
-        assert_eq!(world.not_run(Why::Missed), dates[..dropped], "{missed:?}");
+        assert_eq!(world.not_run(NotRunReason::Missed), dates[..dropped], "{missed:?}");
         assert_eq!(world.ran(), dates[12 - ran..], "{missed:?}");
         assert!(world.starts().windows(2).all(|two| two[1] - two[0] >= 10_000), "never two at once");
         assert_eq!(world.starts().last(), Some(&at("15T01:05")));
-        assert_eq!(series::not_run_count(&world.store, NAMESPACE, Why::Missed).expect("read"), dropped as i64);
+        assert_eq!(series::not_run_count(&world.store, NAMESPACE, NotRunReason::Missed).expect("read"), dropped as i64);
     }
 }
 
@@ -174,7 +174,10 @@ fn a_long_outage_is_skipped_in_steps() {
     world.away_until("17T00:00:30");
     world.until("17T00:00:30");
     assert_eq!((world.ran(), world.series().counts.missed, world.timers), (vec!["17T00:00"], 2_879, 3));
-    assert_eq!((world.not_run(Why::Missed).len(), &*world.not_run(Why::Missed)[31]), (32, "16T23:59"));
+    assert_eq!(
+        (world.not_run(NotRunReason::Missed).len(), &*world.not_run(NotRunReason::Missed)[31]),
+        (32, "16T23:59")
+    );
 }
 
 #[test]
@@ -221,7 +224,7 @@ fn a_pause_skips_occurrences_unless_the_series_catches_up() {
         world.ask(Kind::Resume(Resume { catch_up })).expect("resumed");
         world.until("15T12:00");
         assert_eq!(world.ran(), ran);
-        assert_eq!(world.not_run(Why::Missed), missed as &[&str]);
+        assert_eq!(world.not_run(NotRunReason::Missed), missed as &[&str]);
         assert_eq!(world.starts()[0], at(if catch_up { "15T11:00" } else { "15T11:30" }));
     }
 }
@@ -282,7 +285,7 @@ fn work_over_the_quota_is_rejected_and_the_series_continues() {
         .for_each(|n| set_topic(&mut world, &format!("t{n}"), default_settings()));
     world.ask(Kind::Resume(Resume::default())).expect("resumed");
     world.until("16T12:00");
-    assert_eq!(world.not_run(Why::Refused), ["15T00:00", "16T00:00"]);
+    assert_eq!(world.not_run(NotRunReason::Refused), ["15T00:00", "16T00:00"]);
 }
 
 #[test]
@@ -291,7 +294,7 @@ fn a_rejected_date_is_counted() {
     let mut world = World::with(series, "14T12:00");
     world.now = ms("2027-03-14T07:30Z");
     world.complete(world.completion());
-    assert_eq!((world.ran().len(), world.not_run(Why::ClockChange)), (0, vec!["2027-03-14T02:30".to_owned()]));
+    assert_eq!((world.ran().len(), world.not_run(NotRunReason::ClockChange)), (0, vec!["2027-03-14T02:30".to_owned()]));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
 use domain::calendar::{self, Calendars};
-use domain::series::{self, Command, Date, Exclude, Kind, Occur, Recurring, Rule, Series, Why};
-use domain::{Domains, Own, Refusal};
+use domain::series::{self, Command, Date, Exclude, Kind, NotRunReason, Occur, Recurring, Rule, Series};
+use domain::{BusinessCommand, Domains, Refusal};
 use node::time::zones::Zones;
 use prost::Message;
 use proto::series::v1;
@@ -45,7 +45,7 @@ pub fn report(trigger: &TriggerView) -> Option<Report> {
 
 fn body(kind: Kind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    node::partition::commands::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
+    node::partition::commands::encode(domain::Kind::Own(BusinessCommand::of::<Recurring>(&command)))
 }
 
 impl World {
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Returns the dates that did not run for this reason.
-    pub fn not_run(&self, why: Why) -> Vec<String> {
+    pub fn not_run(&self, why: NotRunReason) -> Vec<String> {
         let listed = self.series().not_run.into_iter().filter(|one| one.why() == why);
         listed.map(|one| one.date.name.replace("2027-02-", "")).collect()
     }

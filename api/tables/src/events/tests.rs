@@ -8,15 +8,15 @@ use super::*;
 const WRITERS: &[&str] = &[
     "add_event(",
     "change_state(",
-    "needs_attention(",
+    "request_review(",
     "announce(",
     "abandon(",
-    "decided_by(",
+    "record_decision(",
     " fail(",
     "mark_unknown(",
     ".trouble = ",
     "payment.error = ",
-    "let what =",
+    "let description =",
     ": &str =",
     "fn sent_event(channel: Channel) -> String {",
 ];

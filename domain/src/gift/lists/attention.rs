@@ -4,14 +4,14 @@ use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
 use crate::base::keys;
-use crate::notification::News;
-use crate::payment::REFUND_TROUBLES;
+use crate::payment::REFUND_REVIEW_REASONS;
 
+use crate::gift::State;
 use crate::gift::record::Gift;
-use crate::gift::{State, add_event, find, notify, save};
 
 /// The review reason of a gift whose holder has no working link.
-pub(crate) const LINK_LOST: &str = "its link was lost with the gift key: resend it to send a new one, or refund it";
+pub(crate) const LINK_LOST_REASON: &str =
+    "its link was lost with the gift key: resend it to send a new one, or refund it";
 
 impl Gift {
     /// Returns why the gift is delayed, has failed or needs manual review. Unlike the stored `trouble`, it is empty
@@ -20,34 +20,19 @@ impl Gift {
         let has_failed = || self.events.iter().any(|event| event.state() == State::Failed);
         let is_unsolved = match self.state() {
             State::PendingPayment | State::Sending | State::SendUnknown => true,
-            State::Failed | State::Refunded => has_failed() && !REFUND_TROUBLES.contains(&self.trouble.as_str()),
+            State::Failed | State::Refunded => has_failed() && !REFUND_REVIEW_REASONS.contains(&self.trouble.as_str()),
             _ => false,
         };
         if self.attention || is_unsolved { &self.trouble } else { "" }
     }
 }
 
-/// Marks a gift for manual review. Notifies the operators unless it is marked already.
-pub(crate) fn needs_attention(cx: &mut Context, id: &str, why: &str) -> Result<Gift, DomainError> {
-    let mut gift = find(cx, id)?;
-    if !gift.attention {
-        let key = keys::attention(cx.namespace(), id);
-        cx.put_raw(&key, &[])?;
-        gift.attention = true;
-        gift.trouble = why.to_owned();
-        notify::send(cx, &gift, News::Attention)?;
-    }
-    gift.trouble = why.to_owned();
-    add_event(cx, &mut gift, why);
-    save(cx, &mut gift)?;
-    Ok(gift)
-}
-
 /// Removes a gift from the review list, unless its holder has a lost link. Such a gift is put on the list instead,
 /// without a notification, because a restore can leave thousands of them.
-pub(crate) fn settle_attention(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(crate) fn end_review(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_lost_link() && gift.state().is_held() {
-        (gift.attention, gift.trouble) = (true, LINK_LOST.to_owned());
+        gift.attention = true;
+        gift.trouble = LINK_LOST_REASON.to_owned();
         cx.put_raw(&keys::attention(cx.namespace(), &gift.id), &[])?;
     } else if gift.attention {
         gift.attention = false;

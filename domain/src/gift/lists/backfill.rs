@@ -1,12 +1,15 @@
 //! One-time passes that bring older gifts up to date with a feature level.
+//!
+//! One command cannot rewrite all gifts. So each command handles the next few, in all namespaces, and stores where the
+//! pass has got to.
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
+use super::progress::{BACKFILL_KEY, CLEANUP_KEY, PassProgress, read_progress};
 use super::{phone_index, time_index};
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 use crate::gift::personal_data::scrub;
@@ -14,32 +17,20 @@ use crate::gift::sending::undelivered;
 use crate::gift::{Gift, save};
 
 /// The number of gifts that one command reads.
-const BACKFILL_GIFTS: usize = 200;
-/// The key of the progress of [`Backfill`].
-const INDEXED: &[u8] = &[keys::GIFT_BACKFILL];
-/// The key of the progress of [`Cleanup`].
-const CLEANED: &[u8] = &[keys::GIFT_BACKFILL, 1];
+const GIFTS_PER_COMMAND: usize = 200;
 
 /// Adds the partition's next gifts, in all namespaces, to the indexes by send time and by phone number. It answers
 /// whether the indexes are complete.
 #[derive(Clone, Copy, Debug)]
 pub struct Backfill;
 
-/// Removes from the partition's next gifts, in all namespaces, the erased people and former recipients that feature
-/// levels below 4 left, indexes the terms that are new at that level, and ends the review of gifts that had arrived. It
-/// answers whether all gifts are done.
+/// Brings the partition's next gifts up to feature level 4, and answers whether all gifts are done. For each gift, it:
+///
+/// - indexes the Kakao numbers and the recipient's id;
+/// - clears the mark "undelivered" if the link has arrived;
+/// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
 pub struct Cleanup;
-
-/// The stored progress of a pass.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Progress {
-    /// The key of the next gift. Empty: the first gift.
-    #[prost(bytes = "bytes", tag = "1")]
-    next: Bytes,
-    #[prost(bool, tag = "2")]
-    is_complete: bool,
-}
 
 impl Business for Backfill {
     const NUMBER: u32 = 11;
@@ -47,12 +38,14 @@ impl Business for Backfill {
     type Command = ();
     type Answer = bool;
 
-    fn apply(cx: &mut Context, (): ()) -> Result<Answered<bool>, DomainError> {
-        advance(cx, INDEXED, |cx, gift| {
-            cx.put(&time_index::key(cx.namespace(), &gift), &gift.send_at)?;
-            phone_index::add(cx, &gift)
-        })
+    fn apply(cx: &mut Context, (): ()) -> Result<CommandOutcome<bool>, DomainError> {
+        advance_pass(cx, BACKFILL_KEY, index_gift)
     }
+}
+
+fn index_gift(cx: &mut Context, gift: Gift) -> Result<(), DomainError> {
+    cx.put(&time_index::key(cx.namespace(), &gift), &gift.send_at)?;
+    phone_index::add(cx, &gift)
 }
 
 impl Business for Cleanup {
@@ -61,48 +54,36 @@ impl Business for Cleanup {
     type Command = ();
     type Answer = bool;
 
-    fn apply(cx: &mut Context, (): ()) -> Result<Answered<bool>, DomainError> {
-        advance(cx, CLEANED, |cx, mut gift| {
-            phone_index::add_newer_terms(cx, &gift)?;
-            // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
-            let is_settled = undelivered::settle_if_arrived(cx, &mut gift)?;
-            if scrub::catch_up(cx, &mut gift)? || is_settled { save(cx, &mut gift) } else { Ok(()) }
-        })
+    fn apply(cx: &mut Context, (): ()) -> Result<CommandOutcome<bool>, DomainError> {
+        advance_pass(cx, CLEANUP_KEY, clean_gift)
     }
+}
+
+fn clean_gift(cx: &mut Context, mut gift: Gift) -> Result<(), DomainError> {
+    phone_index::add_level_4_terms(cx, &gift)?;
+    // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
+    let has_cleared_mark = undelivered::clear_mark_if_arrived(cx, &mut gift)?;
+    if scrub::upgrade_to_level_4(cx, &mut gift)? || has_cleared_mark { save(cx, &mut gift) } else { Ok(()) }
 }
 
 /// Visits the next gifts of the pass whose progress is at `key`, each in its namespace.
-fn advance(
+fn advance_pass(
     cx: &mut Context,
     key: &[u8],
     visit: impl Fn(&mut Context, Gift) -> Result<(), DomainError>,
-) -> Result<Answered<bool>, DomainError> {
-    let before = progress(cx, key)?;
+) -> Result<CommandOutcome<bool>, DomainError> {
+    let before = read_progress(cx, key)?;
     if before.is_complete {
-        return Ok(Answered::again(true));
+        return Ok(CommandOutcome::replayed(true));
     }
     let from = Some(&before.next[..]).filter(|key| !key.is_empty());
-    let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, BACKFILL_GIFTS)?;
+    let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, GIFTS_PER_COMMAND)?;
     for (namespace, gift) in gifts {
         visit(&mut cx.in_namespace(&namespace), gift)?;
     }
-    let after = Progress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
+    let after = PassProgress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
     cx.put(key, &after)?;
-    Ok(Answered::now(after.is_complete))
-}
-
-fn progress(rows: &dyn Read, key: &[u8]) -> Result<Progress, StoreError> {
-    Ok(stored::read(rows, "gift backfill", key)?.unwrap_or_default())
-}
-
-/// Returns whether every gift of the partition is in the indexes, now and from now on.
-pub fn is_indexed(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(progress(rows, INDEXED)?.is_complete)
-}
-
-/// Returns whether [`Cleanup`] has finished in the partition.
-pub fn is_cleaned(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(progress(rows, CLEANED)?.is_complete)
+    Ok(CommandOutcome::applied(after.is_complete))
 }
 
 /// Returns whether the partition has a gift in any namespace.

@@ -3,5 +3,6 @@
 pub(crate) mod attention;
 pub(crate) mod backfill;
 pub(crate) mod phone_index;
+pub(crate) mod progress;
 pub(crate) mod read;
 pub(crate) mod time_index;

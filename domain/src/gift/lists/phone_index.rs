@@ -1,30 +1,27 @@
 //! The index of gifts by the phone numbers of their sender and their current recipient. From feature level 4 on it also
 //! has the numbers of Kakao accounts, and the recipient's id.
 //!
-//! A gift has an empty row for each of these terms, so every change of its people must go through
-//! [`change_parties`]. Until the [backfill](super::backfill) has finished in a partition, queries read all gifts.
-//! Either way they return gifts in the order of their ids, so a page token stays valid.
-
-use std::ops::ControlFlow;
+//! Each such number or id is a search *term*. A gift has an empty row for each of its terms, so every change of its
+//! people must go through [`change_parties`]. Until the [backfill](super::backfill) has finished in a partition,
+//! queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays valid.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
-use crate::base::keys;
+use crate::base::{keys, stored};
 use crate::gift::{Gift, Party, get, is_indexed, is_phone, list, normalized_phone};
 
 /// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.
 pub(crate) fn phones_of(party: &Party) -> impl Iterator<Item = String> {
-    own_phone(party).into_iter().chain(kakao_phone(&party.kakao))
+    primary_phone(party).into_iter().chain(kakao_phone(&party.kakao))
 }
 
-fn own_phone(party: &Party) -> Option<String> {
+fn primary_phone(party: &Party) -> Option<String> {
     (!party.phone.is_empty()).then(|| normalized_phone(&party.phone).into_owned())
 }
 
-/// Returns the number to which an executor sends a message for this address of the Kakao directory, if it is one.
+/// Returns a Kakao address in E.164, if it is a phone number. Executors send its messages to that number.
 pub(crate) fn kakao_phone(address: &str) -> Option<String> {
     let compact = address.trim().replace([' ', '-', '.', '(', ')'], "");
     let phone = match compact.strip_prefix('0') {
@@ -40,37 +37,37 @@ fn id_term(id: &str) -> String {
 }
 
 /// Returns the terms that feature level 4 has added.
-fn newer_terms(gift: &Gift) -> impl Iterator<Item = String> {
+fn level_4_terms(gift: &Gift) -> impl Iterator<Item = String> {
     let id = Some(&gift.recipient().id).filter(|id| !id.is_empty()).map(|id| id_term(id));
     [gift.sender(), gift.recipient()].into_iter().filter_map(|party| kakao_phone(&party.kakao)).chain(id)
 }
 
 /// Returns the keys of a gift's rows at the feature level in force.
-fn maintained(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
-    if !cx.has_level_0_3() {
+fn index_keys(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
+    if !cx.has_level_3() {
         return Vec::new();
     }
-    let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(own_phone).collect();
+    let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(primary_phone).collect();
     terms.dedup();
-    if cx.level() >= LEVEL_0_4 {
-        terms.extend(newer_terms(gift));
+    if cx.has_level_4() {
+        terms.extend(level_4_terms(gift));
     }
     terms.iter().map(|term| keys::gift_of_phone(cx.namespace(), term, &gift.id)).collect()
 }
 
 /// Adds the rows that a gift from before feature level 4 lacks.
-pub(crate) fn add_newer_terms(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    newer_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_of_phone(cx.namespace(), &term, &gift.id), &[]))
+pub(crate) fn add_level_4_terms(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
+    level_4_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_of_phone(cx.namespace(), &term, &gift.id), &[]))
 }
 
 /// Indexes a gift.
 pub(crate) fn add(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    maintained(cx, gift).iter().try_for_each(|key| cx.put_raw(key, &[]))
+    index_keys(cx, gift).iter().try_for_each(|key| cx.put_raw(key, &[]))
 }
 
 /// Removes a gift from the index.
 pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    maintained(cx, gift).iter().try_for_each(|key| cx.delete(key))
+    index_keys(cx, gift).iter().try_for_each(|key| cx.delete(key))
 }
 
 /// Changes the sender or the recipient of a gift, and writes only the rows that differ.
@@ -79,11 +76,11 @@ pub(crate) fn change_parties(
     gift: &mut Gift,
     change: impl FnOnce(&mut Gift),
 ) -> Result<(), DomainError> {
-    let before = maintained(cx, gift);
+    let old_keys = index_keys(cx, gift);
     change(gift);
-    let after = maintained(cx, gift);
-    before.iter().filter(|key| !after.contains(key)).try_for_each(|key| cx.delete(key))?;
-    after.iter().filter(|key| !before.contains(key)).try_for_each(|key| cx.put_raw(key, &[]))
+    let new_keys = index_keys(cx, gift);
+    old_keys.iter().filter(|key| !new_keys.contains(key)).try_for_each(|key| cx.delete(key))?;
+    new_keys.iter().filter(|key| !old_keys.contains(key)).try_for_each(|key| cx.put_raw(key, &[]))
 }
 
 /// Examines at most `max` gifts whose ids follow `after`, in order. Returns the id of each, with the gift if its sender
@@ -95,8 +92,9 @@ pub fn list_of_phone(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    let has_phone = |gift: &Gift| phones_of(gift.sender()).chain(phones_of(gift.recipient())).any(|own| own == phone);
-    list_of_term(rows, namespace, (phone, &has_phone), after, max)
+    let has_phone =
+        |gift: &Gift| phones_of(gift.sender()).chain(phones_of(gift.recipient())).any(|number| number == phone);
+    list_of_term(rows, namespace, phone, &has_phone, after, max)
 }
 
 /// Like [`list_of_phone`], for the gifts whose recipient has this id.
@@ -107,32 +105,34 @@ pub(crate) fn list_of_recipient(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    list_of_term(rows, namespace, (&id_term(id), &|gift| gift.recipient().id == id), after, max)
+    list_of_term(rows, namespace, &id_term(id), &|gift| gift.recipient().id == id, after, max)
 }
 
 fn list_of_term(
     rows: &dyn Read,
     namespace: &str,
-    (term, has_term): (&str, &dyn Fn(&Gift) -> bool),
+    term: &str,
+    has_term: &dyn Fn(&Gift) -> bool,
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
     if !is_indexed(rows)? {
-        let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_term));
-        return Ok(list(rows, namespace, after, max)?.into_iter().map(row).collect());
+        let examine = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_term));
+        return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     }
     let prefix = keys::gift_of_phone(namespace, term, "");
     // No text contains the byte 0xff.
-    let (from, to) = ([&prefix[..], after.as_bytes(), &[0]].concat(), [&prefix[..], &[0xff]].concat());
+    let from = [&prefix[..], after.as_bytes(), &[0]].concat();
+    let to = [&prefix[..], &[0xff]].concat();
     let mut ids = Vec::new();
     rows.scan(&from, &to, &mut |key, _| {
         ids.push(String::from_utf8_lossy(&key[prefix.len()..]).into_owned());
-        if ids.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        stored::continue_if(ids.len() < max)
     })?;
-    let row = |id: String| {
+    let examine = |id: String| {
         // Another term may have the same digest.
         let gift = get(rows, namespace, &id)?.filter(has_term);
         Ok((id, gift))
     };
-    ids.into_iter().map(row).collect()
+    ids.into_iter().map(examine).collect()
 }

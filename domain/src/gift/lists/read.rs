@@ -1,14 +1,12 @@
 //! Queries for gifts.
 
-use std::ops::ControlFlow;
-
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
 
-use crate::gift::prepared::Prepared;
-use crate::gift::{Draw, Gift, State};
+use crate::gift::prepared::PreparedGift;
+use crate::gift::{Gift, GiftSecrets, State};
 
 /// Returns the gift with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, StoreError> {
@@ -20,17 +18,18 @@ pub fn get_with_preparation(
     rows: &dyn Read,
     namespace: &str,
     id: &str,
-) -> Result<Option<(Gift, Option<Draw>)>, StoreError> {
+) -> Result<Option<(Gift, Option<GiftSecrets>)>, StoreError> {
     let Some(mut gift) = stored::read(rows, "gift", &keys::gift(namespace, id))? else { return Ok(None) };
-    let draw = complete(rows, namespace, &mut gift)?;
-    Ok(Some((gift, draw)))
+    let secrets = add_prepared_steps(rows, namespace, &mut gift)?;
+    Ok(Some((gift, secrets)))
 }
 
-/// Adds the steps that a prepared gift has taken since its row was written. If it has taken none, returns its draw.
-fn complete(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<Draw>, StoreError> {
-    let prepared = if gift.state() == State::Reserved { Prepared::get(rows, namespace, &gift.id)? } else { None };
+/// Adds the steps that a prepared gift has taken since its row was written. If it has taken none, returns the link and
+/// code that it will get.
+fn add_prepared_steps(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
+    let prepared = if gift.state() == State::Reserved { PreparedGift::get(rows, namespace, &gift.id)? } else { None };
     match prepared {
-        Some(Prepared { begun: None, draw, .. }) => return Ok(draw),
+        Some(PreparedGift { begun: None, secrets, .. }) => return Ok(secrets),
         Some(prepared) => prepared.add_to(gift),
         None => {}
     }
@@ -39,18 +38,18 @@ fn complete(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<
 
 /// Returns the gift of a link, by the hash of its token. The link may be an earlier holder's.
 pub fn by_link(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    led_to(rows, namespace, &keys::link(namespace, hash))
+    by_index_key(rows, namespace, &keys::link(namespace, hash))
 }
 
 /// Returns the gift of a code, by the hash of the code.
 pub fn by_code(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    led_to(rows, namespace, &keys::code(namespace, hash))
+    by_index_key(rows, namespace, &keys::code(namespace, hash))
 }
 
-fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
+fn by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
     match rows.get(key)? {
         // The link and code of a prepared gift do not work before its first turn.
-        Some(id) => Ok(get(rows, namespace, text(&id)?)?.filter(|gift| gift.draw.is_some())),
+        Some(id) => Ok(get(rows, namespace, decode_id(&id)?)?.filter(|gift| gift.secrets.is_some())),
         None => Ok(None),
     }
 }
@@ -59,12 +58,12 @@ fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, 
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (_, to) = keys::namespace_range(keys::GIFT, namespace);
     let mut gifts = stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)?;
-    gifts.iter_mut().try_for_each(|gift| complete(rows, namespace, gift).map(drop))?;
+    gifts.iter_mut().try_for_each(|gift| add_prepared_steps(rows, namespace, gift).map(drop))?;
     Ok(gifts)
 }
 
 /// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before` is 0, they were created
-/// before the command with that number.
+/// before the command with that generation.
 pub fn list_of_sender(
     rows: &dyn Read,
     namespace: &str,
@@ -79,21 +78,21 @@ pub fn list_of_sender(
         0 => start,
         before => keys::gift_of_sender(namespace, sender, Generation::from_number(before.saturating_sub(1))),
     };
-    listed(rows, namespace, &from, &end, max, |_, value| text(value).map(str::to_owned))
+    list_from_index(rows, namespace, &from, &end, max, |_, value| decode_id(value).map(str::to_owned))
 }
 
 /// Returns at most `max` gifts that need manual review and whose ids follow `after`, in order.
 pub fn list_attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::ATTENTION, namespace);
-    let skip = from.len();
+    let prefix_len = from.len();
     if !after.is_empty() {
         from = keys::attention(namespace, after);
         from.push(0);
     }
-    listed(rows, namespace, &from, &to, max, |key, _| text(&key[skip..]).map(str::to_owned))
+    list_from_index(rows, namespace, &from, &to, max, |key, _| decode_id(&key[prefix_len..]).map(str::to_owned))
 }
 
-fn listed(
+fn list_from_index(
     rows: &dyn Read,
     namespace: &str,
     from: &[u8],
@@ -104,7 +103,7 @@ fn listed(
     let mut ids = Vec::new();
     rows.scan(from, to, &mut |key, value| {
         ids.push(id_of(key, value));
-        if ids.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        stored::continue_if(ids.len() < max)
     })?;
     let mut gifts = Vec::with_capacity(ids.len());
     for id in ids {
@@ -113,6 +112,6 @@ fn listed(
     Ok(gifts)
 }
 
-fn text(id: &[u8]) -> Result<&str, StoreError> {
+fn decode_id(id: &[u8]) -> Result<&str, StoreError> {
     std::str::from_utf8(id).map_err(|_| StoreError("the id of a gift cannot be read".to_owned()))
 }

@@ -28,18 +28,18 @@ pub(crate) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
 
 /// Indexes a gift under its current send time.
 pub(crate) fn add(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_level_0_3() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
+    if cx.has_level_3() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
 }
 
 /// Removes a gift from the index.
 pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_level_0_3() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
+    if cx.has_level_3() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
 }
 
 /// Changes the send time of a gift, and its place in the index.
-pub(crate) fn set_send_time(cx: &mut Context, gift: &mut Gift, to: u64) -> Result<(), DomainError> {
+pub(crate) fn set_send_time(cx: &mut Context, gift: &mut Gift, send_at: u64) -> Result<(), DomainError> {
     remove(cx, gift)?;
-    gift.send_at = to;
+    gift.send_at = send_at;
     add(cx, gift)
 }
 
@@ -52,21 +52,21 @@ pub fn list_in_period(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    let is_useful = *period != (0..u64::MAX) && is_indexed(rows)?;
-    let days = if is_useful { days_with_gifts(rows, namespace, period)? } else { None };
+    let can_use_index = *period != (0..u64::MAX) && is_indexed(rows)?;
+    let days = if can_use_index { days_with_gifts(rows, namespace, period)? } else { None };
     let Some(days) = days else {
-        let row = |gift: Gift| (gift.id.clone(), period.contains(&gift.send_at).then_some(gift));
-        return Ok(list(rows, namespace, after, max)?.into_iter().map(row).collect());
+        let examine = |gift: Gift| (gift.id.clone(), period.contains(&gift.send_at).then_some(gift));
+        return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     };
-    let mut first = BTreeMap::new();
+    let mut lowest_ids = BTreeMap::new();
     for day in days {
-        merge_day(rows, namespace, day, after, max, &mut first)?;
+        merge_day(rows, namespace, day, after, max, &mut lowest_ids)?;
     }
-    let row = |(id, send_at): (String, u64)| {
+    let examine = |(id, send_at): (String, u64)| {
         let gift = if period.contains(&send_at) { get(rows, namespace, &id)? } else { None };
         Ok((id, gift))
     };
-    first.into_iter().map(row).collect()
+    lowest_ids.into_iter().map(examine).collect()
 }
 
 /// Returns the days of a period that have gifts, or `None` if there are too many to merge.
@@ -78,49 +78,50 @@ fn days_with_gifts(rows: &dyn Read, namespace: &str, period: &Range<u64>) -> Res
     let end = keys::gift_of_day(namespace, day_of(period.end - 1).saturating_add(1), "");
     let mut from = keys::gift_of_day(namespace, day_of(period.start), "");
     while days.len() <= MERGED_DAYS_MAX {
-        let mut found = None;
+        let mut next_day = None;
         if from < end {
             rows.scan(&from, &end, &mut |key, _| {
-                found = Some(fields(key).map(|(day, _)| day));
+                next_day = Some(parse_key(key).map(|(day, _)| day));
                 ControlFlow::Break(())
             })?;
         }
-        let Some(day) = found.transpose()? else { return Ok(Some(days)) };
+        let Some(day) = next_day.transpose()? else { return Ok(Some(days)) };
         days.push(day);
         from = keys::gift_of_day(namespace, day + 1, "");
     }
     Ok(None)
 }
 
-/// Adds the ids and send times of one day to `first`, which keeps the `max` lowest ids after `after`.
+/// Adds the ids and send times of one day to `lowest_ids`, which keeps the `max` lowest ids after `after`.
 fn merge_day(
     rows: &dyn Read,
     namespace: &str,
     day: u32,
     after: &str,
     max: usize,
-    first: &mut BTreeMap<String, u64>,
+    lowest_ids: &mut BTreeMap<String, u64>,
 ) -> Result<(), StoreError> {
     let from = [keys::gift_of_day(namespace, day, after), vec![0]].concat();
-    let mut add = |key: &[u8], value: &[u8]| -> Result<bool, StoreError> {
-        let (_, id) = fields(key)?;
-        if first.len() >= max && first.last_key_value().is_none_or(|(last, _)| last.as_str() < id) {
+    // Returns whether a later id of this day can still be among the lowest.
+    let mut add_row = |key: &[u8], value: &[u8]| -> Result<bool, StoreError> {
+        let (_, id) = parse_key(key)?;
+        if lowest_ids.len() >= max && lowest_ids.last_key_value().is_none_or(|(last, _)| last.as_str() < id) {
             return Ok(false);
         }
-        first.insert(id.to_owned(), stored::decode("gift index", value)?);
-        if first.len() > max {
-            first.pop_last();
+        lowest_ids.insert(id.to_owned(), stored::decode("gift index", value)?);
+        if lowest_ids.len() > max {
+            lowest_ids.pop_last();
         }
         Ok(true)
     };
-    let mut goes_on = Ok(true);
+    let mut should_continue = Ok(true);
     rows.scan(&from, &keys::gift_of_day(namespace, day + 1, ""), &mut |key, value| {
-        goes_on = add(key, value);
-        if matches!(goes_on, Ok(true)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        should_continue = add_row(key, value);
+        stored::continue_if(matches!(should_continue, Ok(true)))
     })?;
-    goes_on.map(drop)
+    should_continue.map(drop)
 }
 
-fn fields(key: &[u8]) -> Result<(u32, &str), StoreError> {
+fn parse_key(key: &[u8]) -> Result<(u32, &str), StoreError> {
     keys::gift_index_fields(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
 }

@@ -3,25 +3,25 @@
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::Request;
 use crate::payment::{self, Payment};
 
 use super::operator;
-use crate::gift::{Gift, needs_attention, reserve};
+use crate::gift::{Gift, request_review, reserve};
 
-pub(crate) struct Gifts;
+pub(crate) struct GiftPaymentOwner;
 
-impl payment::Owner for Gifts {
+impl payment::Owner for GiftPaymentOwner {
     type Record = Gift;
 
-    fn paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
-        reserve::paid(cx, payment, refundable_until)
+    fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
+        reserve::handle_paid(cx, payment, refundable_until)
     }
 
-    fn unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
-        reserve::unpaid(cx, payment, captured)
+    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
+        reserve::handle_unpaid(cx, payment, captured)
     }
 
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
@@ -36,12 +36,12 @@ impl payment::Owner for Gifts {
         reserve::withdraw(cx, id)
     }
 
-    fn refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
-        reserve::refunded(cx, payment)
+    fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
+        reserve::handle_refunded(cx, payment)
     }
 
-    fn needs_attention(&self, cx: &mut Context, id: &str, why: &str) -> Result<Gift, DomainError> {
-        needs_attention(cx, id, why)
+    fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<Gift, DomainError> {
+        request_review(cx, id, reason)
     }
 
     fn needs_review(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
@@ -52,11 +52,22 @@ impl payment::Owner for Gifts {
         operator::is_stalled(cx, &payment.id)
     }
 
-    fn decided_before(&self, cx: &Context, id: &str, request: &Request) -> Result<Option<Answered<Gift>>, DomainError> {
-        operator::decided_before(cx, id, request)
+    fn duplicate_answer(
+        &self,
+        cx: &Context,
+        id: &str,
+        request: &Request,
+    ) -> Result<Option<CommandOutcome<Gift>>, DomainError> {
+        operator::duplicate_answer(cx, id, request)
     }
 
-    fn decided_by(&self, cx: &mut Context, id: &str, request: &Request, what: &str) -> Result<Gift, DomainError> {
-        operator::decided_by(cx, id, request, what)
+    fn record_decision(
+        &self,
+        cx: &mut Context,
+        id: &str,
+        request: &Request,
+        description: &str,
+    ) -> Result<Gift, DomainError> {
+        operator::record_decision(cx, id, request, description)
     }
 }

@@ -2,14 +2,12 @@
 //! erasure marks them, and every write of a marked gift overwrites what it no longer needs ([`scrub`](super::scrub)).
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::gift::Gift;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::read::{get, list_of_sender};
-use crate::gift::store::{find, save};
+use crate::gift::{Gift, find, save};
 
 /// The most gifts that one command overwrites.
 pub const ERASE_GIFTS_MAX: usize = 100;
@@ -34,17 +32,18 @@ pub struct GiftVersion {
     pub version: u64,
 }
 
+/// Marks the listed gifts as erased. Returns false, and changes nothing, if one of them has another version.
 pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainError> {
     if command.gifts.len() > ERASE_GIFTS_MAX {
         return Err(Refusal::invalid("gifts", format!("at most {ERASE_GIFTS_MAX}")).into());
     }
-    for read in &command.gifts {
-        if get(cx, cx.namespace(), &read.id)?.is_none_or(|gift| gift.version != read.version) {
+    for expected in &command.gifts {
+        if get(cx, cx.namespace(), &expected.id)?.is_none_or(|gift| gift.version != expected.version) {
             return Ok(false);
         }
     }
-    for read in &command.gifts {
-        let mut gift = find(cx, &read.id)?;
+    for expected in &command.gifts {
+        let mut gift = find(cx, &expected.id)?;
         if command.recipient {
             gift.recipient_erased = true;
         } else {
@@ -53,28 +52,28 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
         save(cx, &mut gift)?;
     }
     // Even without a gift, the files may contain the person: as a former recipient, or in a rejected command.
-    cx.erased()?;
+    cx.request_scrub()?;
     Ok(true)
 }
 
-/// Marks an erased user's gifts that were made before the command with this number (0: the newest). Returns the number
-/// at which to continue, or 0 if none are left.
+/// Marks an erased user's gifts that were made before the command with this generation (0: the newest). Returns the
+/// number at which to continue, or 0 if none are left.
 pub(crate) fn erase_of_sender(cx: &mut Context, sender: &str, before: u64) -> Result<u64, DomainError> {
     let gifts = list_of_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
-    let next = gifts.last().map_or(0, |last| last.made);
-    for listed in gifts.iter().filter(|gift| !gift.erased) {
-        let mut gift = find(cx, &listed.id)?;
+    let continue_before = gifts.last().map_or(0, |last| last.created_generation);
+    for listed_gift in gifts.iter().filter(|gift| !gift.sender_erased) {
+        let mut gift = find(cx, &listed_gift.id)?;
         mark_sender(cx, &mut gift)?;
         save(cx, &mut gift)?;
-        cx.erased()?;
+        cx.request_scrub()?;
     }
-    Ok(next)
+    Ok(continue_before)
 }
 
 fn mark_sender(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    gift.erased = true;
+    gift.sender_erased = true;
     // From feature level 4 on, every write does this.
-    if gift.state().is_held() && cx.level() < LEVEL_0_4 {
+    if gift.state().is_held() && !cx.has_level_4() {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

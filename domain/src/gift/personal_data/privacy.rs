@@ -7,7 +7,7 @@ use scheduler::upgrade::LEVEL_0_3;
 
 use super::erase::{self, Erase};
 use super::retention::{self, Delete};
-use crate::base::business::{Answered, Business};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 
 /// The business of [`PrivacyCommand`]. It answers whether the command is complete.
@@ -41,14 +41,14 @@ impl Business for Privacy {
     type Command = PrivacyCommand;
     type Answer = bool;
 
-    fn apply(cx: &mut Context, command: PrivacyCommand) -> Result<Answered<bool>, DomainError> {
+    fn apply(cx: &mut Context, command: PrivacyCommand) -> Result<CommandOutcome<bool>, DomainError> {
         let is_complete = match command.kind {
             Some(PrivacyKind::SetRetention(keep_days)) => retention::set(cx, keep_days).map(|()| true),
             Some(PrivacyKind::Delete(command)) => retention::delete(cx, &command),
             Some(PrivacyKind::Erase(command)) => erase::erase(cx, &command),
             None => Err(DomainError::Halt("a privacy command that this build does not know".to_owned())),
         };
-        is_complete.map(Answered::now)
+        is_complete.map(CommandOutcome::applied)
     }
 
     fn triggers(command: &PrivacyCommand) -> usize {

@@ -1,4 +1,7 @@
 //! Deletes gifts that ended longer ago than their namespace's retention.
+//!
+//! A deletion must also remove the index row of every link. A transferred gift no longer stores its first link, so the
+//! leader finds that one by scanning the index ([`first_links`]).
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -8,13 +11,12 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{idempotency, keys, stored};
 use crate::gift::lists::{phone_index, time_index};
-use crate::gift::{Gift, get, watched};
+use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
@@ -22,7 +24,7 @@ pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
 /// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, beside its requests.
 pub const DELETE_GIFTS_MAX: usize = 20;
 /// The most request rows that one command deletes.
-const REQUESTS_MAX: usize = 100;
+const REQUEST_ROWS_MAX: usize = 100;
 const DAY_MS: u64 = 86_400_000;
 
 /// Deletes those of the listed gifts that are past the retention and settled.
@@ -78,28 +80,30 @@ pub fn first_links(
 ) -> Result<FirstLinks, StoreError> {
     let (start, end) = keys::namespace_range(keys::LINK, namespace);
     let from = [&start[..], after, &[0]].concat();
-    let (mut links, mut count, mut last) = (Vec::new(), 0, None);
+    let mut links = Vec::new();
+    let mut rows_read = 0;
+    let mut last_hash = None;
     rows.scan(&from, &end, &mut |key, value| {
         let hash = || Bytes::copy_from_slice(&key[start.len()..]);
         if let Some(id) = std::str::from_utf8(value).ok().and_then(|id| transferred.get(id)) {
             links.push(OldGift { id: id.clone(), first_link: hash() });
         }
-        count += 1;
-        if count < max {
+        rows_read += 1;
+        if rows_read < max {
             return ControlFlow::Continue(());
         }
-        last = Some(hash());
+        last_hash = Some(hash());
         ControlFlow::Break(())
     })?;
-    let mut first = Vec::new();
+    let mut first_holder_links = Vec::new();
     for link in links {
         let gift = get(rows, namespace, &link.id)?.filter(|gift| !gift.is_former_link(&link.first_link));
-        let current = gift.and_then(|gift| gift.draw?.link);
+        let current = gift.and_then(|gift| gift.secrets?.link);
         if current.is_some_and(|current| current.hash != link.first_link) {
-            first.push(link);
+            first_holder_links.push(link);
         }
     }
-    Ok((first, last))
+    Ok((first_holder_links, last_hash))
 }
 
 pub(crate) fn set(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
@@ -119,54 +123,56 @@ fn check_days(keep_days: u32) -> Result<(), Refusal> {
     Err(Refusal::invalid("keep_days", expected))
 }
 
-/// Returns false if a gift has more request rows than one command may delete.
+/// Deletes the listed gifts that are past the retention. Returns false if it stopped at the limit of request rows, so
+/// that the command must be repeated.
 pub(crate) fn delete(cx: &mut Context, command: &Delete) -> Result<bool, DomainError> {
     check_days(command.keep_days)?;
     if command.gifts.len() > DELETE_GIFTS_MAX {
         return Err(Refusal::invalid("gifts", format!("at most {DELETE_GIFTS_MAX}")).into());
     }
-    let mut requests_left = REQUESTS_MAX;
-    for old in &command.gifts {
-        let Some(gift) = get(cx, cx.namespace(), &old.id)? else { continue };
+    let mut requests_left = REQUEST_ROWS_MAX;
+    for candidate in &command.gifts {
+        let Some(gift) = get(cx, cx.namespace(), &candidate.id)? else { continue };
         if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::is_settled(cx, &gift.id)? {
             continue;
         }
-        requests_left -= idempotency::forget(cx, &gift.id, requests_left)?;
+        requests_left -= idempotency::delete_rows(cx, &gift.id, requests_left)?;
         if requests_left == 0 {
             return Ok(false);
         }
-        delete_rows(cx, &gift, &old.first_link)?;
+        delete_rows(cx, &gift, &candidate.first_link)?;
     }
     Ok(true)
 }
 
 fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    let mut secrets = vec![keys::link(namespace, first_link)];
-    if let Some((link, code)) = gift.draw.as_ref().and_then(crate::gift::Draw::whole) {
-        secrets.extend([keys::link(namespace, &link.hash), keys::code(namespace, &code.hash)]);
+    let mut secret_keys = vec![keys::link(namespace, first_link)];
+    if let Some((link, code)) = gift.secrets.as_ref().and_then(crate::gift::GiftSecrets::link_and_code) {
+        secret_keys.extend([keys::link(namespace, &link.hash), keys::code(namespace, &code.hash)]);
     }
     if let Some(restored) = &gift.restored {
-        secrets.extend([keys::link(namespace, &restored.former_link), keys::code(namespace, &restored.former_code)]);
+        secret_keys
+            .extend([keys::link(namespace, &restored.former_link), keys::code(namespace, &restored.former_code)]);
     }
-    for key in secrets {
+    for key in secret_keys {
         // A gift that could not be sent has released its code, and another gift may have it now.
-        if cx.raw(&key)?.is_some_and(|owner| owner == gift.id.as_bytes()) {
+        if cx.get_raw(&key)?.is_some_and(|owner| owner == gift.id.as_bytes()) {
             cx.delete(&key)?;
         }
     }
     notification::delete_all(cx, &gift.id)?;
-    if cx.level() >= LEVEL_0_4 {
+    if cx.has_level_4() {
         // Its error may quote the recipient's address, and no later erasure could find it.
         cx.drop_dead_letter(&gift.send_trigger)?;
         cx.abort_trigger(&gift.send_trigger)?;
     }
     payment::archive(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::gift_unknown(namespace, &gift.id))?;
-    cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.made)))?;
+    cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.created_generation)))?;
     time_index::remove(cx, gift)?;
     phone_index::remove(cx, gift)?;
     cx.delete(&keys::gift(namespace, &gift.id))?;
-    cx.changed(&watched(&gift.id));
-    cx.erased()
+    cx.notify_watchers(&watch_id(&gift.id));
+    cx.request_scrub()
 }

@@ -2,13 +2,12 @@
 //! recipient as soon as another replaces them. So a search needs to look only at a gift's current people.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::phone_index::phones_of;
-use crate::gift::{Attempt, Gift, Party, Sending, State, get};
-use crate::notification::{self, Current, News, Notification};
+use crate::gift::{Gift, Party, SendAttempt, SendProgress, State, get};
+use crate::notification::{self, CurrentPersonalData, Notification, NotificationKind};
 use crate::payment;
 
 /// The stored name of an erased sender, if the recipient reads English. Executors recognize both names too.
@@ -16,18 +15,18 @@ pub const ERASED_NAME_EN: &str = "A former user";
 /// The stored name of any other erased sender.
 pub const ERASED_NAME_KO: &str = "탈퇴한 회원";
 /// The text between an operator's name and their note, in the event of a manual refund.
-const BEFORE_NOTE: &str = " gave the money back: ";
+const REFUND_NOTE_PREFIX: &str = " gave the money back: ";
 
 impl Gift {
     /// Returns whether the sender is erased and no longer needed. Before the gift is sent, its message needs them.
     /// While a refund is open, an operator may have to reach them.
-    fn is_done_with_sender(&self) -> bool {
-        self.erased && (self.state().is_held() || self.has_ended())
+    fn can_overwrite_sender(&self) -> bool {
+        self.sender_erased && (self.state().is_held() || self.has_ended())
     }
 
     /// Returns whether the recipient is to be overwritten. The erasure of a sender covers the whole gift once it ends.
-    fn is_done_with_recipient(&self) -> bool {
-        self.recipient_erased && self.is_unusable() || self.erased && self.has_ended()
+    fn can_overwrite_recipient(&self) -> bool {
+        self.recipient_erased && self.is_unusable() || self.sender_erased && self.has_ended()
     }
 
     fn is_unusable(&self) -> bool {
@@ -36,24 +35,24 @@ impl Gift {
 
     /// Overwrites the erased people whom the gift no longer needs.
     fn scrub(&mut self) {
-        if self.is_done_with_sender() {
+        if self.can_overwrite_sender() {
             self.erase_sender();
         }
-        if self.is_done_with_recipient() {
+        if self.can_overwrite_recipient() {
             self.erase_recipient();
         }
         if self.former_recipient_erased && self.is_unusable() {
             self.message.clear();
         }
-        if self.erased && self.has_ended() {
+        if self.sender_erased && self.has_ended() {
             // This may be the error of the payment.
             if !self.attention {
                 self.trouble.clear();
             }
             // The note of a manual refund may name the sender's bank account.
             for event in &mut self.events {
-                if let Some(at) = event.what.find(BEFORE_NOTE) {
-                    event.what.truncate(at + BEFORE_NOTE.len() - ": ".len());
+                if let Some(at) = event.what.find(REFUND_NOTE_PREFIX) {
+                    event.what.truncate(at + REFUND_NOTE_PREFIX.len() - ": ".len());
                 }
             }
         }
@@ -82,20 +81,21 @@ impl Gift {
             // Overwritten by the methods above, and by `write`.
             sender: _, recipient: _, message: _, events: _, fingerprint: _,
             // No personal data.
-            id: _, product: _, send_at: _, local: _, state: _, draw: _, expires_at: _, remind_at: _, transferred: _,
-            requests: _, version: _, made: _, created: _, send_trigger: _, clock_trigger: _, holder: _, shop: _,
-            reminded: _, taken_back: _, unpaid: _, untold: _, erased: _, restored_at: _, recipient_erased: _,
-            former_recipient_erased: _, resent_at: _, arrived: _, restored: _, redemption: _,
+            id: _, product: _, send_at: _, local: _, state: _, secrets: _, expires_at: _, remind_at: _, transferred: _,
+            requests: _, version: _, created_generation: _, created: _, send_trigger: _, lifetime_timer: _, holder: _,
+            shop: _, next_reminder: _, is_cancel_requested: _, unpaid: _, is_link_undelivered: _, sender_erased: _,
+            restored_at: _, recipient_erased: _, former_recipient_erased: _, resent_at: _, arrived: _, restored: _,
+            redemption: _,
         } = self;
         #[rustfmt::skip]
-        let Some(Sending {
+        let Some(SendProgress {
             rejected,
             // Their errors are never a provider's text.
             begun: _, sent: _,
             // No personal data.
             round: _, failures: _, waiting_since: _, turns: _, nonce: _, was_resumed: _, first_nonce: _,
         }) = sending else { return };
-        for Attempt { error, channel: _, at: _, provider_id: _, account: _ } in rejected {
+        for SendAttempt { error, channel: _, at: _, provider_id: _, is_account_error: _ } in rejected {
             error.clear();
         }
         // A reason for manual review is still needed.
@@ -106,9 +106,9 @@ impl Gift {
 }
 
 /// Overwrites the erased people whom a gift no longer needs, in `gift` and in its other rows. The caller writes it.
-pub(crate) fn erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if cx.level() < LEVEL_0_4 {
-        return erased_people_before_level_4(cx, gift);
+pub(crate) fn remove_erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    if !cx.has_level_4() {
+        return remove_erased_people_before_level_4(cx, gift);
     }
     let before = gift.clone();
     phone_index::change_parties(cx, gift, Gift::scrub)?;
@@ -116,17 +116,17 @@ pub(crate) fn erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), Dom
     if has_changed {
         gift.version = cx.generation().number();
     }
-    if other_rows(cx, gift)? || has_changed { cx.erased() } else { Ok(()) }
+    if redact_related_rows(cx, gift)? || has_changed { cx.request_scrub() } else { Ok(()) }
 }
 
-fn erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if !gift.has_ended() {
         return Ok(());
     }
-    if gift.erased {
+    if gift.sender_erased {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
-    if cx.has_level_0_3() {
+    if cx.has_level_3() {
         phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().erased());
@@ -135,21 +135,23 @@ fn erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Result<(),
 }
 
 /// Gives a gift another recipient. From feature level 4 on, nothing of the former one stays.
-pub(crate) fn replace_recipient(cx: &mut Context, gift: &mut Gift, to: Party) -> Result<(), DomainError> {
-    let (is_replaced, is_same) = (*gift.recipient() != to, may_be_same_person(gift.recipient(), &to));
-    phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(to))?;
-    if !is_replaced || cx.level() < LEVEL_0_4 {
+pub(crate) fn replace_recipient(cx: &mut Context, gift: &mut Gift, new_recipient: Party) -> Result<(), DomainError> {
+    let is_replaced = *gift.recipient() != new_recipient;
+    let may_be_same = may_be_same_person(gift.recipient(), &new_recipient);
+    phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(new_recipient))?;
+    if !is_replaced || !cx.has_level_4() {
         return Ok(());
     }
     gift.clear_send_errors();
-    other_rows(cx, gift)?;
+    redact_related_rows(cx, gift)?;
     if !gift.recipient_erased {
         return Ok(());
     }
-    if !is_same {
-        (gift.recipient_erased, gift.former_recipient_erased) = (false, true);
+    if !may_be_same {
+        gift.recipient_erased = false;
+        gift.former_recipient_erased = true;
     }
-    cx.erased()
+    cx.request_scrub()
 }
 
 /// Returns whether an erasure that found `old` may be meant for `new` too.
@@ -162,59 +164,64 @@ fn may_be_same_person(old: &Party, new: &Party) -> bool {
 }
 
 /// Applies the rules of feature level 4 to a gift that was written before. Returns whether the caller must save it.
-pub(crate) fn catch_up(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+pub(crate) fn upgrade_to_level_4(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let before = gift.clone();
     if gift.holder > 1 {
         gift.clear_send_errors();
     }
     phone_index::change_parties(cx, gift, Gift::scrub)?;
     let has_changed = *gift != before;
-    if other_rows(cx, gift)? || has_changed {
-        cx.erased()?;
+    if redact_related_rows(cx, gift)? || has_changed {
+        cx.request_scrub()?;
     }
     Ok(has_changed)
 }
 
-/// Keeps a new dead letter of a gift from preserving a person whom the gift no longer has.
+/// Redacts a new dead letter of a gift, whose payload or error may name a person who was erased or replaced.
 pub(crate) fn after_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.level() >= LEVEL_0_4
+    if cx.has_level_4()
         && let Some(gift) = get(cx, cx.namespace(), id)?
-        && other_rows(cx, &gift)?
+        && redact_related_rows(cx, &gift)?
         && gift.has_erasure()
     {
-        cx.erased()?;
+        cx.request_scrub()?;
     }
     Ok(())
 }
 
 /// Removes the notifications of a gift that is about to be withdrawn. No later erasure can find it.
 pub(crate) fn before_withdrawal(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.level() >= LEVEL_0_4 {
+    if cx.has_level_4() {
         notification::delete_all(cx, id)?;
     }
-    cx.erased()
+    cx.request_scrub()
 }
 
 /// Removes what the gift no longer has from its notifications, its send trigger and its payment. Returns whether
 /// anything changed.
-fn other_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
-    let is_owed = |one: &Notification| match one.news() {
+fn redact_related_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
+    let must_still_be_sent = |notification: &Notification| match notification.news() {
         // Only the sender can deliver this gift.
-        News::PassOn => gift.state() == State::Sent && one.holder == gift.holder,
-        News::Withdrawn => one.holder != gift.holder && !gift.recipient_erased,
+        NotificationKind::PassOn => gift.state() == State::Sent && notification.holder == gift.holder,
+        NotificationKind::Withdrawn => notification.holder != gift.holder && !gift.recipient_erased,
         _ => false,
     };
-    let current =
-        Current { gift: &gift.id, sender: gift.sender(), recipient: gift.recipient(), trouble: &gift.trouble };
-    let mut has_changed = notification::redact(cx, &current, is_owed)?;
-    if (gift.holder > 1 || gift.is_done_with_recipient())
+    let current = CurrentPersonalData {
+        gift: &gift.id,
+        sender: gift.sender(),
+        recipient: gift.recipient(),
+        trouble: &gift.trouble,
+    };
+    let mut has_changed = notification::redact(cx, &current, must_still_be_sent)?;
+    if (gift.holder > 1 || gift.can_overwrite_recipient())
         && let Some(payload) = cx.payload(&gift.send_trigger)?
     {
         has_changed |= cx.redact(&gift.send_trigger, payload)?;
     }
-    if gift.erased
+    if gift.sender_erased
         && gift.has_ended()
-        && let Some(mut payment) = payment::get(cx, cx.namespace(), &gift.id)?.filter(|found| !found.error.is_empty())
+        && let Some(mut payment) =
+            payment::get(cx, cx.namespace(), &gift.id)?.filter(|payment| !payment.error.is_empty())
     {
         payment.error.clear();
         payment::save(cx, &payment)?;

@@ -1,15 +1,24 @@
 //! Prepared gifts: a cheaper way to send the gifts of a burst (docs/adr/0042). Needs feature level 3.
 //!
-//! Before it is due, a gift gets its link, its code and a small row, [`Prepared`]. Its first turn and the report that
-//! it was sent then change only that row and the ledger. Afterwards the gift is *settled*: its own row is rewritten,
-//! and its reminder, delivery check, notification and event are scheduled.
+//! Before it is due, a gift gets its link, its code and a small row, [`PreparedGift`]. Its first turn and the report
+//! that it was sent then change only that row and the ledger. Afterwards the gift is *settled*: its own row is
+//! rewritten, and its reminder, delivery check, notification and event are scheduled.
 //!
 //! # Invariants
 //!
-//! - While a gift has a [`Prepared`] row, its own row is RESERVED and does not change. Queries combine the two.
+//! - While a gift has a [`PreparedGift`] row, its own row is RESERVED and does not change. Queries combine the two.
 //! - Every other command that may change the gift settles it first (`store::load`), and then follows the usual rules.
 //! - A turn is in the log before it is granted, as for any other gift.
+//!
+//! ```text
+//! step          the gift's row   the prepared row          queries show
+//! prepare       RESERVED         link and code             RESERVED
+//! begin         RESERVED         + start of the turn       SENDING
+//! record_sent   RESERVED         + provider's message id   SENT
+//! settle        SENT             deleted                   SENT
+//! ```
 
+mod command;
 mod record;
 mod search;
 mod steps;
@@ -17,17 +26,17 @@ mod steps;
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 
-pub use record::Prepared;
-pub use search::{Unsettled, busy_minutes, due_gifts, first, unsettled};
+pub use command::{Begin, Command, Prepare};
+pub use record::PreparedGift;
+pub use search::{UnsettledGift, busy_minutes, due_gifts, list_prepared, unsettled};
 pub(crate) use steps::record_sent;
 pub(super) use steps::settle;
 
-use super::{Draw, Secret, Turn};
-use crate::base::business::{Answered, Business};
+use super::{GiftSecrets, Secret, Turn};
+use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
-use crate::notification::Channel;
 
 /// The most gifts in one list of a [`Command`].
 pub const GIFTS_MAX: usize = 100;
@@ -38,61 +47,17 @@ pub(crate) const SETTLE_TRIGGERS: usize = 4;
 #[derive(Clone, Copy, Debug)]
 pub struct Preparation;
 
-/// Takes a step for each listed gift. A gift that is not ready for its step is left as it is.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Command {
-    #[prost(message, repeated, tag = "1")]
-    pub prepare: Vec<Prepare>,
-    #[prost(message, repeated, tag = "2")]
-    pub begin: Vec<Begin>,
-    /// The ids of sent gifts to settle.
-    #[prost(string, repeated, tag = "3")]
-    pub settle: Vec<String>,
-}
-
-/// Prepares a RESERVED gift that is not due yet.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Prepare {
-    #[prost(string, tag = "1")]
-    pub gift: String,
-    #[prost(message, optional, tag = "2")]
-    pub draw: Option<Draw>,
-}
-
-/// Requests the first turn of a prepared gift. If it is not granted, the caller uses [`BeginSend`](super::BeginSend).
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Begin {
-    #[prost(string, tag = "1")]
-    pub gift: String,
-    /// The version from which the caller builds the message.
-    #[prost(uint64, tag = "2")]
-    pub version: u64,
-    #[prost(uint64, tag = "3")]
-    pub expires_at: u64,
-    #[prost(uint64, repeated, tag = "4")]
-    pub remind_at: Vec<u64>,
-    /// The first channels of the gift, if the executor has no provider for them. Ignored below feature level 4.
-    #[prost(enumeration = "Channel", repeated, tag = "5")]
-    pub passed_over: Vec<i32>,
-    /// The channel that follows `passed_over`, if that is not empty.
-    #[prost(enumeration = "Channel", tag = "6")]
-    pub channel: i32,
-    /// As in [`BeginSend`](super::BeginSend).
-    #[prost(fixed64, tag = "7")]
-    pub nonce: u64,
-}
-
 /// The answer to a [`Command`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Answer {
     /// The turns that have begun, in the order of [`Command::begin`].
     #[prost(message, repeated, tag = "1")]
-    pub granted: Vec<Granted>,
+    pub granted: Vec<GrantedTurn>,
 }
 
 /// The first turn of a prepared gift.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Granted {
+pub struct GrantedTurn {
     /// The index in [`Command::begin`].
     #[prost(uint32, tag = "1")]
     pub place: u32,
@@ -104,7 +69,7 @@ pub struct Granted {
     pub link: Option<Secret>,
 }
 
-impl Granted {
+impl GrantedTurn {
     /// Returns the turn, as [`BeginSend`](super::BeginSend) would have. It belongs to round 1.
     pub fn turn(&self) -> Turn {
         Turn { channel: self.channel, begun_at: self.begun_at, number: 1, ..Turn::default() }
@@ -117,7 +82,7 @@ impl Business for Preparation {
     type Command = Command;
     type Answer = Answer;
 
-    fn apply(cx: &mut Context, command: Command) -> Result<Answered<Answer>, DomainError> {
+    fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         if command.prepare.len().max(command.begin.len()).max(command.settle.len()) > GIFTS_MAX {
             return Err(Refusal::invalid("gifts", format!("at most {GIFTS_MAX}")).into());
         }
@@ -125,40 +90,40 @@ impl Business for Preparation {
             steps::prepare(cx, prepare)?;
         }
         let mut granted = Vec::with_capacity(command.begin.len());
-        for (place, begin) in (0..).zip(command.begin) {
-            granted.extend(steps::begin(cx, begin)?.map(|row| Granted {
-                place,
+        for (index, begin) in (0..).zip(command.begin) {
+            granted.extend(steps::begin(cx, begin)?.map(|row| GrantedTurn {
+                place: index,
                 channel: row.channel,
                 begun_at: cx.now().as_millis(),
-                link: row.draw.and_then(|draw| draw.link),
+                link: row.secrets.and_then(|secrets| secrets.link),
             }));
         }
         for id in &command.settle {
             steps::settle_if_sent(cx, id)?;
         }
-        Ok(Answered::now(Answer { granted }))
+        Ok(CommandOutcome::applied(Answer { granted }))
     }
 
     fn triggers(command: &Command) -> usize {
         command.settle.len() * SETTLE_TRIGGERS
     }
 
-    fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        for Prepare { gift, draw } in &command.prepare {
-            call(keys::gift(namespace, gift));
-            call(keys::prepared(namespace, gift));
-            if let Some((link, code)) = draw.as_ref().and_then(Draw::whole) {
-                call(keys::link(namespace, &link.hash));
-                call(keys::code(namespace, &code.hash));
+    fn reads(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        for Prepare { gift, secrets } in &command.prepare {
+            prefetch_key(keys::gift(namespace, gift));
+            prefetch_key(keys::prepared(namespace, gift));
+            if let Some((link, code)) = secrets.as_ref().and_then(GiftSecrets::link_and_code) {
+                prefetch_key(keys::link(namespace, &link.hash));
+                prefetch_key(keys::code(namespace, &code.hash));
             }
         }
         for begin in &command.begin {
-            call(keys::prepared(namespace, &begin.gift));
+            prefetch_key(keys::prepared(namespace, &begin.gift));
         }
         for gift in &command.settle {
-            call(keys::gift(namespace, gift));
-            call(keys::prepared(namespace, gift));
-            call(keys::notifications(namespace, gift));
+            prefetch_key(keys::gift(namespace, gift));
+            prefetch_key(keys::prepared(namespace, gift));
+            prefetch_key(keys::notifications(namespace, gift));
         }
     }
 }

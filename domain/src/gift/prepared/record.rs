@@ -3,14 +3,14 @@
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
-use crate::gift::sending::channels::passed_over;
-use crate::gift::sending::send::{BEGUN_EVENT, sent_event};
-use crate::gift::{Attempt, Draw, Event, Gift, Sending, State};
+use crate::gift::record::{BEGUN_EVENT, sent_event};
+use crate::gift::sending::channels::passed_over_attempt;
+use crate::gift::{Event, Gift, GiftSecrets, SendAttempt, SendProgress, State};
 use crate::notification::Channel;
 
 /// The data for sending a gift, and the progress of sending. It holds no personal data.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Prepared {
+pub struct PreparedGift {
     /// The gift's version, including the steps that only this row has.
     #[prost(uint64, tag = "1")]
     pub version: u64,
@@ -22,10 +22,10 @@ pub struct Prepared {
     #[prost(enumeration = "Channel", tag = "4")]
     pub channel: i32,
     #[prost(message, optional, tag = "5")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
     /// The start of the first turn.
     #[prost(message, optional, tag = "6")]
-    pub begun: Option<Logged>,
+    pub begun: Option<StepEntry>,
     /// The expiry and the reminders are set with the turn.
     #[prost(uint64, tag = "7")]
     pub expires_at: u64,
@@ -33,7 +33,7 @@ pub struct Prepared {
     pub remind_at: Vec<u64>,
     /// The report that a provider accepted the message.
     #[prost(message, optional, tag = "9")]
-    pub sent: Option<Logged>,
+    pub sent: Option<StepEntry>,
     #[prost(string, tag = "10")]
     pub provider_id: String,
     /// The channels that the first turn passed over. Empty below feature level 4.
@@ -46,16 +46,16 @@ pub struct Prepared {
 
 /// The log entry of a step.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub struct Logged {
+pub struct StepEntry {
     #[prost(uint64, tag = "1")]
     pub at: u64,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
 }
 
-impl Prepared {
+impl PreparedGift {
     /// Returns the row of a gift, if it is prepared and not settled.
-    pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Prepared>, StoreError> {
+    pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<PreparedGift>, StoreError> {
         stored::read(rows, "prepared gift", &keys::prepared(namespace, id))
     }
 
@@ -67,19 +67,29 @@ impl Prepared {
     /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
     pub(in crate::gift) fn add_to(self, gift: &mut Gift) {
         let Some(begun) = self.begun else { return };
-        let rejected = self.passed_over().map(|channel| passed_over(channel, begun.at)).collect();
-        let mut step = |Logged { at, log_index }: Logged, state: State, what: String| {
+        let rejected = self.passed_over().map(|channel| passed_over_attempt(channel, begun.at)).collect();
+        let mut add_step = |StepEntry { at, log_index }: StepEntry, state: State, description: String| {
             gift.state = state.into();
-            gift.push_event(Event { at, state: state.into(), what, log_index });
-            Attempt { channel: self.channel, at, ..Attempt::default() }
+            gift.push_event(Event { at, state: state.into(), what: description, log_index });
+            SendAttempt { channel: self.channel, at, ..SendAttempt::default() }
         };
-        let begun = step(begun, State::Sending, BEGUN_EVENT.to_owned());
-        let sent = self.sent.map(|sent| step(sent, State::Sent, sent_event(self.channel())));
-        let sent = sent.map(|sent| Attempt { provider_id: self.provider_id, ..sent });
+        let begun = add_step(begun, State::Sending, BEGUN_EVENT.to_owned());
+        let sent = self.sent.map(|sent| add_step(sent, State::Sent, sent_event(self.channel())));
+        let sent = sent.map(|sent| SendAttempt { provider_id: self.provider_id, ..sent });
         let begun = sent.is_none().then_some(begun);
-        gift.sending =
-            Some(Sending { round: 1, turns: 1, begun, rejected, sent, nonce: self.nonce, ..Sending::default() });
-        (gift.version, gift.draw, gift.holder) = (self.version, self.draw, 1);
-        (gift.expires_at, gift.remind_at) = (self.expires_at, self.remind_at);
+        gift.sending = Some(SendProgress {
+            round: 1,
+            turns: 1,
+            begun,
+            rejected,
+            sent,
+            nonce: self.nonce,
+            ..SendProgress::default()
+        });
+        gift.version = self.version;
+        gift.secrets = self.secrets;
+        gift.holder = 1;
+        gift.expires_at = self.expires_at;
+        gift.remind_at = self.remind_at;
     }
 }

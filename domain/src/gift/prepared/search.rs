@@ -1,13 +1,11 @@
 //! Searches for gifts to prepare, for prepared gifts, and for those to settle.
 
-use std::ops::ControlFlow;
-
 use scheduler::lane::{LaneId, Position};
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::Prepared;
+use super::PreparedGift;
 use crate::base::{keys, stored, triggers};
 use crate::gift::{EDIT_BEFORE, Gift, State};
 
@@ -15,7 +13,7 @@ const MINUTE: Delay = Delay::from_secs(60);
 
 /// A sent gift that waits to be settled.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Unsettled {
+pub struct UnsettledGift {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -29,13 +27,18 @@ impl Gift {
     }
 }
 
-/// Returns the coming minutes in which at least `least` triggers of a lane are due, and whose gifts can no longer be
-/// edited.
-pub fn busy_minutes(rows: &dyn Read, lane: LaneId, now: Timestamp, least: u64) -> Result<Vec<Timestamp>, StoreError> {
+/// Returns the coming minutes in which at least `triggers_min` triggers of a lane are due, and whose gifts can no
+/// longer be edited.
+pub fn busy_minutes(
+    rows: &dyn Read,
+    lane: LaneId,
+    now: Timestamp,
+    triggers_min: u64,
+) -> Result<Vec<Timestamp>, StoreError> {
     let mut busy = Vec::new();
     let mut minute = scheduler::keys::minute_of(now).after(MINUTE);
     while minute.after(MINUTE) <= now.after(EDIT_BEFORE) {
-        if read::minute_count(rows, minute, lane)? >= least {
+        if read::minute_count(rows, minute, lane)? >= triggers_min {
             busy.push(minute);
         }
         minute = minute.after(MINUTE);
@@ -53,36 +56,36 @@ pub fn due_gifts(
     max: usize,
 ) -> Result<(Vec<Gift>, Option<Position>), StoreError> {
     let end = scheduler::keys::minute_of(from.due).after(MINUTE);
-    let found = read::ids_before(rows, lane, from, end, max)?;
-    let mut gifts = Vec::with_capacity(found.len());
-    for named in found.iter().filter_map(|(_, id)| triggers::parse(id)) {
-        if !Prepared::exists(rows, namespace, &named.subject)? {
-            let gift = stored::read::<Gift>(rows, "gift", &keys::gift(namespace, &named.subject))?;
+    let send_triggers = read::ids_before(rows, lane, from, end, max)?;
+    let mut gifts = Vec::with_capacity(send_triggers.len());
+    for parsed_id in send_triggers.iter().filter_map(|(_, id)| triggers::parse(id)) {
+        if !PreparedGift::exists(rows, namespace, &parsed_id.subject)? {
+            let gift = stored::read::<Gift>(rows, "gift", &keys::gift(namespace, &parsed_id.subject))?;
             gifts.extend(gift.filter(|gift| gift.can_be_prepared(now)));
         }
     }
-    Ok((gifts, found.last().map(|(position, _)| *position)))
+    Ok((gifts, send_triggers.last().map(|(position, _)| *position)))
 }
 
 /// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each has a number, which
 /// is at least `from`.
-pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, Unsettled)>, StoreError> {
-    let mut found = Vec::new();
+pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, UnsettledGift)>, StoreError> {
+    let mut gifts = Vec::new();
     rows.scan(&keys::unsettled(from), &[keys::UNSETTLED + 1], &mut |key, value| {
         let number = key.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
-        found.push(stored::decode("unsettled gift", value).map(|gift| (number, gift)));
-        if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        gifts.push(stored::decode("unsettled gift", value).map(|gift| (number, gift)));
+        stored::continue_if(gifts.len() < max)
     })?;
-    found.into_iter().collect()
+    gifts.into_iter().collect()
 }
 
 /// Returns the first `max` prepared gifts of all namespaces, as (namespace, id, row).
-pub fn first(rows: &dyn Read, max: usize) -> Result<Vec<(String, String, Prepared)>, StoreError> {
-    let mut found = Vec::new();
+pub fn list_prepared(rows: &dyn Read, max: usize) -> Result<Vec<(String, String, PreparedGift)>, StoreError> {
+    let mut gifts = Vec::new();
     rows.scan(&[keys::PREPARED], &[keys::PREPARED + 1], &mut |key, value| {
         let row = stored::decode("prepared gift", value);
-        found.push(row.map(|row| (keys::namespace_of(key), keys::pair_of(key).0, row)));
-        if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        gifts.push(row.map(|row| (keys::namespace_of(key), keys::text_fields(key).0, row)));
+        stored::continue_if(gifts.len() < max)
     })?;
-    found.into_iter().collect()
+    gifts.into_iter().collect()
 }

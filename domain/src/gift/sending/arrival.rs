@@ -5,11 +5,10 @@
 //! because scanners and previews fetch links too. Instead, every message that has not failed may have been opened.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::gift::{Event, Gift, State};
-use crate::notification::{self, Channel, Fate};
+use crate::notification::{self, Channel, NotificationStatus};
 
 pub(crate) const ACCEPTED_EVENT: &str = "accepted by the recipient";
 pub(crate) const UNCONFIRMED_EVENT: &str = "the provider has not confirmed the delivery of its message";
@@ -20,7 +19,7 @@ pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected b
 
 /// Records that the current holder has the link.
 pub(crate) fn record(cx: &Context, gift: &mut Gift) {
-    gift.arrived = cx.level() >= LEVEL_0_4;
+    gift.arrived = cx.has_level_4();
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
@@ -30,14 +29,14 @@ pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
         gift.state() == State::Accepted
             && (gift.holder == 1 || events_of_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
     };
-    cx.level() >= LEVEL_0_4 && (gift.arrived || has_accepted())
+    cx.has_level_4() && (gift.arrived || has_accepted())
 }
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
 /// Always false below feature level 4.
 pub(crate) fn is_likely(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
-    let unconfirmed = events_of_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
-    Ok(is_proven(cx, gift) || messages_not_failed(cx, gift)? > unconfirmed)
+    let unconfirmed_count = events_of_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
+    Ok(is_proven(cx, gift) || messages_not_failed(cx, gift)? > unconfirmed_count)
 }
 
 /// Returns whether the link has arrived, or may still arrive. Always false below feature level 4.
@@ -47,20 +46,21 @@ pub(crate) fn is_possible(cx: &Context, gift: &Gift) -> Result<bool, DomainError
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
 fn messages_not_failed(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
-    if cx.level() < LEVEL_0_4 {
+    if !cx.has_level_4() {
         return Ok(0);
     }
-    let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
-    let own = own.is_some_and(|own| own.channel() != Channel::Unspecified && own.error.is_empty());
-    let others = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|one| {
-        let has_link = one.holder == gift.holder && one.news().has_link();
-        has_link && one.fate() == Fate::Told && !one.undelivered
+    let original = gift.original_message();
+    let has_original =
+        original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());
+    let notifications = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|notification| {
+        let has_link = notification.holder == gift.holder && notification.news().has_link();
+        has_link && notification.status() == NotificationStatus::Sent && !notification.undelivered
     });
-    Ok(usize::from(own) + others.count())
+    Ok(usize::from(has_original) + notifications.count())
 }
 
 /// Returns the events since the gift got its current holder, newest first.
 fn events_of_holder(gift: &Gift) -> impl Iterator<Item = &Event> {
-    let changes = [TRANSFERRED_EVENT, REDIRECTED_EVENT, CORRECTED_EVENT];
-    gift.events.iter().rev().take_while(move |event| !changes.contains(&event.what.as_str()))
+    let holder_changes = [TRANSFERRED_EVENT, REDIRECTED_EVENT, CORRECTED_EVENT];
+    gift.events.iter().rev().take_while(move |event| !holder_changes.contains(&event.what.as_str()))
 }

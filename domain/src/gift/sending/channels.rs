@@ -1,8 +1,10 @@
-//! Chooses the channel of a gift's next turn.
+//! Chooses the channel of a gift's next turn, which is an executor's permission to send it once.
+//!
+//! Channels are tried in a fixed order. A channel is *passed over* if the executor has no provider for it.
 
 use crate::notification::Channel;
 
-use crate::gift::{Attempt, Gift};
+use crate::gift::{Gift, SendAttempt};
 
 /// The channel of a gift's next turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,17 +26,19 @@ impl Gift {
         }
         let sending = self.sending.as_ref();
         let rejected = sending.map_or(&[][..], |sending| &sending.rejected);
-        channels.retain(|channel| !rejected.iter().any(|one| one.channel() == *channel));
-        let begun = sending.and_then(|sending| sending.begun.as_ref()).map(Attempt::channel);
-        let place = channels.iter().position(|channel| begun == Some(*channel) || !without_provider.contains(channel));
-        let channel = place.map(|place| channels[place]);
-        channels.truncate(place.unwrap_or(channels.len()));
+        channels.retain(|channel| !rejected.iter().any(|attempt| attempt.channel() == *channel));
+        let channel_in_flight = sending.and_then(|sending| sending.begun.as_ref()).map(SendAttempt::channel);
+        let index = channels
+            .iter()
+            .position(|channel| channel_in_flight == Some(*channel) || !without_provider.contains(channel));
+        let channel = index.map(|index| channels[index]);
+        channels.truncate(index.unwrap_or(channels.len()));
         NextChannel { channel, passed_over: channels }
     }
 }
 
 /// Returns the rejection that is stored for a channel that was passed over. It keeps an executor that has this channel
 /// from sending there while a turn on a later channel is open.
-pub(crate) fn passed_over(channel: Channel, at: u64) -> Attempt {
-    Attempt { channel: channel.into(), at, error: "NOT_CONFIGURED".to_owned(), ..Attempt::default() }
+pub(crate) fn passed_over_attempt(channel: Channel, at: u64) -> SendAttempt {
+    SendAttempt { channel: channel.into(), at, error: "NOT_CONFIGURED".to_owned(), ..SendAttempt::default() }
 }

@@ -1,47 +1,39 @@
-//! Ends the doubt about a gift's message when a fact proves what happened to it.
+//! Decides whether a gift's message was sent, from evidence other than a check with the provider.
 //!
-//! A mail relay cannot be searched, so a resumed turn never sends an e-mail. Only the turn that began the attempt can
-//! have sent it. The report of that turn is therefore true however late it comes, and whatever turns have followed.
+//! - **A late report on an e-mail.** A mail relay cannot be asked whether it has a message, so an executor that resumes
+//!   another's attempt never sends an e-mail. Only the executor that began the attempt can have sent it. Its report is
+//!   therefore true however late it comes. The nonce of its turn identifies it.
+//! - **The use of the link.** A recipient who accepts or transfers the gift must have received it.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_5;
 
-use super::send::has_arrived;
-use crate::base::business::Answered;
+use super::outcomes::mark_sent;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::gift::reserve::plan_send;
-use crate::gift::{Attempt, Found, Gift, ResolveSend, Sending, State, change_state, save, settle_attention};
+use crate::gift::timers::schedule_send;
+use crate::gift::{Gift, ResolveSend, SendCheckResult, SendProgress, State, change_state, end_review, save};
 use crate::notification::Channel;
 
-impl Sending {
-    /// Returns the nonce of the turn that began the attempt in flight, or 0 if it is unknown.
-    pub(super) fn nonce_of_attempt(&self) -> u64 {
-        if self.was_resumed || self.nonce == 0 { self.first_nonce } else { self.nonce }
-    }
-
-    fn channel_of_attempt(&self) -> Channel {
-        self.begun.as_ref().map_or(Channel::Unspecified, Attempt::channel)
-    }
-}
-
 /// Applies an executor's report on the e-mail of its own turn.
-pub(super) fn mail_reported(
+pub(super) fn apply_mail_report(
     cx: &mut Context,
     mut gift: Gift,
     report: ResolveSend,
-) -> Result<Answered<Gift>, DomainError> {
-    let is_open = matches!(gift.state(), State::Sending | State::SendUnknown);
-    let is_own = |it: &Sending| it.channel_of_attempt() == Channel::Email && it.nonce_of_attempt() == report.nonce;
-    if !is_open || !gift.sending.as_ref().is_some_and(is_own) {
-        return Ok(Answered::again(gift));
+) -> Result<CommandOutcome<Gift>, DomainError> {
+    let awaits_result = matches!(gift.state(), State::Sending | State::SendUnknown);
+    let is_reported_attempt = |sending: &SendProgress| {
+        sending.channel_of_attempt() == Channel::Email && sending.nonce_of_attempt() == report.nonce
+    };
+    if !awaits_result || !gift.sending.as_ref().is_some_and(is_reported_attempt) {
+        return Ok(CommandOutcome::replayed(gift));
     }
     match report.found() {
-        Found::Sent => has_arrived(cx, &mut gift, Channel::Email, report.provider_id)?,
+        SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
         // After a restore, the lost cluster may have sent it.
-        Found::NotSent if gift.restored_at == 0 => withdraw_attempt(cx, &mut gift)?,
-        Found::NotSent | Found::Nothing => return Ok(Answered::again(gift)),
+        SendCheckResult::NotSent if gift.restored_at == 0 => withdraw_attempt(cx, &mut gift)?,
+        SendCheckResult::NotSent | SendCheckResult::Nothing => return Ok(CommandOutcome::replayed(gift)),
     }
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
 /// Lets the next turn send the gift. A gift in SEND_UNKNOWN has no send trigger any more, so it gets a new round.
@@ -54,17 +46,17 @@ fn withdraw_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError
         let round = sending.round;
         gift.trouble.clear();
         change_state(cx, gift, State::Sending, "not sent, it is tried again")?;
-        settle_attention(cx, gift)?;
-        plan_send(cx, gift, cx.now(), round)?;
+        end_review(cx, gift)?;
+        schedule_send(cx, gift, cx.now(), round)?;
     }
     save(cx, gift)
 }
 
 /// Records a gift in SEND_UNKNOWN as sent, because its recipient uses the link.
-pub(crate) fn link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if cx.level() < LEVEL_0_5 || gift.state() != State::SendUnknown {
+pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    if !cx.has_level_5() || gift.state() != State::SendUnknown {
         return Ok(());
     }
-    let channel = gift.sending.as_ref().map_or(Channel::Unspecified, Sending::channel_of_attempt);
-    has_arrived(cx, gift, channel, String::new())
+    let channel = gift.sending.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);
+    mark_sent(cx, gift, channel, String::new())
 }

@@ -6,5 +6,6 @@ pub(crate) mod delivery_reports;
 pub(crate) mod evidence;
 pub(crate) mod outcomes;
 pub(crate) mod redirect;
+pub(crate) mod resolve;
 pub(crate) mod send;
 pub(crate) mod undelivered;

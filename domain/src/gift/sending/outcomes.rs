@@ -1,22 +1,104 @@
-//! Counters of how the sending of gifts ended.
+//! The three ways in which the sending of a gift ends (SENT, SEND_UNKNOWN and FAILED), and their counters.
 
+use prost::Message;
 use scheduler::domain::DomainError;
+use scheduler::lane::Class;
 use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
+use scheduler::time::Delay;
 
 use crate::base::context::Context;
 use crate::base::keys;
-use crate::gift::State;
+use crate::base::text::truncate;
+use crate::base::triggers::{self, Purpose, TriggerPlan};
+use crate::gift::record::sent_event;
+use crate::gift::store::secrets;
+use crate::gift::{Gift, SendAttempt, SendWork, State, change_state, end_review, notify, save, start_refund, timers};
+use crate::ledger::{self, Account};
+use crate::notification::{Channel, NotificationKind};
+
+/// The delay before the provider is asked whether a message was sent.
+const SEND_CHECK_DELAY: Delay = Delay::from_secs(60);
+
+/// Moves the gift to SENT, because a provider has accepted its message, and saves it.
+pub(super) fn mark_sent(
+    cx: &mut Context,
+    gift: &mut Gift,
+    channel: Channel,
+    provider_id: String,
+) -> Result<(), DomainError> {
+    let attempt = SendAttempt {
+        channel: channel.into(),
+        at: cx.now().as_millis(),
+        provider_id: truncate(provider_id, 128),
+        ..SendAttempt::default()
+    };
+    let sending = gift.sending.get_or_insert_default();
+    sending.begun = None;
+    sending.sent = Some(attempt);
+    change_state(cx, gift, State::Sent, &sent_event(channel))?;
+    count(cx, State::Sent)?;
+    ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
+    schedule_after_sending(cx, gift)?;
+    save(cx, gift)
+}
+
+/// Schedules what follows the sending of a gift: its first timer, the delivery check and the sender's notification.
+pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    end_review(cx, gift)?;
+    timers::schedule_lifetime_timer(cx, gift, 0)?;
+    let Some(sent) = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()) else { return Ok(()) };
+    timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;
+    let kind = if sent.channel() == Channel::Unspecified { NotificationKind::PassOn } else { NotificationKind::Sent };
+    notify::send(cx, gift, kind).map(drop)
+}
+
+/// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.
+pub(super) fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
+    count(cx, State::SendUnknown)?;
+    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
+    let due = cx.now().after(SEND_CHECK_DELAY);
+    let plan = TriggerPlan {
+        subject: &gift.id,
+        purpose: Purpose::Find,
+        topic: triggers::GIFT_FIND,
+        due,
+        local: None,
+        payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
+        class: Class::Normal,
+        retry: triggers::retry_policy(20, 5_000, 600_000),
+    };
+    triggers::schedule(cx, plan)?;
+    save(cx, gift)
+}
+
+/// Fails a gift that will not be sent, starts the refund and notifies the sender.
+pub(super) fn fail(cx: &mut Context, gift: &mut Gift, reason: &str) -> Result<(), DomainError> {
+    let account = if gift.state() == State::Reserved { Account::Held } else { Account::InTransit };
+    if gift.trouble.is_empty() {
+        gift.trouble = reason.to_owned();
+    }
+    change_state(cx, gift, State::Failed, reason)?;
+    count(cx, State::Failed)?;
+    if let Some(secrets) = &gift.secrets {
+        secrets::release(cx, secrets)?;
+    }
+    end_review(cx, gift)?;
+    start_refund(cx, gift, account, "the gift could not be sent")?;
+    notify::send(cx, gift, NotificationKind::Failed)?;
+    save(cx, gift)
+}
 
 pub(crate) fn count(cx: &mut Context, state: State) -> Result<(), DomainError> {
-    if cx.has_level_0_2() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
+    if cx.has_level_2() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
 }
 
 /// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.
 pub fn send_outcomes(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
-    let read = |state: State| {
+    let read_counter = |state: State| {
         let value = rows.get(&keys::send_outcomes(namespace, state.name()))?;
         Ok((state, value.map_or(0, |value| decode_counter(&value))))
     };
-    [State::Sent, State::Failed, State::SendUnknown].into_iter().map(read).collect()
+    [State::Sent, State::Failed, State::SendUnknown].into_iter().map(read_counter).collect()
 }

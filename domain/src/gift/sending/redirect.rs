@@ -1,5 +1,7 @@
-//! Takes a gift from a wrong address and sends it to the right one: an edit does so if the link was not delivered, and
-//! support if it went to a stranger.
+//! Sends a gift that went to a wrong address to the right one. There are two ways:
+//!
+//! - An edit changes the recipient, if the link was not delivered.
+//! - Support corrects the phone number, even if the link has reached a stranger.
 
 use scheduler::domain::DomainError;
 
@@ -8,8 +10,8 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::gift::personal_data::scrub;
-use crate::gift::{Draw, Edit, Gift, Party, State, add_event, notify, receive, validate};
-use crate::notification::{Channel, News};
+use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_event, notify, receive, validate};
+use crate::notification::{Channel, NotificationKind};
 
 /// A gift that has had this many holders cannot be corrected again.
 const HOLDERS_MAX: u32 = 10;
@@ -22,7 +24,7 @@ pub struct Correction {
     pub phone: String,
     /// The new link and code, for a gift that was sent.
     #[prost(message, optional, tag = "2")]
-    pub draw: Option<Draw>,
+    pub secrets: Option<GiftSecrets>,
     /// A keyed checksum of the number, which a repeat must match. It outlives an erasure, so it is short.
     #[prost(uint32, tag = "3")]
     pub checksum: u32,
@@ -31,7 +33,7 @@ pub struct Correction {
 /// Applies an edit to a gift that is marked as undelivered.
 pub(crate) fn edit(cx: &mut Context, gift: &mut Gift, command: Edit) -> Result<(), DomainError> {
     let state = gift.state();
-    receive::in_time(cx, gift, state)?;
+    receive::check_not_expired(cx, gift, state)?;
     if command.message.is_some() || command.send_at != 0 {
         return Err(Refusal::invalid("recipient", "alone: the gift was sent, only where it goes can be changed").into());
     }
@@ -41,19 +43,19 @@ pub(crate) fn edit(cx: &mut Context, gift: &mut Gift, command: Edit) -> Result<(
     if arrival::is_likely(cx, gift)? {
         return Err(Refusal::too_late(state, state, "while no message with its link can have arrived").into());
     }
-    let to = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
-    validate::check_party("recipient", &to)?;
-    if to.gift_channels().is_empty() {
+    let recipient = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
+    validate::check_party("recipient", &recipient)?;
+    if recipient.gift_channels().is_empty() {
         return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
     }
-    send_to(cx, gift, to, command.draw, arrival::REDIRECTED_EVENT)
+    send_to(cx, gift, recipient, command.secrets, arrival::REDIRECTED_EVENT)
 }
 
 /// Corrects the number of a gift that its holder has not accepted.
 pub(crate) fn correct(
     cx: &mut Context,
     gift: &mut Gift,
-    Correction { phone, draw, .. }: Correction,
+    Correction { phone, secrets, .. }: Correction,
 ) -> Result<(), DomainError> {
     if !crate::gift::is_phone(&phone) {
         return Err(Refusal::invalid("phone", "E.164, such as +821012345678").into());
@@ -62,39 +64,44 @@ pub(crate) fn correct(
         return Err(Refusal::invalid("phone", "a number other than the recipient's current one").into());
     }
     // As in an edit, the other addresses go too: they may be the stranger's, and KakaoTalk would be tried first.
-    let to = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().erased() };
+    let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().erased() };
     if gift.state() == State::Reserved {
-        scrub::replace_recipient(cx, gift, to)?;
+        scrub::replace_recipient(cx, gift, recipient)?;
         add_event(cx, gift, arrival::CORRECTED_EVENT);
         return Ok(());
     }
-    receive::in_time(cx, gift, gift.state())?;
+    receive::check_not_expired(cx, gift, gift.state())?;
     if gift.holder >= HOLDERS_MAX {
         let text = format!("the gift has gone to {HOLDERS_MAX} addresses, which is the limit");
         return Err(Refusal::named("LIMIT_REACHED", text, []).into());
     }
-    send_to(cx, gift, to, draw, arrival::CORRECTED_EVENT)
+    send_to(cx, gift, recipient, secrets, arrival::CORRECTED_EVENT)
 }
 
-/// Sends a new link to `to`. The old link is invalidated, in case the wrong person received it.
-fn send_to(cx: &mut Context, gift: &mut Gift, to: Party, draw: Option<Draw>, event: &str) -> Result<(), DomainError> {
+/// Sends a new link to `recipient`. The old link is invalidated, in case the wrong person received it.
+fn send_to(
+    cx: &mut Context,
+    gift: &mut Gift,
+    recipient: Party,
+    secrets: Option<GiftSecrets>,
+    event: &str,
+) -> Result<(), DomainError> {
     notify_withdrawal(cx, gift)?;
-    let void = gift.draw.as_ref().and_then(|draw| draw.link.as_ref()).map(|link| link.hash.clone());
-    receive::hand_over(cx, gift, to, draw)?;
-    crate::gift::restored::release_former(cx, gift)?;
-    if let Some(void) = void {
-        let link = keys::link(cx.namespace(), &void);
-        cx.delete(&link)?;
+    let old_link_hash = gift.secrets.as_ref().and_then(|secrets| secrets.link.as_ref()).map(|link| link.hash.clone());
+    receive::change_holder(cx, gift, recipient, secrets)?;
+    crate::gift::restored::release_former_secrets(cx, gift)?;
+    if let Some(old_link_hash) = old_link_hash {
+        cx.delete(&keys::link(cx.namespace(), &old_link_hash))?;
     }
     add_event(cx, gift, event);
-    notify::send(cx, gift, News::Arrived).map(drop)
+    notify::send(cx, gift, NotificationKind::Arrived).map(drop)
 }
 
 /// Notifies the current holder that the link is about to stop working, unless the holder was erased or never reached.
 pub(crate) fn notify_withdrawal(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     if !gift.recipient_erased && arrival::is_possible(cx, gift)? {
         // KakaoTalk needs an approved template, and this notification has none.
-        notify::send_except(cx, gift, News::Withdrawn, &[Channel::Kakao])?;
+        notify::send_except(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
     }
     Ok(())
 }

@@ -11,284 +11,245 @@
 //!
 //! A request whose response was lost is repeated with the same nonce, and gets the same turn if that is still the
 //! newest. Its executor has sent nothing in it, so the loss of a leader leaves no gift in doubt.
+//!
+//! A *round* is the turns of one send trigger. A temporary failure ends the round, and schedules the next:
+//!
+//! ```text
+//! round 1   turn 1   KakaoTalk   rejects the recipient   BeginSend for the next channel
+//!           turn 2   SMS         provider is down        SendLater
+//! round 2   turn 3   SMS         accepted                Sent
+//! ```
 
-use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::lane::Class;
 use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::keys;
 use crate::base::refusal::Refusal;
-use crate::base::text::cut;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::text::truncate;
 use crate::ledger::{self, Account};
-use crate::notification::{Channel, News};
-use crate::product;
+use crate::notification::Channel;
 
-use super::channels::passed_over;
-use super::{delivery_reports, evidence};
-use crate::gift::record::Attempt;
-use crate::gift::reserve::plan_send;
+use super::channels::passed_over_attempt;
+use super::outcomes::{fail, mark_sent, mark_unknown};
+use crate::gift::record::{BEGUN_EVENT, SendAttempt};
+use crate::gift::store::secrets;
+use crate::gift::timers::schedule_send;
+use crate::gift::validate::check_validity;
 use crate::gift::{
-    BeginSend, Draw, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sending, Sent, State, Turn, add_event,
-    change_state, find, lifetime, notify, save, settle_attention, start_refund,
+    BeginSend, Gift, GiftSecrets, SendLater, SendProgress, SendUnknown, Sent, State, Turn, add_event, change_state,
+    find, save,
 };
 
 /// The number of retries after the first attempt.
 const RETRIES_MAX: u32 = 3;
 /// The pause before the first retry. Each further pause is four times as long.
-const RETRY_AFTER: Delay = Delay::from_secs(5);
+const FIRST_RETRY_PAUSE: Delay = Delay::from_secs(5);
 /// The pause between attempts during a provider outage.
 const OUTAGE_PAUSE: Delay = Delay::from_secs(30);
 /// How long a gift waits for a provider that is down.
 pub(super) const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
-/// The longest validity of a gifticon, including the rest of the day of sending in any time zone.
-const VALID_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
-/// The delay before the provider is asked whether a message was sent.
-const FIND_AFTER: Delay = Delay::from_secs(60);
-
-/// The event of the first turn.
-pub(crate) const BEGUN_EVENT: &str = "a gifticon was drawn, it is being sent";
-
-/// Returns the event of a message that a provider has accepted.
-pub(crate) fn sent_event(channel: Channel) -> String {
-    format!("sent by {}", channel.name())
-}
 
 /// Returns the most rounds that sending can take in `ms` milliseconds, with at most a day of outages in total.
 pub fn rounds_within(ms: u64) -> u32 {
-    let outages = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
-    2 + RETRIES_MAX + outages as u32
+    let outage_rounds = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
+    2 + RETRIES_MAX + outage_rounds as u32
 }
 
-pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Answered<(Gift, Turn)>, DomainError> {
+/// Grants an executor the next turn, or answers that there is nothing to send now.
+pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<CommandOutcome<(Gift, Turn)>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     let is_in_round = gift.sending.as_ref().is_some_and(|sending| sending.round == command.round);
     match gift.state() {
-        State::Reserved => first_turn(cx, &mut gift, &command)?,
-        State::Sending if planted::is(Bug::DrawsEveryTurn) => gift.draw = Some(draw_anew(cx, &gift, &command)?),
+        State::Reserved => start_sending(cx, &mut gift, &command)?,
+        State::Sending if planted::is(Bug::DrawsEveryTurn) => gift.secrets = Some(claim_secrets(cx, &gift, &command)?),
         State::Sending if gift.has_lost_link() && is_in_round => {
-            crate::gift::restored::replace_lost(cx, &mut gift, command.draw.as_ref())?;
+            crate::gift::restored::replace_lost_secrets(cx, &mut gift, command.secrets.as_ref())?;
         }
         State::Sending => {}
-        _ => return Ok(over(gift)),
+        _ => return Ok(nothing_to_send(gift)),
     }
     let Some(mut sending) = gift.sending.clone().filter(|sending| sending.round == command.round) else {
-        return Ok(over(gift));
+        return Ok(nothing_to_send(gift));
     };
-    let nonce = if cx.level() >= LEVEL_0_4 { command.nonce } else { 0 };
-    if let Some(begun) = sending.begun.as_ref().filter(|_| nonce != 0 && nonce == sending.nonce) {
-        let (channel, begun_at, resumed) = (begun.channel, begun.at, sending.was_resumed);
-        let turn = Turn { channel, begun_at, resumed, number: sending.turns, ..Turn::default() };
-        return Ok(Answered::again((gift, turn)));
+    let nonce = if cx.has_level_4() { command.nonce } else { 0 };
+    if let Some(attempt) = sending.begun.as_ref().filter(|_| nonce != 0 && nonce == sending.nonce) {
+        // The request is a duplicate, and gets the same turn again.
+        let turn = Turn {
+            channel: attempt.channel,
+            begun_at: attempt.at,
+            resumed: sending.was_resumed,
+            number: sending.turns,
+            ..Turn::default()
+        };
+        return Ok(CommandOutcome::replayed((gift, turn)));
     }
-    let channels = gift.recipient().gift_channels();
-    let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.level() >= LEVEL_0_4).collect();
+    let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.has_level_4()).collect();
     // Ignore rejections from an earlier turn. That executor gets the attempt that has begun since, and checks it.
-    let refused = if is_of_last_turn(cx, &sending, command.turn) { command.rejected } else { Vec::new() };
-    for rejected in refused {
-        let known = sending.rejected.iter().any(|known| known.channel == rejected.channel);
-        if !known && channels.contains(&rejected.channel()) {
-            let (provider_id, error) = (cut(rejected.provider_id, 128), cut(rejected.error, 128));
-            let account = rejected.account && cx.has_level_0_2();
-            let at = cx.now().as_millis();
-            sending.rejected.push(Attempt { channel: rejected.channel, at, provider_id, error, account });
-        }
+    if is_newest_turn(cx, &sending, command.turn) {
+        record_rejections(cx, &gift, &mut sending, command.rejected);
     }
     gift.sending = Some(sending.clone());
     let next = gift.next_channel(&without_provider);
-    sending.rejected.extend(next.passed_over.into_iter().map(|channel| passed_over(channel, cx.now().as_millis())));
-    let Some(channel) = next.channel else {
-        if sending.rejected.iter().any(|one| one.account) {
-            let turn = Turn { later: true, number: sending.turns, ..Turn::default() };
-            sending.begun = None;
-            gift.sending = Some(sending);
-            save(cx, &mut gift)?;
-            return Ok(Answered::now((gift, turn)));
-        }
-        gift.sending = Some(sending);
-        fail(cx, &mut gift, "no channel takes it for this recipient")?;
-        return Ok(over(gift));
-    };
-    let begun = sending.begun.take().filter(|begun| begun.channel() == channel);
-    let resumed = begun.is_some();
+    let now = cx.now().as_millis();
+    sending.rejected.extend(next.passed_over.into_iter().map(|channel| passed_over_attempt(channel, now)));
+    let Some(channel) = next.channel else { return no_channel_left(cx, gift, sending) };
+    let attempt = sending.begun.take().filter(|attempt| attempt.channel() == channel);
+    let resumed = attempt.is_some();
     if !resumed {
         // The validity starts now, however long the earlier rounds took.
         check_validity(cx, command.expires_at, &command.remind_at)?;
-        (gift.expires_at, gift.remind_at) = (command.expires_at, command.remind_at);
+        gift.expires_at = command.expires_at;
+        gift.remind_at = command.remind_at;
     }
-    let begun = begun.unwrap_or(Attempt { channel: channel.into(), at: cx.now().as_millis(), ..Attempt::default() });
-    let begun_at = begun.at;
-    sending.begun = Some(begun);
-    if cx.level() >= LEVEL_0_5 {
+    let attempt = attempt.unwrap_or(SendAttempt { channel: channel.into(), at: now, ..SendAttempt::default() });
+    let begun_at = attempt.at;
+    sending.begun = Some(attempt);
+    if cx.has_level_5() {
         sending.first_nonce = if resumed { sending.nonce_of_attempt() } else { 0 };
     }
-    (sending.nonce, sending.was_resumed) = (nonce, resumed && nonce != 0);
-    if cx.has_level_0_2() {
+    sending.nonce = nonce;
+    sending.was_resumed = resumed && nonce != 0;
+    if cx.has_level_2() {
         sending.turns = sending.turns.saturating_add(1);
     }
     let number = sending.turns;
     gift.sending = Some(sending);
     save(cx, &mut gift)?;
     let turn = Turn { channel: channel.into(), resumed, begun_at, over: false, gift: None, number, later: false };
-    Ok(Answered::now((gift, turn)))
+    Ok(CommandOutcome::applied((gift, turn)))
 }
 
-/// Validates the expiry and the reminders of a gift that is sent now.
-pub(crate) fn check_validity(cx: &Context, expires_at: u64, remind_at: &[u64]) -> Result<(), Refusal> {
-    let at = Timestamp::from_millis(expires_at);
-    let within = at > cx.now() && at <= cx.now().after(VALID_MAX);
-    let in_order = remind_at.is_sorted() && remind_at.iter().all(|at| *at < expires_at);
-    if !within || !in_order || remind_at.len() > 8 {
-        return Err(Refusal::invalid(
-            "expires_at",
-            "after now, at most 3,652 days, and after each of at most 8 reminders",
-        ));
+/// Stores the first rejection by each of the recipient's channels.
+fn record_rejections(cx: &Context, gift: &Gift, sending: &mut SendProgress, rejections: Vec<SendAttempt>) {
+    let channels = gift.recipient().gift_channels();
+    for rejected in rejections {
+        let is_recorded = sending.rejected.iter().any(|attempt| attempt.channel == rejected.channel);
+        if !is_recorded && channels.contains(&rejected.channel()) {
+            let provider_id = truncate(rejected.provider_id, 128);
+            let error = truncate(rejected.error, 128);
+            let is_account_error = rejected.is_account_error && cx.has_level_2();
+            let at = cx.now().as_millis();
+            sending.rejected.push(SendAttempt { channel: rejected.channel, at, provider_id, error, is_account_error });
+        }
     }
-    Ok(())
+}
+
+/// Fails a gift that every channel has rejected. If a provider account caused a rejection, the gift waits instead.
+fn no_channel_left(
+    cx: &mut Context,
+    mut gift: Gift,
+    mut sending: SendProgress,
+) -> Result<CommandOutcome<(Gift, Turn)>, DomainError> {
+    if sending.rejected.iter().any(|attempt| attempt.is_account_error) {
+        let turn = Turn { later: true, number: sending.turns, ..Turn::default() };
+        sending.begun = None;
+        gift.sending = Some(sending);
+        save(cx, &mut gift)?;
+        return Ok(CommandOutcome::applied((gift, turn)));
+    }
+    gift.sending = Some(sending);
+    fail(cx, &mut gift, "no channel takes it for this recipient")?;
+    Ok(nothing_to_send(gift))
 }
 
 /// Gives the gift its link and code, and moves it to SENDING.
-fn first_turn(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Result<(), DomainError> {
+fn start_sending(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Result<(), DomainError> {
     if command.round != 1 {
         return Err(Refusal::invalid("round", "1: it was never tried to be sent").into());
     }
     if cx.now() < Timestamp::from_millis(gift.send_at) {
         return Err(Refusal::invalid("gift", "one whose moment to be sent has come").into());
     }
-    gift.draw = Some(draw_anew(cx, gift, command)?);
+    gift.secrets = Some(claim_secrets(cx, gift, command)?);
     gift.holder = 1;
-    gift.sending = Some(Sending { round: command.round, ..Sending::default() });
+    gift.sending = Some(SendProgress { round: command.round, ..SendProgress::default() });
     change_state(cx, gift, State::Sending, BEGUN_EVENT)?;
     ledger::post(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
 /// Indexes the command's link and code for this gift. Rejects them if another gift has one of them.
-fn draw_anew(cx: &mut Context, gift: &Gift, command: &BeginSend) -> Result<Draw, DomainError> {
-    let Some(draw) = command.draw.as_ref().filter(|draw| draw.whole().is_some()) else {
+fn claim_secrets(cx: &mut Context, gift: &Gift, command: &BeginSend) -> Result<GiftSecrets, DomainError> {
+    let Some(secrets) = command.secrets.as_ref().filter(|secrets| secrets.link_and_code().is_some()) else {
         return Err(Refusal::invalid("draw", "a link and a code").into());
     };
-    if claim(cx, &gift.id, draw)? { Ok(draw.clone()) } else { Err(Refusal::collision("the code or link").into()) }
-}
-
-/// Indexes a link and a code for a gift. Returns false if one of them is invalid or belongs to another gift.
-pub(crate) fn claim(cx: &mut Context, id: &str, draw: &Draw) -> Result<bool, DomainError> {
-    let Some((link, code)) = draw.whole() else { return Ok(false) };
-    let (link, code) = (keys::link(cx.namespace(), &link.hash), keys::code(cx.namespace(), &code.hash));
-    if cx.raw(&link)?.is_some() || cx.raw(&code)?.is_some() {
-        return Ok(false);
+    if secrets::claim(cx, &gift.id, secrets)? {
+        Ok(secrets.clone())
+    } else {
+        Err(Refusal::collision("the code or link").into())
     }
-    cx.put_raw(&link, id.as_bytes())?;
-    cx.put_raw(&code, id.as_bytes())?;
-    Ok(true)
 }
 
-/// Removes a link and a code from the indexes.
-pub(crate) fn release(cx: &mut Context, draw: &Draw) -> Result<(), DomainError> {
-    let Some((link, code)) = draw.whole() else { return Ok(()) };
-    cx.delete(&keys::link(cx.namespace(), &link.hash))?;
-    cx.delete(&keys::code(cx.namespace(), &code.hash))
-}
-
-fn over(gift: Gift) -> Answered<(Gift, Turn)> {
-    Answered::now((gift, Turn { over: true, ..Turn::default() }))
+fn nothing_to_send(gift: Gift) -> CommandOutcome<(Gift, Turn)> {
+    CommandOutcome::applied((gift, Turn { over: true, ..Turn::default() }))
 }
 
 /// Returns the gift if it is being sent in this round. Otherwise the inner error is the answer to the outdated report.
-fn in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, Answered<Gift>>, DomainError> {
+fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, CommandOutcome<Gift>>, DomainError> {
     let gift = find(cx, id)?;
     // After a restore, an executor may report on a turn that this cluster has forgotten. Ignoring that report would
     // complete the trigger, and nothing would ever send the gift.
-    let is_ahead = match gift.state() {
+    let is_future_round = match gift.state() {
         State::Reserved => true,
         State::Sending => gift.sending.as_ref().is_some_and(|sending| sending.round < round),
         _ => false,
     };
-    if is_ahead && cx.level() >= LEVEL_0_4 {
+    if is_future_round && cx.has_level_4() {
         return Err(Refusal::invalid("round", "one in which sending has begun").into());
     }
-    let current = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
-    Ok(if gift.state() == State::Sending && current { Ok(gift) } else { Err(Answered::again(gift)) })
+    let is_current_round = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
+    Ok(if gift.state() == State::Sending && is_current_round { Ok(gift) } else { Err(CommandOutcome::replayed(gift)) })
 }
 
 /// Returns whether a report about this turn counts, because no later turn has begun.
-fn is_of_last_turn(cx: &Context, sending: &Sending, turn: u32) -> bool {
-    !cx.has_level_0_2() || turn == 0 || turn == sending.turns
+fn is_newest_turn(cx: &Context, sending: &SendProgress, turn: u32) -> bool {
+    !cx.has_level_2() || turn == 0 || turn == sending.turns
 }
 
 /// Rejects a report about an earlier turn. Treating it as a duplicate would complete the trigger that the newest turn
 /// is using.
-fn in_last_turn(cx: &Context, gift: &Gift, turn: u32) -> Result<(), Refusal> {
-    match gift.sending.as_ref().is_none_or(|sending| is_of_last_turn(cx, sending, turn)) {
+fn check_newest_turn(cx: &Context, gift: &Gift, turn: u32) -> Result<(), Refusal> {
+    match gift.sending.as_ref().is_none_or(|sending| is_newest_turn(cx, sending, turn)) {
         true => Ok(()),
         false => Err(Refusal::invalid("turn", "the last one that was given out")),
     }
 }
 
 /// Rejects a report about a gift for which no attempt is in flight.
-fn has_begun(gift: &Gift) -> Result<(), Refusal> {
+fn check_attempt_in_flight(gift: &Gift) -> Result<(), Refusal> {
     match gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some()) {
         true => Ok(()),
         false => Err(Refusal::invalid("round", "one in which sending has begun")),
     }
 }
 
-pub(crate) fn sent(cx: &mut Context, command: Sent) -> Result<Answered<Gift>, DomainError> {
-    match in_round(cx, &command.gift, command.round)? {
+pub(crate) fn record_sent(cx: &mut Context, command: Sent) -> Result<CommandOutcome<Gift>, DomainError> {
+    match find_in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
-            has_begun(&gift)?;
-            has_arrived(cx, &mut gift, command.channel(), command.provider_id)?;
-            Ok(Answered::now(gift))
+            check_attempt_in_flight(&gift)?;
+            mark_sent(cx, &mut gift, command.channel(), command.provider_id)?;
+            Ok(CommandOutcome::applied(gift))
         }
         Err(reply) => Ok(reply),
     }
 }
 
-pub(super) fn has_arrived(
-    cx: &mut Context,
-    gift: &mut Gift,
-    channel: Channel,
-    provider_id: String,
-) -> Result<(), DomainError> {
-    let (at, provider_id) = (cx.now().as_millis(), cut(provider_id, 128));
-    let attempt = Attempt { channel: channel.into(), at, provider_id, ..Attempt::default() };
-    let sending = gift.sending.get_or_insert_default();
-    sending.begun = None;
-    sending.sent = Some(attempt);
-    change_state(cx, gift, State::Sent, &sent_event(channel))?;
-    super::outcomes::count(cx, State::Sent)?;
-    ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
-    follow_up(cx, gift)?;
-    save(cx, gift)
-}
-
-/// Schedules what follows the sending of a gift: its first timer, the delivery check and the sender's notification.
-pub(crate) fn follow_up(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    settle_attention(cx, gift)?;
-    lifetime::plan_next(cx, gift, 0)?;
-    let Some(sent) = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()) else { return Ok(()) };
-    delivery_reports::schedule_check(cx, gift, sent.channel(), &sent.provider_id)?;
-    let news = if sent.channel() == Channel::Unspecified { News::PassOn } else { News::Sent };
-    notify::send(cx, gift, news).map(drop)
-}
-
-pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = match in_round(cx, &command.gift, command.round)? {
+/// Ends the round and schedules the next one. Fails the gift if its retries are used up, or an outage has lasted too
+/// long.
+pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<CommandOutcome<Gift>, DomainError> {
+    let mut gift = match find_in_round(cx, &command.gift, command.round)? {
         Ok(gift) => gift,
         Err(reply) => return Ok(reply),
     };
-    in_last_turn(cx, &gift, command.turn)?;
+    check_newest_turn(cx, &gift, command.turn)?;
     let mut sending = gift.sending.take().unwrap_or_default();
     sending.begun = None;
     // Retry only the channels that failed because of the provider account, which may have been fixed.
-    sending.rejected.retain(|one| !one.account);
-    gift.trouble = cut(command.error, 256);
+    sending.rejected.retain(|attempt| !attempt.is_account_error);
+    gift.trouble = truncate(command.error, 256);
     let now = cx.now();
-    let goes_on = command.outage && sending.waiting_since != 0;
+    let is_known_outage = command.outage && sending.waiting_since != 0;
     let pause = if command.outage {
         if sending.waiting_since == 0 {
             sending.waiting_since = now.as_millis();
@@ -296,7 +257,7 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Answere
         if now.since(Timestamp::from_millis(sending.waiting_since)) > OUTAGE_MAX {
             gift.sending = Some(sending);
             fail(cx, &mut gift, "the provider was down for a day")?;
-            return Ok(Answered::now(gift));
+            return Ok(CommandOutcome::applied(gift));
         }
         OUTAGE_PAUSE
     } else {
@@ -305,97 +266,39 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Answere
         if sending.failures > RETRIES_MAX {
             gift.sending = Some(sending);
             fail(cx, &mut gift, "it could not be sent, four times")?;
-            return Ok(Answered::now(gift));
+            return Ok(CommandOutcome::applied(gift));
         }
-        Delay::from_millis(RETRY_AFTER.as_millis() << (2 * (sending.failures - 1)))
+        Delay::from_millis(FIRST_RETRY_PAUSE.as_millis() << (2 * (sending.failures - 1)))
     };
     sending.round += 1;
-    let asked = Delay::from_millis(command.after_ms.min(Delay::from_secs(3_600).as_millis()));
-    let (due, round) = (now.after(pause.max(asked)), sending.round);
+    let requested_pause = Delay::from_millis(command.after_ms.min(Delay::from_secs(3_600).as_millis()));
+    let due = now.after(pause.max(requested_pause));
+    let round = sending.round;
     gift.sending = Some(sending);
     // Record an outage once. It may last thousands of rounds.
-    if !goes_on {
+    if !is_known_outage {
         add_event(
             cx,
             &mut gift,
             if command.outage { "a provider is down, it waits" } else { "not sent, it is tried again" },
         );
     }
-    plan_send(cx, &mut gift, due, round)?;
+    schedule_send(cx, &mut gift, due, round)?;
     save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
+    Ok(CommandOutcome::applied(gift))
 }
 
-pub(crate) fn send_unknown(cx: &mut Context, command: SendUnknown) -> Result<Answered<Gift>, DomainError> {
-    match in_round(cx, &command.gift, command.round)? {
+pub(crate) fn send_unknown(cx: &mut Context, command: SendUnknown) -> Result<CommandOutcome<Gift>, DomainError> {
+    match find_in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
-            in_last_turn(cx, &gift, command.turn)?;
-            has_begun(&gift)?;
-            gift.trouble = cut(command.error, 256);
+            check_newest_turn(cx, &gift, command.turn)?;
+            check_attempt_in_flight(&gift)?;
+            gift.trouble = truncate(command.error, 256);
             mark_unknown(cx, &mut gift)?;
-            Ok(Answered::now(gift))
+            Ok(CommandOutcome::applied(gift))
         }
         Err(reply) => Ok(reply),
     }
-}
-
-/// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.
-fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
-    super::outcomes::count(cx, State::SendUnknown)?;
-    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
-    let due = cx.now().after(FIND_AFTER);
-    triggers::plan(
-        cx,
-        Planned {
-            subject: &gift.id,
-            purpose: Purpose::Find,
-            topic: triggers::GIFT_FIND,
-            due,
-            local: None,
-            payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
-            class: Class::Normal,
-            retry: triggers::retry(20, 5_000, 600_000),
-        },
-    )?;
-    save(cx, gift)
-}
-
-pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift)?;
-    if cx.level() >= LEVEL_0_5 && command.nonce != 0 {
-        return evidence::mail_reported(cx, gift, command);
-    }
-    if gift.state() != State::SendUnknown {
-        let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
-        // A provider's report may be about the delivery of an accepted message. An operator gets an error.
-        return match command.by.as_str() {
-            "provider" => delivery_reports::apply_report(cx, gift, &command),
-            _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
-        };
-    }
-    let channel = gift.sending.as_ref().and_then(|sending| sending.begun.as_ref()).map(Attempt::channel);
-    match command.found() {
-        Found::Sent => {
-            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate(command.by, 64)));
-            has_arrived(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
-        }
-        Found::NotSent => {
-            add_event(cx, &mut gift, &format!("{} says that it was not sent", cx.truncate(command.by, 64)));
-            fail(cx, &mut gift, "it was not sent")?;
-        }
-        Found::Nothing => {
-            const WHY: &str = "nobody knows whether it was sent";
-            let cause = gift.trouble;
-            gift = crate::gift::needs_attention(cx, &command.gift, WHY)?;
-            if cx.level() >= LEVEL_0_4 && !cause.is_empty() {
-                // The operator needs to know where to look.
-                gift.trouble = if cause.starts_with(WHY) { cause } else { cut(format!("{WHY}: {cause}"), 256) };
-                save(cx, &mut gift)?;
-            }
-        }
-    }
-    Ok(Answered::now(gift))
 }
 
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
@@ -405,28 +308,11 @@ pub(crate) fn dead_lettered(cx: &mut Context, id: &str) -> Result<(), DomainErro
         return Ok(());
     }
     gift.trouble = "every attempt to send it was given up".to_owned();
-    let begun = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
+    let is_in_flight = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
     match gift.state() {
         State::Reserved => fail(cx, &mut gift, "nobody could begin to send it"),
-        State::Sending if begun => mark_unknown(cx, &mut gift),
+        State::Sending if is_in_flight => mark_unknown(cx, &mut gift),
         State::Sending => fail(cx, &mut gift, "nobody could send it"),
         _ => Ok(()),
     }
-}
-
-/// Fails a gift that will not be sent, starts the refund and notifies the sender.
-fn fail(cx: &mut Context, gift: &mut Gift, why: &str) -> Result<(), DomainError> {
-    let from = if gift.state() == State::Reserved { Account::Held } else { Account::InTransit };
-    if gift.trouble.is_empty() {
-        gift.trouble = why.to_owned();
-    }
-    change_state(cx, gift, State::Failed, why)?;
-    super::outcomes::count(cx, State::Failed)?;
-    if let Some(draw) = &gift.draw {
-        release(cx, draw)?;
-    }
-    settle_attention(cx, gift)?;
-    start_refund(cx, gift, from, "the gift could not be sent")?;
-    notify::send(cx, gift, News::Failed)?;
-    save(cx, gift)
 }

@@ -7,25 +7,25 @@
 use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
-use crate::notification::{News, Notification};
+use crate::notification::{Notification, NotificationKind};
 
 use super::arrival;
-use crate::gift::{Gift, find, get, needs_attention, save, settle_attention};
+use crate::gift::{Gift, RestoreMarks, end_review, find, get, request_review, save};
 
 /// The review reason of such a gift.
-const TROUBLE: &str = "its link reached nobody: tell it again, or pass it on by hand";
+const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it on by hand";
 
 /// Returns whether the gift's link is marked as undelivered.
 pub(crate) fn is_marked(gift: &Gift) -> bool {
-    gift.untold || gift.attention && gift.trouble == TROUBLE
+    gift.is_link_undelivered || gift.attention && gift.trouble == REVIEW_REASON
 }
 
 /// Handles the dead letter of a notification that was to deliver the link.
-pub(crate) fn dead_lettered(cx: &mut Context, id: &str, news: &Notification) -> Result<(), DomainError> {
+pub(crate) fn dead_lettered(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let Some(gift) = get(cx, cx.namespace(), id)? else { return Ok(()) };
-    let is_current = match news.holder {
+    let is_current = match notification.holder {
         // The first holder's link is useless after a transfer.
-        0 => news.news() == News::Arrived || !gift.transferred,
+        0 => notification.news() == NotificationKind::Arrived || !gift.transferred,
         holder => holder == gift.holder,
     };
     if gift.state().is_held() && is_current {
@@ -36,43 +36,54 @@ pub(crate) fn dead_lettered(cx: &mut Context, id: &str, news: &Notification) -> 
 
 /// Marks the gift's link as undelivered, which needs manual review.
 pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
-    if !cx.has_level_0_2() {
-        return needs_attention(cx, id, TROUBLE);
+    if !cx.has_level_2() {
+        return request_review(cx, id, REVIEW_REASON);
     }
-    let mut known = find(cx, id)?;
-    if crate::gift::restored::renewal_failed(cx, &mut known)? || arrival::is_proven(cx, &known) {
-        return Ok(known);
+    let mut stored_gift = find(cx, id)?;
+    if review_failed_renewal(cx, &mut stored_gift)? || arrival::is_proven(cx, &stored_gift) {
+        return Ok(stored_gift);
     }
     // Keep an existing review reason: a later delivery of the link does not resolve it.
-    let waits_for_more = known.attention && known.trouble != TROUBLE;
-    let mut gift = if waits_for_more { known } else { needs_attention(cx, id, TROUBLE)? };
-    gift.untold = true;
+    let has_other_reason = stored_gift.attention && stored_gift.trouble != REVIEW_REASON;
+    let mut gift = if has_other_reason { stored_gift } else { request_review(cx, id, REVIEW_REASON)? };
+    gift.is_link_undelivered = true;
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
 /// Clears the mark, and returns whether it was set. Other review reasons stay.
-pub(crate) fn settle(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    let waited = is_marked(gift);
-    gift.untold = false;
-    if gift.attention && gift.trouble == TROUBLE {
+pub(crate) fn clear_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+    let was_marked = is_marked(gift);
+    gift.is_link_undelivered = false;
+    if gift.attention && gift.trouble == REVIEW_REASON {
         gift.trouble.clear();
-        settle_attention(cx, gift)?;
+        end_review(cx, gift)?;
     }
-    Ok(waited)
+    Ok(was_marked)
 }
 
 /// Clears the mark that an earlier release put on a gift that had arrived, and returns whether it did.
-pub(crate) fn settle_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    Ok(arrival::is_proven(cx, gift) && settle(cx, gift)?)
+pub(crate) fn clear_mark_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+    Ok(arrival::is_proven(cx, gift) && clear_mark(cx, gift)?)
 }
 
 /// Clears every review reason except an undelivered link.
-pub(crate) fn settle_all_else(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    settle_if_arrived(cx, gift)?;
-    if cx.has_level_0_2() && is_marked(gift) {
-        TROUBLE.clone_into(&mut gift.trouble);
+pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    clear_mark_if_arrived(cx, gift)?;
+    if cx.has_level_2() && is_marked(gift) {
+        REVIEW_REASON.clone_into(&mut gift.trouble);
         return Ok(());
     }
-    settle_attention(cx, gift)
+    end_review(cx, gift)
+}
+
+/// Puts a gift back on the review list if the undelivered link is the replacement of one that was lost with the gift
+/// key. Returns whether it did. Unlike the usual mark, this does not let the sender redirect the gift.
+fn review_failed_renewal(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+    let awaits_renewed_link = |restored: &&mut RestoreMarks| restored.renewed_holder == gift.holder && !gift.arrived;
+    let Some(restored) = gift.restored.as_deref_mut().filter(awaits_renewed_link) else { return Ok(false) };
+    restored.is_link_lost = true;
+    end_review(cx, gift)?;
+    save(cx, gift)?;
+    Ok(true)
 }

@@ -4,11 +4,11 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::cancel;
-use super::notify::Change;
+use super::notify::OrderChange;
 use super::order_record::{Order, OrderState, VoucherState};
 use super::quote::Quote;
 use super::transition::{self, wrong_state};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::event;
 use crate::base::idempotency::{Request, RequestKind};
@@ -18,24 +18,27 @@ use crate::sale::command::{Answer, ExtendVoucher, RefundOrder};
 /// The longest time from now to an extended expiry.
 const EXTENSION_MAX: Delay = Delay::from_days(3_654);
 
-pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut order = transition::find(cx, &command.sale, &command.order)?;
     if command.request.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let (subject, request) = (order.subject(), Request::new(RequestKind::RefundOrder, &command.request, command));
-    if request.decided(cx, &subject, &order.requests)?.is_some() {
-        return Ok(Answered::again(answer(order)));
+    let subject = order.subject();
+    let request = Request::new(RequestKind::RefundOrder, &command.request, command);
+    if request.find_original(cx, &subject, &order.requests)?.is_some() {
+        return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     // An order that was cancelled before it was paid has no vouchers.
     if order.price_won == 0 || !order.has_vouchers() || order.vouchers.is_empty() {
         return Err(wrong_state(order.state_at(cx.now()), "nothing was paid for the order").into());
     }
-    let (won, card) = (command.won, card(&order, command.voucher)?);
+    let won = command.won;
+    let card = card_index(&order, command.voucher)?;
     let balance_won = card.map(|card| order.vouchers[card].balance_won());
-    let most = (order.price_won - order.refund_won).min(balance_won.unwrap_or(u64::MAX));
-    if !(1..=most).contains(&won) {
-        let expected = format!("at least 1, and at most the {most} won that can still be refunded, got {won}");
+    let refundable_won = (order.price_won - order.refund_won).min(balance_won.unwrap_or(u64::MAX));
+    if !(1..=refundable_won).contains(&won) {
+        let expected =
+            format!("at least 1, and at most the {refundable_won} won that can still be refunded, got {won}");
         return Err(Refusal::invalid("amount_won", expected).into());
     }
     if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked == 0) {
@@ -46,16 +49,16 @@ pub(crate) fn refund(cx: &mut Context, command: &RefundOrder) -> Result<Answered
             order.vouchers[card].refunded_won += won;
         }
         order.refund_won += won;
-        transition::announce(cx, &mut order, Change::RefundGranted, &format!("an operator refunds {won} won"))?;
+        transition::announce(cx, &mut order, OrderChange::RefundGranted, &format!("an operator refunds {won} won"))?;
         cancel::start_refund(cx, &mut order, won, "refunded by the seller")?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
     transition::save(cx, &mut order)?;
-    Ok(Answered::now(answer(order)))
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Returns the index of the gift card that a refund is taken from; `None` for an order of tickets or coupons.
-fn card(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
+fn card_index(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
     let has_cards = order.vouchers.iter().any(|voucher| voucher.value_won > 0);
     match (has_cards, number) {
         (false, 0) => Ok(None),
@@ -66,9 +69,10 @@ fn card(order: &Order, number: u32) -> Result<Option<usize>, Refusal> {
     }
 }
 
-pub(crate) fn extend(cx: &mut Context, command: &ExtendVoucher) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn extend(cx: &mut Context, command: &ExtendVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut order = transition::find(cx, &command.sale, &command.order)?;
-    let (now, until) = (cx.now(), command.until);
+    let now = cx.now();
+    let until = command.until;
     let state = order.state_at(now);
     if state != OrderState::Completed {
         return Err(wrong_state(state, format!("the order is {}: it has no voucher to extend", state.name())).into());
@@ -76,44 +80,42 @@ pub(crate) fn extend(cx: &mut Context, command: &ExtendVoucher) -> Result<Answer
     if until <= now.as_millis() || until > now.after(EXTENSION_MAX).as_millis() {
         return Err(Refusal::invalid("valid_until", "a time in the next ten years").into());
     }
-    let mut extended = 0;
-    for unit in extendable(&order, &command.vouchers, now)? {
+    let mut extended_count = 0;
+    for unit in extendable_units(&order, &command.vouchers, now)? {
         let voucher = &mut order.vouchers[unit];
         if until < voucher.expires_at {
-            let (number, expiry) = (unit + 1, event::rfc3339(voucher.expires_at));
+            let number = unit + 1;
+            let expiry = event::rfc3339(voucher.expires_at);
             let expected = format!("a time after {expiry}, when voucher {number} expires");
             return Err(Refusal::invalid("valid_until", expected).into());
         }
-        extended += u32::from(voucher.extended_until != until);
-        (voucher.expires_at, voucher.extended_until) = (until, until);
+        extended_count += u32::from(voucher.extended_until != until);
+        voucher.expires_at = until;
+        voucher.extended_until = until;
     }
-    if extended == 0 {
-        return Ok(Answered::again(answer(order)));
+    if extended_count == 0 {
+        return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
-    let what = format!("an operator extended {extended} of {} vouchers", order.units);
-    transition::add_event(cx, &mut order, &what);
+    let description = format!("an operator extended {extended_count} of {} vouchers", order.units);
+    transition::add_event(cx, &mut order, &description);
     transition::save(cx, &mut order)?;
-    Ok(Answered::now(answer(order)))
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Returns the indexes of the numbered vouchers, or of all that can be extended.
-fn extendable(order: &Order, numbers: &[u32], now: Timestamp) -> Result<Vec<usize>, Refusal> {
+fn extendable_units(order: &Order, numbers: &[u32], now: Timestamp) -> Result<Vec<usize>, Refusal> {
     if numbers.iter().any(|number| !(1..=order.units).contains(number)) {
         return Err(Refusal::invalid("vouchers", format!("numbers from 1 to {}", order.units)));
     }
-    let is_open =
+    let is_extendable =
         |unit: &usize| matches!(order.vouchers[*unit].state(now), VoucherState::Issued | VoucherState::Expired);
     let units: Vec<usize> = match numbers {
-        [] => (0..order.vouchers.len()).filter(is_open).collect(),
+        [] => (0..order.vouchers.len()).filter(is_extendable).collect(),
         numbers => numbers.iter().map(|number| *number as usize - 1).collect(),
     };
-    if units.is_empty() || !units.iter().all(is_open) {
+    if units.is_empty() || !units.iter().all(is_extendable) {
         let text = "a voucher that is used up or revoked cannot be extended";
         return Err(Refusal::named("WRONG_STATE", text, [Detail::text("state", order.state().name())]));
     }
     Ok(units)
-}
-
-fn answer(order: Order) -> Answer {
-    Answer { order: Some(order), ..Answer::default() }
 }

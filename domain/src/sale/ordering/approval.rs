@@ -3,14 +3,14 @@
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use super::notify::{self, Change};
+use super::notify::{self, OrderChange};
 use super::order_record::{Order, OrderState};
 use super::{holds, transition};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::secret::Secret;
-use crate::base::text::cut;
-use crate::base::triggers::{self, Planned, Purpose};
+use crate::base::text::truncate;
+use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::sale::command::{Answer, DecideOrder};
 use crate::sale::read;
 use crate::sale::record::Item;
@@ -20,11 +20,11 @@ use crate::sale::vouchers::voucher;
 const REASON_CHARS_MAX: usize = 256;
 
 /// Schedules the request for approval of a new order. An order without a price keeps the codes for its vouchers.
-pub(crate) fn ask(cx: &mut Context, order: &mut Order, item: &Item, codes: Vec<Secret>) -> Result<(), DomainError> {
+pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: Vec<Secret>) -> Result<(), DomainError> {
     if order.price_won == 0 {
-        order.vouchers = voucher::drawn(cx, order, codes, 0)?;
+        order.vouchers = voucher::issue(cx, order, codes, 0)?;
     }
-    let planned = Planned {
+    let plan = TriggerPlan {
         subject: &order.subject(),
         purpose: Purpose::Approve,
         topic: &item.approval_topic,
@@ -33,43 +33,44 @@ pub(crate) fn ask(cx: &mut Context, order: &mut Order, item: &Item, codes: Vec<S
         payload: notify::payload(order, None)?,
         class: Class::Normal,
         // A user waits, so the pauses stay short. The end of the order aborts the trigger.
-        retry: triggers::retry(100, 500, 30_000),
+        retry: triggers::retry_policy(100, 500, 30_000),
     };
-    order.approval_trigger = triggers::plan(cx, planned)?;
+    order.approval_trigger = triggers::schedule(cx, plan)?;
     Ok(())
 }
 
 /// Applies the executor's decision. A decision that comes after the end of the hold changes nothing.
-pub(crate) fn decide(cx: &mut Context, command: DecideOrder) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn decide(cx: &mut Context, command: DecideOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let now = cx.now();
-    let found = read::order(cx, cx.namespace(), &command.sale, &command.order)?;
-    let Some(mut order) = found.filter(|order| order.awaits_approval && order.state_at(now) == OrderState::Pending)
+    let stored_order = read::order(cx, cx.namespace(), &command.sale, &command.order)?;
+    let Some(mut order) =
+        stored_order.filter(|order| order.awaits_approval && order.state_at(now) == OrderState::Pending)
     else {
-        return Ok(Answered::again(Answer::default()));
+        return Ok(CommandOutcome::replayed(Answer::default()));
     };
     order.awaits_approval = false;
     if command.approved && order.price_won > 0 {
-        transition::announce(cx, &mut order, Change::Approved, "approved, to be paid")?;
+        transition::announce(cx, &mut order, OrderChange::Approved, "approved, to be paid")?;
     } else {
         holds::unindex(cx, &order)?;
         holds::cancel_timer(cx, &order)?;
         if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
     }
     transition::save(cx, &mut order)?;
-    Ok(Answered::now(Answer::default()))
+    Ok(CommandOutcome::applied(Answer::default()))
 }
 
 fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
-    let ends = transition::item(cx, order)?.best_expiry(order, cx.now());
-    if ends <= cx.now().as_millis() {
+    let expires_at = transition::item_of(cx, order)?.best_expiry(order, cx.now());
+    if expires_at <= cx.now().as_millis() {
         return holds::abandon(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
-    order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
+    order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = expires_at);
     transition::change_state(cx, order, OrderState::Completed, "approved")
 }
 
 fn reject(cx: &mut Context, order: &mut Order, reason: String) -> Result<(), DomainError> {
-    order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { cut(reason, REASON_CHARS_MAX) };
-    transition::count(cx, order, |counts| counts.rejected += 1)?;
+    order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { truncate(reason, REASON_CHARS_MAX) };
+    transition::update_counts(cx, order, |counts| counts.rejected += 1)?;
     holds::abandon(cx, order, OrderState::Failed, "rejected")
 }

@@ -2,11 +2,11 @@
 
 use scheduler::domain::DomainError;
 
-use super::notify::Change;
+use super::notify::OrderChange;
 use super::order_record::{Order, OrderState};
 use super::quote::{Quote, quote};
 use super::{holds, owner, transition};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::refusal::{Detail, Refusal};
@@ -14,16 +14,16 @@ use crate::ledger::{self, Account};
 use crate::payment::{self, RefundState};
 use crate::sale::command::{Answer, CancelOrder};
 
-pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut order = transition::find(cx, &command.sale, &command.order)?;
-    let answer = |order| Answer { order: Some(order), ..Answer::default() };
-    let (subject, request) = (order.subject(), Request::new(RequestKind::CancelOrder, &command.request, command));
-    if request.decided(cx, &subject, &order.requests)?.is_some() {
-        return Ok(Answered::again(answer(order)));
+    let subject = order.subject();
+    let request = Request::new(RequestKind::CancelOrder, &command.request, command);
+    if request.find_original(cx, &subject, &order.requests)?.is_some() {
+        return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let quote = quote(&order, command, cx.now(), cx.level())?;
     if quote.units.is_empty() {
-        return Ok(Answered::again(answer(order)));
+        return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let won = quote.refund_won();
     if let Some(expected) = command.expected_won.filter(|expected| *expected != won) {
@@ -34,40 +34,40 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<Answered
         holds::unindex(cx, &order)?;
         holds::cancel_timer(cx, &order)?;
         holds::stop_approval(cx, &order)?;
-        let what =
+        let description =
             if order.price_won == 0 { "cancelled before it was approved" } else { "cancelled before it was paid" };
-        holds::abandon(cx, &mut order, OrderState::Cancelled, what)?;
+        holds::abandon(cx, &mut order, OrderState::Cancelled, description)?;
     } else {
         revoke(cx, &mut order, &quote)?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
     transition::save(cx, &mut order)?;
-    Ok(Answered::now(answer(order)))
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Revokes the vouchers of a quote, and refunds its sum.
 pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Result<(), DomainError> {
-    let mut freed = Vec::new();
+    let mut freed_units = Vec::new();
     for &(unit, won) in &quote.units {
         let voucher = &mut order.vouchers[unit];
         voucher.revoked = cx.now().as_millis();
-        if cx.has_level_0_3() {
+        if cx.has_level_3() {
             voucher.refunded_won += won;
         }
         // A unit of which anything was used cannot be sold again, and counts toward its user's limit.
-        if !cx.has_level_0_3() || !voucher.is_used() {
-            freed.push(unit);
+        if !cx.has_level_3() || !voucher.is_used() {
+            freed_units.push(unit);
         }
     }
-    transition::release(cx, order, freed)?;
+    transition::release(cx, order, freed_units)?;
     let won = quote.refund_won();
     order.refund_won += won;
     let back = if order.price_won == 0 { String::new() } else { format!(", {won} won go back") };
     if order.cancelled_units() == order.units {
         transition::change_state(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
     } else {
-        let what = format!("{} of {} units cancelled{back}", quote.units.len(), order.units);
-        transition::announce(cx, order, Change::PartlyCancelled, &what)?;
+        let description = format!("{} of {} units cancelled{back}", quote.units.len(), order.units);
+        transition::announce(cx, order, OrderChange::PartlyCancelled, &description)?;
     }
     if won > 0 {
         start_refund(cx, order, won, "the order was cancelled")?;
@@ -87,7 +87,7 @@ pub(crate) fn start_refund(cx: &mut Context, order: &mut Order, won: u64, reason
     let had_failed = payment.refund() == RefundState::Failed;
     payment::refund_part(cx, &mut payment, won, reason)?;
     if had_failed && payment.refund() == RefundState::Requested {
-        owner::settle_attention(cx, order)?;
+        owner::end_review(cx, order)?;
         transition::add_event(cx, order, "one full refund replaces the partial refund that failed");
     }
     Ok(())

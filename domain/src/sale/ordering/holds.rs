@@ -6,10 +6,10 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::notify::{self, Change};
+use super::notify::{self, OrderChange};
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_event, change_state, save};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
@@ -21,32 +21,32 @@ use crate::sale::vouchers::voucher;
 use crate::sale::waiting_line::line;
 
 /// Holds the units of a new order, and schedules the end of the hold.
-pub(crate) fn wait(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
+pub(crate) fn begin(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
-    hold(cx, order)?;
+    occupy_and_index(cx, order)?;
     let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
-    timer::set(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
-    notify::send(cx, order, &item.topic, Change::State)
+    timer::schedule(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
+    notify::send(cx, order, &item.topic, OrderChange::State)
 }
 
 /// Occupies the order's seats, and adds it to the index of holds by deadline.
-pub(crate) fn hold(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn occupy_and_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     seats::occupy(cx, order)?;
-    cx.put_raw(&key(cx.namespace(), order), &[])
+    cx.put_raw(&index_key(cx.namespace(), order), &[])
 }
 
 /// Removes the order from the index of holds.
 pub(crate) fn unindex(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    cx.delete(&key(cx.namespace(), order))
+    cx.delete(&index_key(cx.namespace(), order))
 }
 
-fn key(namespace: &str, order: &Order) -> Vec<u8> {
+fn index_key(namespace: &str, order: &Order) -> Vec<u8> {
     keys::unpaid(namespace, &order.sale, &order.item, Timestamp::from_millis(order.expires_at), &order.id)
 }
 
 /// Cancels the trigger that ends the hold.
 pub(crate) fn cancel_timer(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    triggers::drop_quietly(cx, &triggers::id(&order.subject(), Purpose::End, order.made))
+    triggers::cancel_if_possible(cx, &triggers::id(&order.subject(), Purpose::End, order.created_generation))
 }
 
 /// Aborts the request for approval of an order that ends without a decision.
@@ -59,31 +59,36 @@ pub(crate) fn stop_approval(cx: &mut Context, order: &Order) -> Result<(), Domai
 
 /// Fails an order whose hold has ended. An order that is paid, or is being paid, is left to the result of its payment.
 /// This is never rejected.
-pub(crate) fn end(cx: &mut Context, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
-    let found: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
-    let mut order = found.unwrap_or_default();
+pub(crate) fn expire(cx: &mut Context, command: &EndOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+    let stored_order: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
+    let mut order = stored_order.unwrap_or_default();
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
-        return Ok(Answered::again(Answer::default()));
+        return Ok(CommandOutcome::replayed(Answer::default()));
     }
     unindex(cx, &order)?;
     stop_approval(cx, &order)?;
-    let what = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
-    abandon(cx, &mut order, OrderState::Failed, what)?;
+    let description = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
+    abandon(cx, &mut order, OrderState::Failed, description)?;
     save(cx, &mut order)?;
-    Ok(Answered::now(Answer::default()))
+    Ok(CommandOutcome::applied(Answer::default()))
 }
 
 /// Ends a pending order without a sale, and frees its units.
-pub(crate) fn abandon(cx: &mut Context, order: &mut Order, to: OrderState, what: &str) -> Result<(), DomainError> {
+pub(crate) fn abandon(
+    cx: &mut Context,
+    order: &mut Order,
+    new_state: OrderState,
+    description: &str,
+) -> Result<(), DomainError> {
     transition::release(cx, order, 0..order.units as usize)?;
-    change_state(cx, order, to, what)?;
+    change_state(cx, order, new_state, description)?;
     line::undo_extension(cx, order)?;
     // The order may have codes from an attempt to pay.
-    voucher::forget(cx, order)
+    voucher::delete_all(cx, order)
 }
 
 /// Returns the earliest end of a hold whose order is not being paid, if the item has one. Units can become free then.
-pub fn earliest_return(
+pub fn earliest_hold_end(
     rows: &dyn Read,
     namespace: &str,
     sale: &str,
@@ -91,11 +96,11 @@ pub fn earliest_return(
     now: Timestamp,
 ) -> Result<Option<Timestamp>, StoreError> {
     let from = keys::unpaid_from(namespace, sale, item, now);
-    let to = keys::unpaid_from(namespace, sale, item, Timestamp::MAX);
-    let mut found = None;
-    rows.scan(&from, &to, &mut |key, _| {
-        found = keys::end_of_unpaid(key, &from);
+    let new_state = keys::unpaid_from(namespace, sale, item, Timestamp::MAX);
+    let mut hold_end = None;
+    rows.scan(&from, &new_state, &mut |key, _| {
+        hold_end = keys::end_of_unpaid(key, &from);
         ControlFlow::Break(())
     })?;
-    Ok(found)
+    Ok(hold_end)
 }

@@ -1,4 +1,13 @@
 //! Orders: placing, paying and cancelling them, and their records and counters.
+//!
+//! ```text
+//! placed --> PENDING --paid or approved--> COMPLETED --> CANCELLED --> REFUNDED
+//!               |--not in time, declined or rejected--> FAILED
+//!               `--cancelled--> CANCELLED
+//! ```
+//!
+//! An order that needs neither payment nor approval is COMPLETED at once. `order` places an order, `holds` reserves its
+//! units, `pay` starts its payment, and `owner` applies the result. `transition` has the steps that they share.
 
 pub(crate) mod adjust;
 pub(crate) mod approval;

@@ -4,12 +4,12 @@ use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};
 use crate::base::context::Context;
-use crate::base::event::{self, Event};
+use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 
 /// The change that an event reports.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Change {
+pub(crate) enum OrderChange {
     /// The order was placed, or has a new state.
     State,
     Approved,
@@ -20,20 +20,20 @@ pub(crate) enum Change {
     VoucherReissued,
 }
 
-impl Change {
+impl OrderChange {
     fn event_name(self, state: OrderState) -> &'static str {
         match (self, state) {
-            (Change::State, OrderState::Unspecified | OrderState::Pending) => "order.pending",
-            (Change::State, OrderState::Completed) => "order.completed",
-            (Change::State, OrderState::Failed) => "order.failed",
-            (Change::State, OrderState::Cancelled) => "order.cancelled",
-            (Change::State, OrderState::Refunded) => "order.refunded",
-            (Change::Approved, _) => "order.approved",
-            (Change::PartlyCancelled, _) => "order.partly_cancelled",
-            (Change::RefundGranted, _) => "order.refund_granted",
-            (Change::VoucherUsed, _) => "voucher.used",
-            (Change::VoucherReturned, _) => "voucher.returned",
-            (Change::VoucherReissued, _) => "voucher.reissued",
+            (OrderChange::State, OrderState::Unspecified | OrderState::Pending) => "order.pending",
+            (OrderChange::State, OrderState::Completed) => "order.completed",
+            (OrderChange::State, OrderState::Failed) => "order.failed",
+            (OrderChange::State, OrderState::Cancelled) => "order.cancelled",
+            (OrderChange::State, OrderState::Refunded) => "order.refunded",
+            (OrderChange::Approved, _) => "order.approved",
+            (OrderChange::PartlyCancelled, _) => "order.partly_cancelled",
+            (OrderChange::RefundGranted, _) => "order.refund_granted",
+            (OrderChange::VoucherUsed, _) => "voucher.used",
+            (OrderChange::VoucherReturned, _) => "voucher.returned",
+            (OrderChange::VoucherReissued, _) => "voucher.reissued",
         }
     }
 }
@@ -75,32 +75,35 @@ struct OrderJson<'a> {
 }
 
 /// Schedules an event with the state of an order, unless `topic` is empty.
-pub(crate) fn send(cx: &mut Context, order: &Order, topic: &str, change: Change) -> Result<(), DomainError> {
+pub(crate) fn send(cx: &mut Context, order: &Order, topic: &str, change: OrderChange) -> Result<(), DomainError> {
     if topic.is_empty() {
         return Ok(());
     }
-    let name = change.event_name(order.state());
-    let payload = payload(order, cx.has_level_0_3().then_some(name))?;
-    event::schedule(cx, Event { name, subject: &order.subject(), purpose: Purpose::Notify, topic, payload })
+    let event_name = change.event_name(order.state());
+    let payload = payload(order, cx.has_level_3().then_some(event_name))?;
+    event::schedule(
+        cx,
+        SellerEvent { name: event_name, subject: &order.subject(), purpose: Purpose::Notify, topic, payload },
+    )
 }
 
 /// Returns the order in JSON. With an event's name, it also has that name and the use of its vouchers.
-pub(crate) fn payload(order: &Order, name: Option<&str>) -> Result<Vec<u8>, DomainError> {
-    let is_passed = order.vouchers.iter().any(|voucher| !voucher.holder.is_empty());
-    event::json(&OrderJson {
-        event: name,
+pub(crate) fn payload(order: &Order, event_name: Option<&str>) -> Result<Vec<u8>, DomainError> {
+    let has_other_holder = order.vouchers.iter().any(|voucher| !voucher.holder.is_empty());
+    event::encode_json(&OrderJson {
+        event: event_name,
         id: &order.id,
         sale_id: &order.sale,
         item_id: &order.item,
         user_id: &order.user,
-        holder_ids: order.vouchers.iter().filter(|_| is_passed).map(|voucher| order.holder(voucher)).collect(),
+        holder_ids: order.vouchers.iter().filter(|_| has_other_holder).map(|voucher| order.holder(voucher)).collect(),
         units: order.units,
         seats: &order.seats,
         cancelled_units: order.cancelled_units(),
-        used_units: name.map(|_| order.vouchers.iter().filter(|voucher| voucher.is_used()).count()),
+        used_units: event_name.map(|_| order.vouchers.iter().filter(|voucher| voucher.is_used()).count()),
         price_won: order.price_won,
         refund_won: order.refund_won,
-        spent_won: name.map(|_| order.vouchers.iter().map(|voucher| voucher.spent_won).sum()),
+        spent_won: event_name.map(|_| order.vouchers.iter().map(|voucher| voucher.spent_won).sum()),
         state: format!("ORDER_STATE_{}", order.state().name()),
         awaits_approval: order.awaits_approval,
         rejection: &order.rejection,

@@ -1,4 +1,8 @@
 //! Places an order: checks it and takes its units in one command.
+//!
+//! A hold ends at its deadline, but its trigger may run a little later. In between, the counters still include the
+//! expired order. The checks here correct for that: a user's newest order no longer counts toward the limit, and a new
+//! order can *take over* its seats.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -6,11 +10,12 @@ use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::notify::{self, Change};
-use super::order_record::{Buyer, Order, OrderPlace, OrderState};
+use super::notify::{self, OrderChange};
+use super::order_record::{BuyerUnits, Order, OrderLocation, OrderState};
 use super::{approval, holds};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
+use crate::base::idempotency::OriginalReceipt;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::{keys, stored};
 use crate::sale::command::{Answer, PlaceOrder};
@@ -29,7 +34,7 @@ const ORDERS_SEARCHED_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Evaluation {
     /// The order can be placed.
-    Fits(Box<Fit>),
+    Fits(Box<OrderInputs>),
     /// The order exists already.
     Repeated(Box<Order>),
     /// The order is rejected.
@@ -38,10 +43,10 @@ pub enum Evaluation {
 
 /// The records that placing an order will change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fit {
+pub struct OrderInputs {
     item: Item,
     counts: Counts,
-    buyer: Buyer,
+    buyer: BuyerUnits,
     /// The user's place, if the sale has a line.
     place: Option<Place>,
     /// For each seat that is still counted as held for an order that has ended, the item of that order.
@@ -57,94 +62,105 @@ pub fn evaluate(
     now: Timestamp,
     order: &PlaceOrder,
 ) -> Result<Evaluation, StoreError> {
-    let refused = |refusal: Refusal| Ok(Evaluation::Refused(Box::new(refusal)));
-    if let Some(found) = read::order(rows, namespace, &order.sale, &order.id)? {
-        let is_same = (&found.item, &found.user, found.units) == (&order.item, &order.user, order.units)
-            && found.given_by == order.given_by
-            && found.seats.len() == order.seats.len()
-            && order.seats.iter().all(|seat| found.seats.contains(seat));
-        let taken = || Refusal::already_exists("order");
-        return if is_same { Ok(Evaluation::Repeated(Box::new(found))) } else { refused(taken()) };
+    let reject = |refusal: Refusal| Ok(Evaluation::Refused(Box::new(refusal)));
+    if let Some(existing) = read::order(rows, namespace, &order.sale, &order.id)? {
+        return if is_duplicate(order, &existing) {
+            Ok(Evaluation::Repeated(Box::new(existing)))
+        } else {
+            reject(Refusal::already_exists("order"))
+        };
     }
     let Some(sale) = stored::read::<Sale>(rows, "sale", &keys::sale(namespace, &order.sale))? else {
-        return refused(Refusal::not_found("sale"));
+        return reject(Refusal::not_found("sale"));
     };
     let item = stored::read::<Item>(rows, "item", &keys::item_of_sale(namespace, &order.sale, &order.item))?;
-    let Some(item) = item else { return refused(Refusal::not_found("item")) };
-    let is_given = !order.given_by.is_empty();
-    let on_sale = if is_given { Ok(()) } else { check_on_sale(&sale, &item, now) };
+    let Some(item) = item else { return reject(Refusal::not_found("item")) };
+    let is_from_operator = !order.given_by.is_empty();
+    let on_sale = if is_from_operator { Ok(()) } else { check_on_sale(&sale, &item, now) };
     if let Err(refusal) = on_sale.and_then(|()| seats::check(&item, &order.seats)) {
-        return refused(refusal);
+        return reject(refusal);
     }
     let mut place = None;
-    if sale.line.is_some() && !is_given {
+    if sale.line.is_some() && !is_from_operator {
         place = stored::read::<Place>(rows, "place", &keys::place(namespace, &order.sale, &order.user))?;
         let state = place.as_ref().map_or(PlaceState::Unspecified, |place| place.state_at(now));
         if state != PlaceState::Active {
-            return refused(line::not_admitted(state));
+            return reject(line::not_admitted(state));
         }
     }
-    let buyer = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
-    let buyer: Buyer = stored::read(rows, "buyer", &buyer)?.unwrap_or_default();
-    let mut has = buyer.units - ended_units(rows, namespace, now, &order.sale, &buyer)?;
-    let mut elsewhere = None;
+    let buyer_key = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
+    let buyer: BuyerUnits = stored::read(rows, "buyer", &buyer_key)?.unwrap_or_default();
+    let mut user_units = buyer.units - expired_units(rows, namespace, now, &order.sale, &buyer)?;
+    let mut other_pool_buyer = None;
     for pool in &item.other_pools {
         if let Some(other) =
-            stored::read::<Buyer>(rows, "buyer", &keys::buyer(namespace, &order.sale, pool, &order.user))?
+            stored::read::<BuyerUnits>(rows, "buyer", &keys::buyer(namespace, &order.sale, pool, &order.user))?
         {
-            has += other.units - ended_units(rows, namespace, now, &order.sale, &other)?;
-            elsewhere = Some(other);
+            user_units += other.units - expired_units(rows, namespace, now, &order.sale, &other)?;
+            other_pool_buyer = Some(other);
         }
     }
-    if !is_given && has + order.units > item.user_limit {
-        let what = if item.show.is_empty() { &item.id } else { &item.show };
-        let text = format!("a user can have {} of {what:?}, and this one has {has}", item.user_limit);
-        let holder = live_order(rows, namespace, now, order, &item, elsewhere.as_ref().unwrap_or(&buyer))?;
-        return refused(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", holder)]));
+    if !is_from_operator && user_units + order.units > item.user_limit {
+        let limit_scope = if item.show.is_empty() { &item.id } else { &item.show };
+        let text = format!("a user can have {} of {limit_scope:?}, and this one has {user_units}", item.user_limit);
+        let order_id = live_order_id(rows, namespace, now, order, &item, other_pool_buyer.as_ref().unwrap_or(&buyer))?;
+        return reject(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
     }
-    let counts = keys::counts_of_sale(namespace, &order.sale, &order.item);
-    let counts: Counts = stored::read(rows, "counts", &counts)?.unwrap_or_default();
+    let counts_key = keys::counts_of_sale(namespace, &order.sale, &order.item);
+    let counts: Counts = stored::read(rows, "counts", &counts_key)?.unwrap_or_default();
     let taken_over = match seats::evaluate(rows, namespace, now, order, &item)? {
         Ok(taken_over) => taken_over,
-        Err(refusal) => return refused(refusal),
+        Err(refusal) => return reject(refusal),
     };
-    let returning = taken_over.iter().map(|id| u32::from(*id == item.id)).sum();
-    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { returning };
+    let taken_over_units = taken_over.iter().map(|id| u32::from(*id == item.id)).sum();
+    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { taken_over_units };
     if free < order.units {
-        let held = match counts.held {
-            0 => String::new(),
-            held => format!("; {held} are held for orders that are not paid yet"),
-        };
-        let text = format!("{free} units of {:?} are left, {} were asked for{held}", item.id, order.units);
-        let details = [Detail::text("free", free), Detail::text("held", counts.held)];
-        return refused(Refusal::named("SOLD_OUT", text, details));
+        return reject(sold_out_error(order, &item, &counts, free));
     }
     let close_when_sold_out = sale.close_when_sold_out;
-    Ok(Evaluation::Fits(Box::new(Fit { item, counts, buyer, place, taken_over, close_when_sold_out })))
+    Ok(Evaluation::Fits(Box::new(OrderInputs { item, counts, buyer, place, taken_over, close_when_sold_out })))
+}
+
+/// Returns whether a command asks for the same as the existing order with its id.
+fn is_duplicate(order: &PlaceOrder, existing: &Order) -> bool {
+    (&existing.item, &existing.user, existing.units) == (&order.item, &order.user, order.units)
+        && existing.given_by == order.given_by
+        && existing.seats.len() == order.seats.len()
+        && order.seats.iter().all(|seat| existing.seats.contains(seat))
+}
+
+fn sold_out_error(order: &PlaceOrder, item: &Item, counts: &Counts, free: u32) -> Refusal {
+    let held = match counts.held {
+        0 => String::new(),
+        held => format!("; {held} are held for orders that are not paid yet"),
+    };
+    let text = format!("{free} units of {:?} are left, {} were asked for{held}", item.id, order.units);
+    let details = [Detail::text("free", free), Detail::text("held", counts.held)];
+    Refusal::named("SOLD_OUT", text, details)
 }
 
 /// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
-fn live_order(
+fn live_order_id(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
-    wish: &PlaceOrder,
+    command: &PlaceOrder,
     item: &Item,
-    buyer: &Buyer,
+    buyer: &BuyerUnits,
 ) -> Result<String, StoreError> {
     let is_live = |order: &Order| {
-        (&order.sale, &order.user) == (&wish.sale, &wish.user)
+        (&order.sale, &order.user) == (&command.sale, &command.user)
             && (order.pool() == item.pool() || item.other_pools.iter().any(|pool| *pool == order.pool()))
             && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
     };
-    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &wish.sale, &buyer.order))?;
-    let found = match newest {
+    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.order))?;
+    let live = match newest {
         Some(order) if !is_live(&order) => {
-            read::of_user(rows, namespace, &wish.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
+            read::orders_of_user(rows, namespace, &command.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
         }
         newest => newest,
     };
-    Ok(found.map(|order| order.id).unwrap_or_default())
+    Ok(live.map(|order| order.id).unwrap_or_default())
 }
 
 fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal> {
@@ -160,34 +176,42 @@ fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal
 }
 
 /// Returns the units of the user's newest order, if its hold has ended and its trigger has not run yet.
-fn ended_units(rows: &dyn Read, namespace: &str, now: Timestamp, sale: &str, buyer: &Buyer) -> Result<u32, StoreError> {
+fn expired_units(
+    rows: &dyn Read,
+    namespace: &str,
+    now: Timestamp,
+    sale: &str,
+    buyer: &BuyerUnits,
+) -> Result<u32, StoreError> {
     if !buyer.has_unpaid {
         return Ok(0);
     }
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, sale, &buyer.order))?;
-    let ended =
+    let expired =
         newest.filter(|order| order.state() == OrderState::Pending && order.state_at(now) == OrderState::Failed);
-    Ok(ended.map_or(0, |order| order.units.min(buyer.units)))
+    Ok(expired.map_or(0, |order| order.units.min(buyer.units)))
 }
 
-pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     check_order(&command)?;
-    let (namespace, now) = (cx.namespace(), cx.now());
-    let Fit { item, mut counts, buyer, place, taken_over, close_when_sold_out } =
+    let namespace = cx.namespace();
+    let now = cx.now();
+    let OrderInputs { item, mut counts, buyer, place, taken_over, close_when_sold_out } =
         match evaluate(cx, namespace, now, &command)? {
             Evaluation::Fits(fit) => *fit,
-            Evaluation::Repeated(order) => return Ok(again(*order)),
+            Evaluation::Repeated(order) => return Ok(duplicate_answer(*order)),
             Evaluation::Refused(refusal) => return Err((*refusal).into()),
         };
     let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
     let has_price = item.price_won > 0 && given_by.is_empty();
     let awaits_approval = !item.approval_topic.is_empty() && given_by.is_empty();
     let is_pending = has_price || awaits_approval;
-    for holder in &taken_over {
-        if *holder == item_id {
+    // A seat that is taken over is no longer held for the item of its expired order.
+    for former_item in &taken_over {
+        if *former_item == item_id {
             counts.held -= 1;
         } else {
-            let key = keys::counts_of_sale(namespace, &sale, holder);
+            let key = keys::counts_of_sale(namespace, &sale, former_item);
             let other: Counts = cx.get("counts", &key)?.unwrap_or_default();
             cx.put(&key, &Counts { held: other.held - 1, ..other })?;
         }
@@ -200,9 +224,9 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<Answered<An
     }
     counts.orders += 1;
     cx.put(&keys::counts_of_sale(namespace, &sale, &item_id), &counts)?;
-    let bought = Buyer { units: buyer.units + units, order: id.clone(), has_unpaid: is_pending };
-    cx.put(&keys::buyer(namespace, &sale, &item.pool(), &user), &bought)?;
-    let hold = Delay::from_millis(if has_price { item.pay_within } else { item.approve_within });
+    let updated_buyer = BuyerUnits { units: buyer.units + units, order: id.clone(), has_unpaid: is_pending };
+    cx.put(&keys::buyer(namespace, &sale, &item.pool(), &user), &updated_buyer)?;
+    let hold_duration = Delay::from_millis(if has_price { item.pay_within } else { item.approve_within });
     let mut order = Order {
         seats,
         given_by,
@@ -212,11 +236,11 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<Answered<An
         awaits_approval,
         state: if is_pending { OrderState::Pending } else { OrderState::Completed }.into(),
         price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
-        expires_at: if is_pending { now.after(hold).as_millis() } else { 0 },
+        expires_at: if is_pending { now.after(hold_duration).as_millis() } else { 0 },
         placed: now.as_millis(),
         log_index: cx.index(),
         number: counts.orders,
-        made: cx.generation().number(),
+        created_generation: cx.generation().number(),
         item: item_id,
         id,
         sale,
@@ -229,42 +253,44 @@ pub(crate) fn place(cx: &mut Context, command: PlaceOrder) -> Result<Answered<An
             order.expires_at = order.expires_at.min(item.starts_at);
         }
         if let Some(place) = place {
-            order.expires_at = line::fit_order(cx, &order, place)?;
+            order.expires_at = line::extend_place_for_order(cx, &order, place)?;
         }
-        holds::wait(cx, &mut order, &item)?;
+        holds::begin(cx, &mut order, &item)?;
         if awaits_approval {
-            approval::ask(cx, &mut order, &item, codes)?;
+            approval::request(cx, &mut order, &item, codes)?;
         }
     } else {
-        order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
+        order.vouchers = voucher::issue(cx, &order, codes, item.voucher_expiry(now))?;
         seats::occupy(cx, &order)?;
-        notify::send(cx, &order, &item.topic, Change::State)?;
+        notify::send(cx, &order, &item.topic, OrderChange::State)?;
         if close_when_sold_out {
-            sold_out::after_order(cx, &order)?;
+            sold_out::close_if_last_order(cx, &order)?;
         }
         if place.is_some() {
             line::complete(cx, &order.sale, &order.user)?;
         }
     }
     cx.put(&keys::order(namespace, &order.sale, &order.id), &order)?;
-    let place = OrderPlace { sale: order.sale.clone(), order: order.id.clone() };
-    cx.put(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)), &place)?;
-    Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
+    let index_row = OrderLocation { sale: order.sale.clone(), order: order.id.clone() };
+    cx.put(
+        &keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)),
+        &index_row,
+    )?;
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Returns the answer to a duplicate: the current order with the receipt of the first request.
-fn again(order: Order) -> Answered<Answer> {
-    let (log_index, time) = (order.log_index, order.placed);
-    Answered { answer: Answer { order: Some(order), ..Answer::default() }, replayed: true, log_index, time }
+fn duplicate_answer(order: Order) -> CommandOutcome<Answer> {
+    OriginalReceipt::new(order.log_index, order.placed).replay(Answer::with_order(order))
 }
 
-pub(crate) fn reads(command: &PlaceOrder, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+pub(crate) fn reads(command: &PlaceOrder, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
     let PlaceOrder { sale, id, item, user, codes, seats, .. } = command;
-    seats.iter().for_each(|seat| call(keys::seat(namespace, sale, item, seat)));
-    call(keys::order(namespace, sale, id));
-    call(keys::sale(namespace, sale));
-    call(keys::item_of_sale(namespace, sale, item));
-    call(keys::buyer(namespace, sale, item, user));
-    call(keys::counts_of_sale(namespace, sale, item));
-    codes.iter().for_each(|code| call(keys::voucher(namespace, &code.hash)));
+    seats.iter().for_each(|seat| prefetch_key(keys::seat(namespace, sale, item, seat)));
+    prefetch_key(keys::order(namespace, sale, id));
+    prefetch_key(keys::sale(namespace, sale));
+    prefetch_key(keys::item_of_sale(namespace, sale, item));
+    prefetch_key(keys::buyer(namespace, sale, item, user));
+    prefetch_key(keys::counts_of_sale(namespace, sale, item));
+    codes.iter().for_each(|code| prefetch_key(keys::voucher(namespace, &code.hash)));
 }

@@ -82,9 +82,9 @@ pub struct Order {
     /// One for each unit.
     #[prost(message, repeated, tag = "10")]
     pub vouchers: Vec<Voucher>,
-    /// The number of the command that created it.
+    /// The generation of the command that created it.
     #[prost(uint64, tag = "11")]
-    pub made: u64,
+    pub created_generation: u64,
     /// The price of all units.
     #[prost(uint64, tag = "12")]
     pub price_won: u64,
@@ -94,7 +94,7 @@ pub struct Order {
     /// The start of the payment, in replicated time; 0: none has begun, or the provider was not reached.
     #[prost(uint64, tag = "14")]
     pub paying_since: u64,
-    /// The number of the last command that changed it; 0: unchanged since it was placed.
+    /// The generation of the last command that changed it; 0: unchanged since it was placed.
     #[prost(uint64, tag = "15")]
     pub version: u64,
     /// The history, oldest first.
@@ -130,7 +130,7 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger: String,
-    /// The `Item::kept_pool` of its item.
+    /// A copy of its item's `kept_pool`: the storage name of an item that had orders before it joined its show.
     #[prost(string, tag = "27")]
     pub kept_pool: String,
 }
@@ -158,7 +158,7 @@ impl Order {
         self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
     }
 
-    /// Returns the pool of its item, as `Item::pool` does.
+    /// Returns the name under which its seats and its user's units are stored, as `Item::pool` does.
     pub(crate) fn pool(&self) -> Cow<'_, str> {
         pool(&self.item, &self.show, &self.kept_pool)
     }
@@ -194,9 +194,9 @@ impl Order {
     /// Returns the state at `now`. An order that is not being paid fails at the end of its hold, even if its trigger
     /// has not run yet.
     pub fn state_at(&self, now: Timestamp) -> OrderState {
-        let is_over =
+        let is_hold_over =
             self.state() == OrderState::Pending && self.paying_since == 0 && now.as_millis() >= self.expires_at;
-        if is_over { OrderState::Failed } else { self.state() }
+        if is_hold_over { OrderState::Failed } else { self.state() }
     }
 }
 
@@ -210,7 +210,7 @@ pub struct Voucher {
     pub expires_at: u64,
     /// The newest uses, in order.
     #[prost(message, repeated, tag = "3")]
-    pub uses: Vec<Use>,
+    pub uses: Vec<VoucherUse>,
     /// The time at which it was revoked; 0: it was not.
     #[prost(uint64, tag = "4")]
     pub revoked: u64,
@@ -265,8 +265,8 @@ impl Voucher {
     }
 
     /// Returns the newest use that was not returned.
-    pub fn used(&self) -> Option<&Use> {
-        self.uses.iter().rfind(|one| one.returned == 0)
+    pub fn used(&self) -> Option<&VoucherUse> {
+        self.uses.iter().rfind(|voucher_use| voucher_use.returned == 0)
     }
 
     /// Returns the state at `now` by its own expiry. [`Order::voucher_state`] also considers the show.
@@ -282,7 +282,7 @@ impl Voucher {
 
 /// One use of a voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Use {
+pub struct VoucherUse {
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
@@ -308,7 +308,7 @@ pub struct Use {
 
 /// The units that a user has of an item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct Buyer {
+pub(crate) struct BuyerUnits {
     #[prost(uint32, tag = "1")]
     pub units: u32,
     /// The id of the newest order.
@@ -321,19 +321,19 @@ pub(crate) struct Buyer {
 
 /// The index row from a code to its voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct VoucherPlace {
+pub(crate) struct VoucherLocation {
     #[prost(string, tag = "1")]
     pub sale: String,
     #[prost(string, tag = "2")]
     pub order: String,
     /// The index of the voucher in the order.
     #[prost(uint32, tag = "3")]
-    pub place: u32,
+    pub voucher_index: u32,
 }
 
 /// The index row from a user to an order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct OrderPlace {
+pub(crate) struct OrderLocation {
     #[prost(string, tag = "1")]
     pub sale: String,
     #[prost(string, tag = "2")]

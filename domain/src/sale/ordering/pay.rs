@@ -6,8 +6,9 @@ use scheduler::lane::Generation;
 use super::holds;
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_event, save, wrong_state};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
+use crate::base::idempotency::OriginalReceipt;
 use crate::base::refusal::{Detail, Refusal};
 use crate::payment::{self, Payment};
 use crate::sale::command::{Answer, PayOrder};
@@ -15,17 +16,19 @@ use crate::sale::seating::seats;
 use crate::sale::vouchers::voucher;
 
 /// Schedules the confirmation of the payment. From now on only its result ends the order.
-pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
-    let asked = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
+    let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
     let mut order = transition::find(cx, &sale, &id)?;
     let subject = order.subject();
-    if let Some(before) = payment::get(cx, cx.namespace(), &subject)? {
-        let is_same_key = before.payment_key == asked.payment_key;
-        if cx.has_level_0_3() && is_same_key && before.amount_won != asked.amount_won {
-            return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", before.amount_won)).into());
+    if let Some(existing) = payment::get(cx, cx.namespace(), &subject)? {
+        let is_same_key = existing.payment_key == authorization.payment_key;
+        if cx.has_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
+            return Err(
+                Refusal::invalid("amount_won", format!("the price of the order, {}", existing.amount_won)).into()
+            );
         }
-        return again(order, &before, &asked);
+        return answer_second_payment(order, &existing, &authorization);
     }
     let now = cx.now();
     match order.state_at(now) {
@@ -42,38 +45,43 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<Answered<Answer
         }
         state => return Err(wrong_state(state, format!("the order is {}: it cannot be paid", state.name())).into()),
     }
-    let providers = transition::item(cx, &order)?.providers;
-    if !providers.is_empty() && !providers.contains(&asked.provider) {
+    let providers = transition::item_of(cx, &order)?.providers;
+    if !providers.is_empty() && !providers.contains(&authorization.provider) {
         return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
     }
-    if asked.provider == payment::WALLET && asked.payment_key != order.user {
+    if authorization.provider == payment::WALLET && authorization.payment_key != order.user {
         return Err(Refusal::invalid("payment_key", "nothing: an order is paid from the wallet of its user").into());
     }
-    if asked.amount_won != order.price_won {
+    if authorization.amount_won != order.price_won {
         return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", order.price_won)).into());
     }
     // Reuse the codes of an earlier payment that never reached the provider.
     if order.vouchers.is_empty() {
-        order.vouchers = voucher::drawn(cx, &order, codes, 0)?;
+        order.vouchers = voucher::issue(cx, &order, codes, 0)?;
     }
-    payment::begin(cx, &subject, asked, order.price_won)?;
+    payment::begin(cx, &subject, authorization, order.price_won)?;
     holds::unindex(cx, &order)?;
     order.paying_since = now.as_millis();
     seats::occupy(cx, &order)?;
-    transition::count(cx, &order, |counts| counts.paying += 1)?;
+    transition::update_counts(cx, &order, |counts| counts.paying += 1)?;
     add_event(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;
-    Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Answers for an order that has a payment. A duplicate gets the current state, and another payment is rejected.
-fn again(order: Order, before: &Payment, asked: &payment::Ask) -> Result<Answered<Answer>, DomainError> {
-    if (&before.provider, &before.payment_key) != (&asked.provider, &asked.payment_key) {
-        let state = before.state().name();
+fn answer_second_payment(
+    order: Order,
+    existing: &Payment,
+    authorization: &payment::PaymentAuthorization,
+) -> Result<CommandOutcome<Answer>, DomainError> {
+    if (&existing.provider, &existing.payment_key) != (&authorization.provider, &authorization.payment_key) {
+        let state = existing.state().name();
         let details = [Detail::text("state", order.state().name()), Detail::text("payment", state)];
         let text = format!("the order has another payment, which is {state}");
         return Err(Refusal::named("WRONG_STATE", text, details).into());
     }
-    let (log_index, time) = (Generation::from_number(before.made).index(), order.paying_since);
-    Ok(Answered { answer: Answer { order: Some(order), ..Answer::default() }, replayed: true, log_index, time })
+    let original =
+        OriginalReceipt::new(Generation::from_number(existing.created_generation).index(), order.paying_since);
+    Ok(original.replay(Answer::with_order(order)))
 }

@@ -1,7 +1,5 @@
 //! Metrics about the payments of orders.
 
-use std::ops::ControlFlow;
-
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
@@ -16,7 +14,7 @@ const UNKNOWN_MAX: u64 = 100_000;
 
 /// A summary of the payments whose result is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Unknown {
+pub struct UnknownPayments {
     pub count: u64,
     /// The start of the oldest one, in replicated time.
     pub since: Option<u64>,
@@ -31,14 +29,14 @@ pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome:
         Outcome::Unknown | Outcome::Unspecified => "unknown",
     };
     cx.add(&keys::payment_outcomes(cx.namespace(), &payment.provider, name), 1)?;
-    let unknown = keys::order_unknown(cx.namespace(), &order.sale, &order.id);
+    let unknown_key = keys::order_unknown(cx.namespace(), &order.sale, &order.id);
     if outcome == Outcome::Unknown {
-        return cx.put_raw(&unknown, &order.paying_since.to_be_bytes());
+        return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
     }
     if payment.queries > 0 {
-        cx.delete(&unknown)?;
+        cx.delete(&unknown_key)?;
     }
-    transition::count(cx, order, |counts| {
+    transition::update_counts(cx, order, |counts| {
         counts.paying = counts.paying.saturating_sub(1);
         counts.declined += u64::from(outcome == Outcome::Declined);
     })
@@ -46,24 +44,24 @@ pub(crate) fn count(cx: &mut Context, order: &Order, payment: &Payment, outcome:
 
 /// Returns the number of payments in this partition by namespace, provider and outcome.
 pub fn payment_outcomes(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
-    let named = |(key, count): (Vec<u8>, i64)| {
-        let (provider, outcome) = keys::pair_of(&key);
+    let with_labels = |(key, count): (Vec<u8>, i64)| {
+        let (provider, outcome) = keys::text_fields(&key);
         ([keys::namespace_of(&key), provider, outcome], count)
     };
-    Ok(stored::counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(named).collect())
+    Ok(stored::counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(with_labels).collect())
 }
 
 /// Summarizes the UNKNOWN payments of one sale, given by namespace and id, or of the whole partition.
-pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<Unknown, StoreError> {
+pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<UnknownPayments, StoreError> {
     let (from, to) = match sale {
-        Some((namespace, sale)) => keys::within_sale(keys::ORDER_UNKNOWN, namespace, sale),
+        Some((namespace, sale)) => keys::first_field_range(keys::ORDER_UNKNOWN, namespace, sale),
         None => (vec![keys::ORDER_UNKNOWN], vec![keys::ORDER_UNKNOWN + 1]),
     };
-    let mut found = Unknown::default();
+    let mut summary = UnknownPayments::default();
     rows.scan(&from, &to, &mut |_, value| {
-        found.count += 1;
-        found.since = found.since.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
-        if found.count >= UNKNOWN_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        summary.count += 1;
+        summary.since = summary.since.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
+        stored::continue_if(summary.count < UNKNOWN_MAX)
     })?;
-    Ok(found)
+    Ok(summary)
 }

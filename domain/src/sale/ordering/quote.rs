@@ -32,7 +32,7 @@ pub fn quote(order: &Order, command: &CancelOrder, now: Timestamp, level: u32) -
     if matches!(state, OrderState::Cancelled | OrderState::Refunded) {
         return Ok(Quote::default());
     }
-    let units = chosen(order, command)?;
+    let units = selected_units(order, command)?;
     match state {
         OrderState::Pending if order.paying_since != 0 => {
             Err(wrong_state(state, "the order is being paid: cancel it when that is over"))
@@ -41,15 +41,21 @@ pub fn quote(order: &Order, command: &CancelOrder, now: Timestamp, level: u32) -
             Err(wrong_state(state, "an unpaid order can only be cancelled as a whole"))
         }
         OrderState::Pending => Ok(Quote { units: units.into_iter().map(|unit| (unit, 0)).collect(), fee_won: 0 }),
-        OrderState::Completed => price(order, &units, command.in_full, now, level),
+        OrderState::Completed => quote_completed(order, &units, command.in_full, now, level),
         _ => Err(wrong_state(state, format!("the order is {}: nothing is left to cancel", state.name()))),
     }
 }
 
-fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u32) -> Result<Quote, Refusal> {
-    let price_won = order.price_won / u64::from(order.units);
+fn quote_completed(
+    order: &Order,
+    units: &[usize],
+    in_full: bool,
+    now: Timestamp,
+    level: u32,
+) -> Result<Quote, Refusal> {
+    let unit_price_won = order.price_won / u64::from(order.units);
     // An operator may have refunded a part of the price already.
-    let mut left_won = order.price_won - order.refund_won;
+    let mut refundable_won = order.price_won - order.refund_won;
     let terms = order.terms.clone().unwrap_or_default();
     let terms = if level >= LEVEL_0_4 { terms.with_latest_start() } else { Terms { latest_start: 0, ..terms } };
     let mut quote = Quote::default();
@@ -57,19 +63,21 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
         let voucher = &order.vouchers[unit];
         let is_card = voucher.value_won > 0 && level >= LEVEL_0_3;
         // A gift card that an operator gave manually has a balance, but no price.
-        let full_won = price_won.min(left_won).min(if is_card { voucher.balance_won() } else { price_won });
-        let won = if in_full { full_won } else { refund(order, &terms, unit, price_won, now)?.min(full_won) };
+        let full_won =
+            unit_price_won.min(refundable_won).min(if is_card { voucher.balance_won() } else { unit_price_won });
+        let won = if in_full { full_won } else { unit_refund(order, &terms, unit, unit_price_won, now)?.min(full_won) };
         quote.units.push((unit, won));
         quote.fee_won += full_won - won;
-        left_won -= won;
+        refundable_won -= won;
     }
-    // After such a refund, a later unit can return what an earlier one withheld.
-    quote.fee_won = quote.fee_won.min(left_won);
+    // After an operator's refund, the fee of one unit may have gone into the refund of a later one. The seller cannot
+    // keep more than is left.
+    quote.fee_won = quote.fee_won.min(refundable_won);
     Ok(quote)
 }
 
 /// Returns the selected units that are not cancelled yet, counted from 0.
-fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
+fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
     let CancelOrder { units, seats, vouchers, .. } = command;
     if seats.iter().any(|seat| !order.seats.contains(seat)) {
         return Err(Refusal::invalid("seats", format!("seats of this order: {:?}", order.seats)));
@@ -78,52 +86,64 @@ fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
         return Err(Refusal::invalid("vouchers", format!("numbers from 1 to {}", order.units)));
     }
     let voucher = |unit: usize| order.vouchers.get(unit);
-    let mut left: Vec<usize> = (0..order.units as usize).rev().collect();
-    left.retain(|unit| voucher(*unit).is_none_or(|voucher| voucher.revoked == 0));
+    let mut selected: Vec<usize> = (0..order.units as usize).rev().collect();
+    selected.retain(|unit| voucher(*unit).is_none_or(|voucher| voucher.revoked == 0));
     match (*units as usize, seats.is_empty(), vouchers.is_empty()) {
         (0, true, true) => {}
-        (0, false, true) => left.retain(|unit| seats.contains(&order.seats[*unit])),
-        (0, true, false) => left.retain(|unit| vouchers.contains(&(*unit as u32 + 1))),
-        (count, true, true) if count <= left.len() => {
-            left.sort_by_key(|unit| {
+        (0, false, true) => selected.retain(|unit| seats.contains(&order.seats[*unit])),
+        (0, true, false) => selected.retain(|unit| vouchers.contains(&(*unit as u32 + 1))),
+        (count, true, true) if count <= selected.len() => {
+            // Prefer vouchers that are unused and still held by the buyer.
+            selected.sort_by_key(|unit| {
                 voucher(*unit).is_some_and(|voucher| voucher.used().is_some() || !voucher.holder.is_empty())
             });
-            left.truncate(count);
+            selected.truncate(count);
         }
         (count, true, true) => {
-            return Err(Refusal::invalid("units", format!("at most the {} that are left, got {count}", left.len())));
+            return Err(Refusal::invalid(
+                "units",
+                format!("at most the {} that are left, got {count}", selected.len()),
+            ));
         }
         _ => return Err(Refusal::invalid("units", "only one of units, seats and vouchers")),
     }
-    left.sort_unstable();
-    Ok(left)
+    selected.sort_unstable();
+    Ok(selected)
 }
 
 /// Returns the refund that the terms allow for one unit.
-fn refund(order: &Order, terms: &Terms, unit: usize, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+fn unit_refund(order: &Order, terms: &Terms, unit: usize, unit_price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
     let voucher = &order.vouchers[unit];
-    let which = Detail::text("voucher", unit + 1);
+    let voucher_detail = Detail::text("voucher", unit + 1);
     if !voucher.holder.is_empty() {
-        return Err(Refusal::named("NOT_CANCELLABLE", "a voucher of the order was passed to another user", [which]));
+        return Err(Refusal::named(
+            "NOT_CANCELLABLE",
+            "a voucher of the order was passed to another user",
+            [voucher_detail],
+        ));
     }
-    let days = Day::of(now).0.saturating_sub(Day::of(Timestamp::from_millis(order.placed)).0);
+    let days_since_order = Day::of(now).0.saturating_sub(Day::of(Timestamp::from_millis(order.placed)).0);
     match (voucher.state(now), &terms.card) {
         (VoucherState::Used, _) => Err(Refusal::named(
             "WRONG_STATE",
             "a voucher of the order was used",
-            [Detail::text("state", "USED"), which],
+            [Detail::text("state", "USED"), voucher_detail],
         )),
-        (state, Some(card)) => {
-            let sums = (voucher.value_won, voucher.spent_won, voucher.balance_won());
-            card.refund(sums, days, state == VoucherState::Expired)
-        }
+        (state, Some(card)) => card.refund(
+            voucher.value_won,
+            voucher.spent_won,
+            voucher.balance_won(),
+            days_since_order,
+            state == VoucherState::Expired,
+        ),
         // A show that was moved earlier below feature level 4 has shortened the validity, but not the refunds.
         (VoucherState::Expired, None) if now.as_millis() >= terms.latest_start => {
-            let details = [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at), which];
+            let details =
+                [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at), voucher_detail];
             Err(Refusal::named("TOO_LATE", "a voucher of the order has expired", details))
         }
         (VoucherState::Issued | VoucherState::Revoked | VoucherState::Expired, None) => {
-            terms.refund(price_won, days, now)
+            terms.refund(unit_price_won, days_since_order, now)
         }
     }
 }

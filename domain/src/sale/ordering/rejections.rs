@@ -4,7 +4,7 @@
 use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
-use crate::base::event::{self, Event};
+use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 use crate::base::{keys, subject};
 use crate::sale::record::Sale;
@@ -12,7 +12,7 @@ use crate::sale::record::Sale;
 /// The most orders that one event lists.
 pub const REJECTIONS_MAX: usize = 100;
 
-const NAME: &str = "sale.orders_rejected";
+const EVENT_NAME: &str = "sale.orders_rejected";
 
 /// A request for an order that was rejected.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -65,17 +65,20 @@ pub(crate) fn announce(cx: &mut Context, sale: &str, listed: &[Rejection], total
     if total == 0 || topic.is_empty() {
         return Ok(());
     }
-    let orders = listed.iter().take(REJECTIONS_MAX).map(|one| RejectionJson {
-        id: &one.order,
-        item_id: &one.item,
-        user_id: &one.user,
-        units: one.units,
-        reason: &one.reason,
-        at: event::rfc3339(one.at),
+    let orders = listed.iter().take(REJECTIONS_MAX).map(|rejection| RejectionJson {
+        id: &rejection.order,
+        item_id: &rejection.item,
+        user_id: &rejection.user,
+        units: rejection.units,
+        reason: &rejection.reason,
+        at: event::rfc3339(rejection.at),
     });
     let orders: Vec<_> = orders.collect();
     let omitted = total.saturating_sub(orders.len() as u64);
-    let payload = event::json(&EventJson { event: NAME, sale_id: sale, orders, omitted })?;
+    let payload = event::encode_json(&EventJson { event: EVENT_NAME, sale_id: sale, orders, omitted })?;
     let subject = subject::of_sale(sale);
-    event::schedule(cx, Event { name: NAME, subject: &subject, purpose: Purpose::Event, topic: &topic, payload })
+    event::schedule(
+        cx,
+        SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::Event, topic: &topic, payload },
+    )
 }

@@ -4,14 +4,13 @@
 //! numbered within the leader's term, so one that is proposed again counts once.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_0_5;
 
 use super::rejections::{self, Rejection};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::sale::command::Answer;
-use crate::sale::record::{Counts, Refused, Tallied};
+use crate::sale::record::{Counts, RejectionCount, TallyId};
 
 /// The most rejection reasons that are counted for an item.
 const REASONS_MAX: usize = 16;
@@ -47,36 +46,43 @@ pub struct TallyOfItem {
     pub repeated: u64,
     /// Rejections by reason.
     #[prost(message, repeated, tag = "3")]
-    pub refused: Vec<Refused>,
+    pub refused: Vec<RejectionCount>,
 }
 
-pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<Answered<Answer>, DomainError> {
-    let Tally { sale, term, number, items, rejections: listed, closed_as_sold_out } = command;
-    let mark = keys::counts_of_sale(cx.namespace(), &sale, "");
-    let (before, this) = (cx.get::<Tallied>("tallied", &mark)?.unwrap_or_default(), Tallied { term, number });
-    if this <= before {
-        return Ok(Answered::again(Answer::default()));
+pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
+    let Tally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
+    let last_tally_key = keys::counts_of_sale(cx.namespace(), &sale, "");
+    let last_tally = cx.get::<TallyId>("tallied", &last_tally_key)?.unwrap_or_default();
+    let this_tally = TallyId { term, number };
+    if this_tally <= last_tally {
+        return Ok(CommandOutcome::replayed(Answer::default()));
     }
-    cx.put(&mark, &this)?;
-    let announced = items.iter().flat_map(|item| &item.refused).filter(|one| rejections::is_announced(&one.reason));
-    let closed = if cx.level() >= LEVEL_0_5 { closed_as_sold_out } else { 0 };
-    rejections::announce(cx, &sale, &listed, announced.map(|one| one.count).sum::<u64>() + closed)?;
+    cx.put(&last_tally_key, &this_tally)?;
+    let announced =
+        items.iter().flat_map(|item| &item.refused).filter(|rejection| rejections::is_announced(&rejection.reason));
+    let closed_count = if cx.has_level_5() { closed_as_sold_out } else { 0 };
+    rejections::announce(
+        cx,
+        &sale,
+        &listed_rejections,
+        announced.map(|rejection| rejection.count).sum::<u64>() + closed_count,
+    )?;
     for TallyOfItem { item, repeated, refused } in items {
         // Skip an item that was removed.
-        if cx.raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {
+        if cx.get_raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {
             continue;
         }
         let key = keys::counts_of_sale(cx.namespace(), &sale, &item);
         let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
         counts.repeated += repeated;
-        for one in refused {
-            match counts.refused.binary_search_by(|known| known.reason.cmp(&one.reason)) {
-                Ok(at) => counts.refused[at].count += one.count,
-                Err(at) if counts.refused.len() < REASONS_MAX => counts.refused.insert(at, one),
+        for rejection in refused {
+            match counts.refused.binary_search_by(|stored| stored.reason.cmp(&rejection.reason)) {
+                Ok(index) => counts.refused[index].count += rejection.count,
+                Err(index) if counts.refused.len() < REASONS_MAX => counts.refused.insert(index, rejection),
                 Err(_) => {}
             }
         }
         cx.put(&key, &counts)?;
     }
-    Ok(Answered::now(Answer::default()))
+    Ok(CommandOutcome::applied(Answer::default()))
 }

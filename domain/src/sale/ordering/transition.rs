@@ -2,8 +2,8 @@
 
 use scheduler::domain::DomainError;
 
-use super::notify::{self, Change};
-use super::order_record::{Buyer, EVENTS_MAX, Event, Order, OrderState};
+use super::notify::{self, OrderChange};
+use super::order_record::{BuyerUnits, EVENTS_MAX, Event, Order, OrderState};
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
@@ -14,34 +14,35 @@ use crate::sale::{dates, read, sold_out};
 
 /// Returns the order, or rejects with NOT_FOUND.
 pub(crate) fn find(cx: &Context, sale: &str, id: &str) -> Result<Order, DomainError> {
-    let found = read::order(cx, cx.namespace(), sale, id)?;
-    Ok(found.ok_or_else(|| Refusal::not_found("order"))?)
+    let order = read::order(cx, cx.namespace(), sale, id)?;
+    Ok(order.ok_or_else(|| Refusal::not_found("order"))?)
 }
 
 /// Returns the order's item.
-pub(crate) fn item(cx: &Context, order: &Order) -> Result<Item, DomainError> {
-    let found = cx.get("item", &keys::item_of_sale(cx.namespace(), &order.sale, &order.item))?;
-    found.ok_or_else(|| DomainError::Halt(format!("the item of order {:?} is not there", order.id)))
+pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> {
+    let item = cx.get("item", &keys::item_of_sale(cx.namespace(), &order.sale, &order.item))?;
+    item.ok_or_else(|| DomainError::Halt(format!("the item of order {:?} is not there", order.id)))
 }
 
 /// Writes the order with a new version, and notifies watchers.
 pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     dates::prepare_to_store(cx, order);
-    let row = dates::without_provisional(cx, &item(cx, order)?, order)?;
+    let row = dates::row_without_provisional_dates(cx, &item_of(cx, order)?, order)?;
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
-    cx.changed(&watched(&order.subject()));
+    cx.notify_watchers(&watch_id(&order.subject()));
     Ok(())
 }
 
 /// Returns the id under which watchers learn of an order's changes. It cannot collide with a trigger id.
-pub fn watched(subject: &str) -> String {
+pub fn watch_id(subject: &str) -> String {
     format!("order {subject}")
 }
 
 /// Appends an event to the order's history.
-pub(crate) fn add_event(cx: &Context, order: &mut Order, what: &str) {
-    let event = Event { at: cx.now().as_millis(), state: order.state, what: what.to_owned(), log_index: cx.index() };
+pub(crate) fn add_event(cx: &Context, order: &mut Order, description: &str) {
+    let event =
+        Event { at: cx.now().as_millis(), state: order.state, what: description.to_owned(), log_index: cx.index() };
     if order.events.len() >= EVENTS_MAX {
         order.events.remove(1);
     }
@@ -49,16 +50,22 @@ pub(crate) fn add_event(cx: &Context, order: &mut Order, what: &str) {
 }
 
 /// Moves the order to the state `to`. The caller first [releases](release) the units that it loses.
-pub(crate) fn change_state(cx: &mut Context, order: &mut Order, to: OrderState, what: &str) -> Result<(), DomainError> {
+pub(crate) fn change_state(
+    cx: &mut Context,
+    order: &mut Order,
+    to: OrderState,
+    description: &str,
+) -> Result<(), DomainError> {
     let from = order.state();
     if !from.leads_to(to) {
         return Err(wrong_state(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into());
     }
-    count(cx, order, |counts| {
+    update_counts(cx, order, |counts| {
         counts.pending -= u64::from(from == OrderState::Pending);
         match to {
             OrderState::Completed => {
-                (counts.held, counts.sold) = (counts.held - order.units, counts.sold + order.units)
+                counts.held -= order.units;
+                counts.sold += order.units;
             }
             OrderState::Failed => counts.failed += 1,
             OrderState::Cancelled => counts.cancelled += 1,
@@ -69,22 +76,31 @@ pub(crate) fn change_state(cx: &mut Context, order: &mut Order, to: OrderState, 
     order.awaits_approval = false;
     if to == OrderState::Completed {
         seats::occupy(cx, order)?;
-        sold_out::after_order(cx, order)?;
+        sold_out::close_if_last_order(cx, order)?;
         line::complete(cx, &order.sale, &order.user)?;
     }
-    announce(cx, order, Change::State, what)
+    announce(cx, order, OrderChange::State, description)
 }
 
 /// Records an event and notifies the seller.
-pub(crate) fn announce(cx: &mut Context, order: &mut Order, change: Change, what: &str) -> Result<(), DomainError> {
+pub(crate) fn announce(
+    cx: &mut Context,
+    order: &mut Order,
+    change: OrderChange,
+    description: &str,
+) -> Result<(), DomainError> {
     order.version = cx.generation().number();
-    add_event(cx, order, what);
-    let topic = item(cx, order)?.topic;
+    add_event(cx, order, description);
+    let topic = item_of(cx, order)?.topic;
     notify::send(cx, order, &topic, change)
 }
 
 /// Changes the counters of the order's item.
-pub(crate) fn count(cx: &mut Context, order: &Order, change: impl FnOnce(&mut Counts)) -> Result<(), DomainError> {
+pub(crate) fn update_counts(
+    cx: &mut Context,
+    order: &Order,
+    change: impl FnOnce(&mut Counts),
+) -> Result<(), DomainError> {
     let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
     let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
     change(&mut counts);
@@ -98,20 +114,22 @@ pub(crate) fn release(
     order: &Order,
     units: impl IntoIterator<Item = usize>,
 ) -> Result<(), DomainError> {
-    let (mut released, mut freed) = (0, 0);
+    let mut released = 0;
+    let mut freed = 0;
     for unit in units {
         released += 1;
-        freed += order.seats.get(unit).map_or(Ok(true), |seat| seats::vacate(cx, order, seat)).map(u32::from)?;
+        let is_freed = order.seats.get(unit).map_or(Ok(true), |seat| seats::vacate(cx, order, seat))?;
+        freed += u32::from(is_freed);
     }
-    count(cx, order, |counts| match order.state() {
+    update_counts(cx, order, |counts| match order.state() {
         OrderState::Pending => counts.held -= freed,
         _ => counts.sold -= freed,
     })?;
     let key = keys::buyer(cx.namespace(), &order.sale, &order.pool(), &order.user);
-    let buyer: Buyer = cx.get("buyer", &key)?.unwrap_or_default();
+    let buyer: BuyerUnits = cx.get("buyer", &key)?.unwrap_or_default();
     match buyer.units.saturating_sub(released) {
         0 => cx.delete(&key),
-        units => cx.put(&key, &Buyer { units, ..buyer }),
+        units => cx.put(&key, &BuyerUnits { units, ..buyer }),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Finds the payment that a leader tries to withdraw when an order's hold ends.
 //!
-//! Only the leader's dispatcher knows whether an executor ever received the payment, so apply cannot decide this.
+//! If no executor has received the payment's trigger, the provider was never called. The payment can then be
+//! *withdrawn*: deleted, so that the order fails and its units are free. Only the leader's dispatcher knows what it has
+//! delivered, so apply cannot decide this.
 
 use scheduler::dispatcher::Withdrawal;
 use scheduler::read;
@@ -8,17 +10,24 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::stored;
 use crate::base::triggers::{self, Purpose};
-use crate::payment::{self, Outcome, Payment, Settle};
+use crate::payment::{self, Outcome, Payment, SettlePayment};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger` is completed. There is one
 /// if the trigger ends the hold of an order whose payment is still being confirmed.
 pub fn withdrawal(rows: &dyn Read, namespace: &str, trigger: &str) -> Result<Option<Withdrawal>, StoreError> {
-    let Some(named) = triggers::parse(trigger).filter(|named| named.purpose == Purpose::End) else { return Ok(None) };
-    let Some(payment) = payment::get(rows, namespace, &named.subject)?.filter(Payment::is_confirming) else {
+    let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::End) else {
         return Ok(None);
     };
-    let Some(view) = read::get(rows, namespace, &payment.trigger)? else { return Ok(None) };
-    let settle = Settle { payment: payment.id, outcome: Outcome::NotReached.into(), ..Settle::default() };
-    let business = stored::command(Settle::NUMBER, &settle).into();
-    Ok(Some(Withdrawal { namespace: namespace.to_owned(), id: payment.trigger, generation: view.generation, business }))
+    let Some(payment) = payment::get(rows, namespace, &parsed_id.subject)?.filter(Payment::is_confirming) else {
+        return Ok(None);
+    };
+    let Some(confirm_trigger) = read::get(rows, namespace, &payment.trigger)? else { return Ok(None) };
+    let settle = SettlePayment { payment: payment.id, outcome: Outcome::NotReached.into(), ..SettlePayment::default() };
+    let business = stored::encode_command(SettlePayment::NUMBER, &settle).into();
+    Ok(Some(Withdrawal {
+        namespace: namespace.to_owned(),
+        id: payment.trigger,
+        generation: confirm_trigger.generation,
+        business,
+    }))
 }

@@ -8,29 +8,33 @@ use std::collections::BTreeSet;
 
 use super::show::have_same_seats;
 use crate::base::refusal::{Detail, Refusal};
-use crate::sale::command::Stocked;
+use crate::sale::command::ItemStock;
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::Item;
 
 /// Sets `kept_pool` and `other_pools` of the new items of a sale. Both stay empty unless an item had orders before it
 /// had its show.
-pub(crate) fn assign(items: &mut [Item], before: &[Stocked]) {
-    let in_use = |item: &Item| {
-        let with_orders = before.iter().filter(|old| old.counts.as_ref().is_some_and(|counts| counts.orders > 0));
-        let old = with_orders.filter_map(|old| old.item.as_ref()).find(|old| old.id == item.id)?;
-        Some(if old.show.is_empty() { old.id.clone() } else { old.kept_pool.clone() })
-    };
-    for place in 0..items.len() {
-        let item = &items[place];
-        let of_twin = || items.iter().filter(|other| have_same_seats(item, other)).find_map(in_use);
-        items[place].kept_pool = in_use(item).or_else(of_twin).filter(|_| !item.show.is_empty()).unwrap_or_default();
+pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
+    let own_pool = |item: &Item| pool_to_keep(item, stored_items);
+    for index in 0..items.len() {
+        let item = &items[index];
+        let pool_of_same_seats = || items.iter().filter(|other| have_same_seats(item, other)).find_map(own_pool);
+        items[index].kept_pool =
+            own_pool(item).or_else(pool_of_same_seats).filter(|_| !item.show.is_empty()).unwrap_or_default();
     }
-    for place in 0..items.len() {
-        let item = &items[place];
-        let classes = items.iter().filter(|other| !item.show.is_empty() && other.show == item.show);
-        let pools: BTreeSet<String> = classes.map(|other| other.pool().into_owned()).collect();
-        items[place].other_pools = pools.into_iter().filter(|pool| *pool != item.pool()).collect();
+    for index in 0..items.len() {
+        let item = &items[index];
+        let price_classes = items.iter().filter(|other| !item.show.is_empty() && other.show == item.show);
+        let pools: BTreeSet<String> = price_classes.map(|other| other.pool().into_owned()).collect();
+        items[index].other_pools = pools.into_iter().filter(|pool| *pool != item.pool()).collect();
     }
+}
+
+/// Returns the `kept_pool` that an item needs because of its existing orders, or `None` if it has no orders.
+fn pool_to_keep(item: &Item, stored_items: &[ItemStock]) -> Option<String> {
+    let with_orders = stored_items.iter().filter(|old| old.counts.as_ref().is_some_and(|counts| counts.orders > 0));
+    let old = with_orders.filter_map(|old| old.item.as_ref()).find(|old| old.id == item.id)?;
+    Some(if old.show.is_empty() { old.id.clone() } else { old.kept_pool.clone() })
 }
 
 /// Rejects price classes with the same seats that have sold them independently.
@@ -48,8 +52,9 @@ pub(crate) fn check(items: &[Item]) -> Result<(), Refusal> {
 }
 
 /// Gives an order the show that its item got later.
-pub(crate) fn follow(item: &Item, order: &mut Order) {
+pub(crate) fn apply_item_show(item: &Item, order: &mut Order) {
     if !item.kept_pool.is_empty() {
-        (order.show, order.kept_pool) = (item.show.clone(), item.kept_pool.clone());
+        order.show = item.show.clone();
+        order.kept_pool = item.kept_pool.clone();
     }
 }

@@ -34,15 +34,15 @@ pub(crate) struct SeatName<'a> {
 impl SeatName<'_> {
     /// Parses a name. Only one spelling is accepted for each seat, because the name is its key.
     pub fn parse(name: &str) -> Option<SeatName<'_>> {
-        let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
+        let parse_number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
         let Some((rest, seat)) = name.rsplit_once('-') else {
-            return Some(SeatName { section: "", row: 0, seat: number(name)? });
+            return Some(SeatName { section: "", row: 0, seat: parse_number(name)? });
         };
         let (section, row) = match rest.rsplit_once('-') {
-            Some((section, row)) if is_number(row) => (section, number(row)?),
+            Some((section, row)) if is_number(row) => (section, parse_number(row)?),
             _ => (rest, 0),
         };
-        (!section.is_empty()).then_some(SeatName { section, row, seat: number(seat)? })
+        (!section.is_empty()).then_some(SeatName { section, row, seat: parse_number(seat)? })
     }
 }
 
@@ -94,15 +94,19 @@ impl Block {
 
     /// Returns the index of a seat in the block, counted row by row from 0.
     pub(crate) fn index_of(&self, name: SeatName<'_>) -> Option<usize> {
-        let is_here =
+        let is_in_block =
             self.section == name.section && self.row_numbers().contains(&name.row) && name.seat <= self.seats_per_row;
-        is_here.then(|| ((name.row - self.first_row) * self.seats_per_row + name.seat - 1) as usize)
+        is_in_block.then(|| ((name.row - self.first_row) * self.seats_per_row + name.seat - 1) as usize)
     }
 
     /// Returns the number of rows that both blocks have.
     pub(crate) fn shared_rows(&self, other: &Block) -> u32 {
-        let last = *self.row_numbers().end().min(other.row_numbers().end());
-        if self.section == other.section { (last + 1).saturating_sub(self.first_row.max(other.first_row)) } else { 0 }
+        let last_row = *self.row_numbers().end().min(other.row_numbers().end());
+        if self.section == other.section {
+            (last_row + 1).saturating_sub(self.first_row.max(other.first_row))
+        } else {
+            0
+        }
     }
 
     /// Returns whether `blocks`, which must share no rows, contain all seats of this block.

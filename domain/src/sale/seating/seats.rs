@@ -44,7 +44,7 @@ impl Seat {
 
 /// The occupancy of all seats of an item at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct SeatOccupancy {
     /// The blocks, which define the names of the seats.
     pub blocks: Vec<Block>,
     /// One character for each, block by block and row by row: `.` free, `h` held, `s` sold.
@@ -65,7 +65,8 @@ pub(crate) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
     Err(Refusal::invalid("seats", expected))
 }
 
-/// Returns the item of each ended order whose seat is taken over, or the seats that are not free.
+/// Checks that the seats of a new order are free. The inner error names those that are not. On success, it returns an
+/// item id for each seat that is taken over: that of the expired order, which still counts the seat as held.
 pub(crate) fn evaluate(
     rows: &dyn Read,
     namespace: &str,
@@ -73,7 +74,8 @@ pub(crate) fn evaluate(
     order: &PlaceOrder,
     item: &Item,
 ) -> Result<Result<Vec<String>, Refusal>, StoreError> {
-    let (mut taken, mut taken_over) = (Vec::new(), Vec::new());
+    let mut taken = Vec::new();
+    let mut taken_over = Vec::new();
     for name in &order.seats {
         match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.pool(), name))? {
             Some(seat) if seat.is_free(now) => {
@@ -107,48 +109,50 @@ pub(crate) fn occupy(cx: &mut Context, order: &Order) -> Result<(), DomainError>
 /// Frees a seat if the order still has it, and returns whether it did.
 pub(crate) fn vacate(cx: &mut Context, order: &Order, name: &str) -> Result<bool, DomainError> {
     let key = keys::seat(cx.namespace(), &order.sale, &order.pool(), name);
-    let is_own = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
-    if is_own {
+    let has_seat = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
+    if has_seat {
         cx.delete(&key)?;
     }
-    Ok(is_own)
+    Ok(has_seat)
 }
 
 /// Returns the occupancy of an item's seats, or `None` if the item does not exist.
-pub fn plan(
+pub fn seat_occupancy(
     rows: &dyn Read,
     namespace: &str,
     sale: &str,
     item: &str,
     now: Timestamp,
-) -> Result<Option<Plan>, StoreError> {
-    let found: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, sale, item))?;
-    let Some(found) = found else { return Ok(None) };
-    let (from, to) = keys::seats(namespace, sale, &found.pool());
-    let Item { seats: blocks, show, .. } = found;
-    let (mut starts, mut count) = (BTreeMap::new(), 0);
+) -> Result<Option<SeatOccupancy>, StoreError> {
+    let stored_item: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, sale, item))?;
+    let Some(stored_item) = stored_item else { return Ok(None) };
+    let (from, to) = keys::seats(namespace, sale, &stored_item.pool());
+    let Item { seats: blocks, show, .. } = stored_item;
+    let mut block_offsets = BTreeMap::new();
+    let mut count = 0;
     for block in &blocks {
-        starts.insert((block.section.as_str(), block.first_row), (block, count));
+        block_offsets.insert((block.section.as_str(), block.first_row), (block, count));
         count += block.count() as usize;
     }
     let index_of = |name: &[u8]| {
         let name = SeatName::parse(std::str::from_utf8(name).ok()?)?;
-        let (_, (block, start)) = starts.range(..=(name.section, name.row)).next_back()?;
-        Some(start + block.index_of(name)?)
+        let (_, (block, offset)) = block_offsets.range(..=(name.section, name.row)).next_back()?;
+        Some(offset + block.index_of(name)?)
     };
-    let (mut seats, mut broken) = (vec!['.'; count], false);
+    let mut seats = vec!['.'; count];
+    let mut is_damaged = false;
     rows.scan(&from, &to, &mut |key, value| {
         match (index_of(&key[from.len()..]), stored::decode::<Seat>("seat", value)) {
             (Some(_), Ok(seat)) if seat.is_free(now) => {}
             (Some(index), Ok(seat)) => seats[index] = if seat.sold { 's' } else { 'h' },
             // The seat belongs to another price class.
             (None, Ok(_)) if !show.is_empty() => {}
-            _ => broken = true,
+            _ => is_damaged = true,
         }
         ControlFlow::Continue(())
     })?;
-    if broken {
+    if is_damaged {
         return Err(StoreError(format!("a seat of {item:?} of sale {sale:?} cannot be read")));
     }
-    Ok(Some(Plan { seats: seats.into_iter().collect(), blocks }))
+    Ok(Some(SeatOccupancy { seats: seats.into_iter().collect(), blocks }))
 }

@@ -5,35 +5,37 @@
 
 use super::seat_map::Block;
 use crate::base::refusal::Refusal;
-use crate::sale::command::Stocked;
+use crate::sale::command::ItemStock;
 use crate::sale::record::Item;
 
 /// Rejects items that name the same show and do not fit together.
 pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
-    let invalid = |place: usize, name: &str, expected: String| {
-        Err(Refusal::invalid(format!("sale.items[{place}].{name}"), expected))
+    let invalid = |index: usize, name: &str, expected: String| {
+        Err(Refusal::invalid(format!("sale.items[{index}].{name}"), expected))
     };
-    for (first_place, first) in items.iter().enumerate() {
+    for (first_index, first) in items.iter().enumerate() {
         let show = &first.show;
-        if show.is_empty() || items[..first_place].iter().any(|other| other.show == *show) {
+        if show.is_empty() || items[..first_index].iter().any(|other| other.show == *show) {
             continue;
         }
+        // The distinct blocks of the show, each with the index of its item.
         let mut blocks: Vec<(&Block, usize)> = Vec::new();
-        for (place, item) in items.iter().enumerate().filter(|(_, item)| item.show == *show) {
-            let as_first = || format!("the same as for {:?}: both belong to the show {show:?}", first.id);
+        for (index, item) in items.iter().enumerate().filter(|(_, item)| item.show == *show) {
+            let same_as_first = || format!("the same as for {:?}: both belong to the show {show:?}", first.id);
             if item.starts_at != first.starts_at {
-                return invalid(place, "starts_at", as_first());
+                return invalid(index, "starts_at", same_as_first());
             }
             if item.user_limit != first.user_limit {
-                return invalid(place, "user_limit", as_first());
+                return invalid(index, "user_limit", same_as_first());
             }
-            if !items[..place].iter().any(|other| have_same_seats(item, other)) {
-                blocks.extend(item.seats.iter().map(|block| (block, place)));
+            if !items[..index].iter().any(|other| have_same_seats(item, other)) {
+                blocks.extend(item.seats.iter().map(|block| (block, index)));
             }
         }
         blocks.sort_by_key(|&(block, _)| (&block.section, block.first_row));
         if let Some(pair) = blocks.windows(2).find(|pair| pair[0].0.shared_rows(pair[1].0) > 0) {
-            let (earlier, later) = (pair[0].1.min(pair[1].1), pair[0].1.max(pair[1].1));
+            let earlier = pair[0].1.min(pair[1].1);
+            let later = pair[0].1.max(pair[1].1);
             let other = &items[earlier].id;
             let expected =
                 format!("the same blocks as {other:?} or no row in common: both belong to the show {show:?}");
@@ -41,7 +43,7 @@ pub(crate) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
         }
         let count: u64 = blocks.iter().map(|(block, _)| block.count()).sum();
         if count > u64::from(seats_max) {
-            return invalid(first_place, "seats", format!("at most {seats_max} in the show {show:?}, got {count}"));
+            return invalid(first_index, "seats", format!("at most {seats_max} in the show {show:?}, got {count}"));
         }
     }
     Ok(())
@@ -51,20 +53,21 @@ pub(crate) fn have_same_seats(one: &Item, other: &Item) -> bool {
     !one.show.is_empty() && one.show == other.show && !one.seats.is_empty() && one.seats == other.seats
 }
 
-fn are_twins(one: &Stocked, other: &Stocked) -> bool {
+fn offer_same_seats(one: &ItemStock, other: &ItemStock) -> bool {
     one.item.as_ref().zip(other.item.as_ref()).is_some_and(|(one, other)| have_same_seats(one, other))
 }
 
 /// Sets `taken_elsewhere` of all items of a sale.
-pub(crate) fn share_seats(items: &mut [Stocked]) {
-    for place in 0..items.len() {
-        let twins = items.iter().enumerate().filter(|(other, item)| *other != place && are_twins(&items[place], item));
-        items[place].taken_elsewhere = twins.filter_map(|(_, item)| Some(item.counts.as_ref()?.taken())).sum();
+pub(crate) fn count_shared_seats(items: &mut [ItemStock]) {
+    for index in 0..items.len() {
+        let sharing_items =
+            items.iter().enumerate().filter(|(other, item)| *other != index && offer_same_seats(&items[index], item));
+        items[index].taken_elsewhere = sharing_items.filter_map(|(_, item)| Some(item.counts.as_ref()?.taken())).sum();
     }
 }
 
 /// Returns the free units of these items. A seat that several of them offer counts once.
-pub fn free_units(items: &[&Stocked]) -> u32 {
-    let is_first = |place: &usize| !items[..*place].iter().any(|other| are_twins(items[*place], other));
-    (0..items.len()).filter(is_first).map(|place| items[place].free()).sum()
+pub fn free_units(items: &[&ItemStock]) -> u32 {
+    let is_first = |index: &usize| !items[..*index].iter().any(|other| offer_same_seats(items[*index], other));
+    (0..items.len()).filter(is_first).map(|index| items[index].free()).sum()
 }

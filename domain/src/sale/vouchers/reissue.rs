@@ -5,22 +5,21 @@
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::voucher;
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::user_id::check_user;
 use crate::sale::command::{Answer, ReissueVoucher};
-use crate::sale::ordering::notify::Change;
-use crate::sale::ordering::order_record::{Order, OrderPlace, OrderState, VoucherState};
+use crate::sale::ordering::notify::OrderChange;
+use crate::sale::ordering::order_record::{Order, OrderLocation, OrderState, VoucherState};
 use crate::sale::ordering::transition::{self, wrong_state};
 
-pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<Answered<Answer>, DomainError> {
-    if cx.level() < LEVEL_0_4 {
+pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
+    if !cx.has_level_4() {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     if command.request.len() != 16 {
@@ -32,55 +31,63 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<A
     // Every attempt has another code, so the code is not part of the request.
     let code = command.code.take().unwrap_or_default();
     let mut order = transition::find(cx, &command.sale, &command.order)?;
-    let answer = |order| Answer { order: Some(order), ..Answer::default() };
-    let (subject, request) = (order.subject(), Request::new(RequestKind::ReissueVoucher, &command.request, &command));
-    if let Some(first) = request.decided(cx, &subject, &order.requests)? {
-        return Ok(first.again(answer(order)));
+    let subject = order.subject();
+    let request = Request::new(RequestKind::ReissueVoucher, &command.request, &command);
+    if let Some(original) = request.find_original(cx, &subject, &order.requests)? {
+        return Ok(original.replay(Answer::with_order(order)));
     }
-    let place = chosen(cx, &order, command.voucher)?;
-    voucher::replace_code(cx, &mut order, place, code)?;
-    let what = if command.user.is_empty() || command.user == order.holder(&order.vouchers[place]) {
+    let index = reissuable_index(cx, &order, command.voucher)?;
+    voucher::replace_code(cx, &mut order, index, code)?;
+    let description = if command.user.is_empty() || command.user == order.holder(&order.vouchers[index]) {
         "got a new code"
     } else {
-        pass(cx, &mut order, place, command.user)?
+        change_holder(cx, &mut order, index, command.user)?
     };
-    transition::announce(cx, &mut order, Change::VoucherReissued, &format!("voucher {} {what}", place + 1))?;
+    transition::announce(
+        cx,
+        &mut order,
+        OrderChange::VoucherReissued,
+        &format!("voucher {} {description}", index + 1),
+    )?;
     request.remember(cx, &subject, &mut order.requests)?;
     transition::save(cx, &mut order)?;
-    Ok(Answered::now(answer(order)))
+    Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
 
 /// Returns the index of the voucher with this number, if it can be reissued.
-fn chosen(cx: &Context, order: &Order, number: u32) -> Result<usize, Refusal> {
+fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, Refusal> {
     let state = order.state_at(cx.now());
     if state != OrderState::Completed {
         return Err(wrong_state(state, format!("the order is {}: it has no voucher to reissue", state.name())));
     }
-    let place = match number {
+    let index = match number {
         0 if order.units == 1 => 0,
         number if (1..=order.units).contains(&number) => number as usize - 1,
         _ => return Err(Refusal::invalid("voucher", format!("the number of a voucher, 1 to {}", order.units))),
     };
-    let state = match order.vouchers[place].state(cx.now()) {
+    let state = match order.vouchers[index].state(cx.now()) {
         // An expired voucher can still be extended or refunded.
-        VoucherState::Issued | VoucherState::Expired => return Ok(place),
+        VoucherState::Issued | VoucherState::Expired => return Ok(index),
         VoucherState::Used => "USED",
         VoucherState::Revoked => "REVOKED",
     };
     let text = "a voucher that is used up or revoked cannot be reissued";
-    Err(Refusal::named("WRONG_STATE", text, [Detail::text("state", state), Detail::text("voucher", place + 1)]))
+    Err(Refusal::named("WRONG_STATE", text, [Detail::text("state", state), Detail::text("voucher", index + 1)]))
 }
 
 /// Changes the holder of a voucher, and returns the words for the order's history.
-fn pass(cx: &mut Context, order: &mut Order, place: usize, user: String) -> Result<&'static str, DomainError> {
-    let (namespace, made, is_buyer) = (cx.namespace(), Generation::from_number(order.made), user == order.user);
+fn change_holder(cx: &mut Context, order: &mut Order, index: usize, user: String) -> Result<&'static str, DomainError> {
+    let namespace = cx.namespace();
+    let created_generation = Generation::from_number(order.created_generation);
+    let is_buyer = user == order.user;
     if !is_buyer {
-        let row = OrderPlace { sale: order.sale.clone(), order: order.id.clone() };
-        cx.put(&keys::order_of_user(namespace, &user, made), &row)?;
+        let row = OrderLocation { sale: order.sale.clone(), order: order.id.clone() };
+        cx.put(&keys::order_of_user(namespace, &user, created_generation), &row)?;
     }
-    let former = std::mem::replace(&mut order.vouchers[place].holder, if is_buyer { String::new() } else { user });
-    if !former.is_empty() && order.vouchers.iter().all(|voucher| voucher.holder != former) {
-        cx.delete(&keys::order_of_user(namespace, &former, made))?;
+    let former_holder =
+        std::mem::replace(&mut order.vouchers[index].holder, if is_buyer { String::new() } else { user });
+    if !former_holder.is_empty() && order.vouchers.iter().all(|voucher| voucher.holder != former_holder) {
+        cx.delete(&keys::order_of_user(namespace, &former_holder, created_generation))?;
     }
     Ok(if is_buyer { "was passed back to the buyer" } else { "was passed to another user" })
 }

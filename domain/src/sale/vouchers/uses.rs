@@ -9,20 +9,20 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::sale::ordering::order_record::{USES_MAX, Use};
-use crate::sale::read::Voucher as Found;
+use crate::sale::ordering::order_record::{USES_MAX, VoucherUse};
+use crate::sale::read::FoundVoucher;
 
 /// The meaning of a request id.
-pub(crate) enum Known {
+pub(crate) enum KnownRequest {
     /// It made the use with this number.
-    Use(u32, Use),
+    Use(u32, VoucherUse),
     /// It was returned at this time, before its use arrived.
     ReturnedEarly(u64),
 }
 
 /// The row of a request id that the voucher itself does not hold.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Indexed {
+struct RequestRow {
     /// The number of its use; 0: there is none.
     #[prost(uint32, tag = "1")]
     number: u32,
@@ -35,85 +35,104 @@ struct Indexed {
 pub fn uses(
     rows: &dyn Read,
     namespace: &str,
-    found: &Found,
+    found: &FoundVoucher,
     before: u32,
     max: usize,
-) -> Result<Vec<(u32, Use)>, StoreError> {
+) -> Result<Vec<(u32, VoucherUse)>, StoreError> {
     let newest = count(found).min(before.checked_sub(1).unwrap_or(u32::MAX));
     let mut uses = Vec::new();
     for number in (1..=newest).rev().take(max) {
-        uses.extend(get(rows, namespace, found, number)?.map(|one| (number, one)));
+        uses.extend(get(rows, namespace, found, number)?.map(|voucher_use| (number, voucher_use)));
     }
     Ok(uses)
 }
 
 /// Returns the number of the newest use; 0 if there is none.
-pub(crate) fn count(found: &Found) -> u32 {
+pub(crate) fn count(found: &FoundVoucher) -> u32 {
     found.voucher().archived + found.voucher().uses.len() as u32
 }
 
-pub(crate) fn get(rows: &dyn Read, namespace: &str, found: &Found, number: u32) -> Result<Option<Use>, StoreError> {
-    match index(found, number) {
+pub(crate) fn get(
+    rows: &dyn Read,
+    namespace: &str,
+    found: &FoundVoucher,
+    number: u32,
+) -> Result<Option<VoucherUse>, StoreError> {
+    match inline_index(found, number) {
         Some(index) => Ok(found.voucher().uses.get(index).cloned()),
         None => stored::read(rows, "use", &use_key(namespace, found, number)),
     }
 }
 
-pub(crate) fn find(cx: &Context, found: &Found, request: &Bytes) -> Result<Option<Known>, DomainError> {
+/// Returns what a request id has done to this voucher, or `None` if it is new or empty.
+pub(crate) fn find_request(
+    cx: &Context,
+    found: &FoundVoucher,
+    request: &Bytes,
+) -> Result<Option<KnownRequest>, DomainError> {
     if request.is_empty() {
         return Ok(None);
     }
     let voucher = found.voucher();
-    if let Some((number, one)) = (voucher.archived + 1..).zip(&voucher.uses).find(|(_, one)| one.request == request) {
-        return Ok(Some(Known::Use(number, one.clone())));
+    if let Some((number, voucher_use)) =
+        (voucher.archived + 1..).zip(&voucher.uses).find(|(_, voucher_use)| voucher_use.request == request)
+    {
+        return Ok(Some(KnownRequest::Use(number, voucher_use.clone())));
     }
-    Ok(match cx.get::<Indexed>("request of a voucher", &request_key(cx.namespace(), found, request))? {
-        Some(Indexed { number: 0, returned }) => Some(Known::ReturnedEarly(returned)),
-        Some(Indexed { number, .. }) => get(cx, cx.namespace(), found, number)?.map(|one| Known::Use(number, one)),
+    Ok(match cx.get::<RequestRow>("request of a voucher", &request_key(cx.namespace(), found, request))? {
+        Some(RequestRow { number: 0, returned }) => Some(KnownRequest::ReturnedEarly(returned)),
+        Some(RequestRow { number, .. }) => {
+            get(cx, cx.namespace(), found, number)?.map(|voucher_use| KnownRequest::Use(number, voucher_use))
+        }
         None => None,
     })
 }
 
 /// Adds a use. The caller saves the order.
-pub(crate) fn push(cx: &mut Context, found: &mut Found, new: Use) -> Result<(), DomainError> {
+pub(crate) fn push(cx: &mut Context, found: &mut FoundVoucher, new_use: VoucherUse) -> Result<(), DomainError> {
     if found.voucher().uses.len() >= USES_MAX {
         let oldest = found.voucher_mut().uses.remove(0);
-        if cx.has_level_0_3() {
+        if cx.has_level_3() {
             found.voucher_mut().archived += 1;
             let number = found.voucher().archived;
             cx.put(&use_key(cx.namespace(), found, number), &oldest)?;
             if !oldest.request.is_empty() {
-                cx.put(&request_key(cx.namespace(), found, &oldest.request), &Indexed { number, returned: 0 })?;
+                cx.put(&request_key(cx.namespace(), found, &oldest.request), &RequestRow { number, returned: 0 })?;
             }
         }
     }
-    found.voucher_mut().uses.push(new);
+    found.voucher_mut().uses.push(new_use);
     Ok(())
 }
 
 /// Replaces an existing use. The caller saves the order.
-pub(crate) fn replace(cx: &mut Context, found: &mut Found, number: u32, changed: Use) -> Result<(), DomainError> {
-    match index(found, number) {
-        Some(index) => found.voucher_mut().uses[index] = changed,
-        None => cx.put(&use_key(cx.namespace(), found, number), &changed)?,
+pub(crate) fn replace(
+    cx: &mut Context,
+    found: &mut FoundVoucher,
+    number: u32,
+    changed_use: VoucherUse,
+) -> Result<(), DomainError> {
+    match inline_index(found, number) {
+        Some(index) => found.voucher_mut().uses[index] = changed_use,
+        None => cx.put(&use_key(cx.namespace(), found, number), &changed_use)?,
     }
     Ok(())
 }
 
 /// Records the return of a use that has not arrived.
-pub(crate) fn return_early(cx: &mut Context, found: &Found, request: &Bytes) -> Result<(), DomainError> {
-    cx.put(&request_key(cx.namespace(), found, request), &Indexed { number: 0, returned: cx.now().as_millis() })
+pub(crate) fn record_early_return(cx: &mut Context, found: &FoundVoucher, request: &Bytes) -> Result<(), DomainError> {
+    cx.put(&request_key(cx.namespace(), found, request), &RequestRow { number: 0, returned: cx.now().as_millis() })
 }
 
 /// Returns the index of a use in the voucher's own list; `None` if it is archived.
-fn index(found: &Found, number: u32) -> Option<usize> {
+fn inline_index(found: &FoundVoucher, number: u32) -> Option<usize> {
     number.checked_sub(found.voucher().archived + 1).map(|index| index as usize)
 }
 
-fn use_key(namespace: &str, found: &Found, number: u32) -> Vec<u8> {
-    keys::voucher_use(namespace, &found.order.subject(), found.place as u32, number)
+fn use_key(namespace: &str, found: &FoundVoucher, number: u32) -> Vec<u8> {
+    keys::voucher_use(namespace, &found.order.subject(), found.voucher_index as u32, number)
 }
 
-pub(super) fn request_key(namespace: &str, found: &Found, request: &[u8]) -> Vec<u8> {
-    keys::voucher_request(namespace, &found.order.subject(), found.place as u32, request)
+pub(super) fn request_key(namespace: &str, found: &FoundVoucher, request: &[u8]) -> Vec<u8> {
+    keys::voucher_request(namespace, &found.order.subject(), found.voucher_index as u32, request)
 }

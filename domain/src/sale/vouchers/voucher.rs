@@ -1,21 +1,23 @@
 //! Issues and redeems vouchers, and undoes their uses. A voucher is used once, except that a gift card is spent in
 //! parts.
+//!
+//! To *return* a use is to undo it. The return names the use by its request id or its number.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
-use super::uses::{self, Known};
-use crate::base::business::Answered;
+use super::uses::{self, KnownRequest};
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::secret::Secret;
-use crate::redemption::{Allowance, ShopKey, not_own, use_returned};
+use crate::redemption::{ShopAllowance, ShopKey, foreign_use_error, use_returned_error};
 use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};
-use crate::sale::ordering::notify::{self, Change};
-use crate::sale::ordering::order_record::{Order, Use, Voucher, VoucherPlace, VoucherState};
+use crate::sale::ordering::notify::{self, OrderChange};
+use crate::sale::ordering::order_record::{Order, Voucher, VoucherLocation, VoucherState, VoucherUse};
 use crate::sale::ordering::transition;
 use crate::sale::read;
 
@@ -25,7 +27,7 @@ const SHOP_CHARS_MAX: usize = 64;
 const FORMER_CODES_MAX: usize = 8;
 
 /// Indexes the codes, and returns the order's vouchers.
-pub(crate) fn drawn(
+pub(crate) fn issue(
     cx: &mut Context,
     order: &Order,
     codes: Vec<Secret>,
@@ -35,110 +37,126 @@ pub(crate) fn drawn(
         // The item had a price when the server checked the order, so it generated no codes. A collision makes it retry.
         return Err(Refusal::collision("code").into());
     }
-    for (place, code) in (0..).zip(&codes) {
-        index(cx, order, place, code)?;
+    for (unit, code) in (0..).zip(&codes) {
+        index_code(cx, order, unit, code)?;
     }
     let value_won = order.terms.as_ref().map_or(0, |terms| terms.card_won);
     let voucher = |code| Voucher { code: Some(code), expires_at, value_won, ..Voucher::default() };
     Ok(codes.into_iter().map(voucher).collect())
 }
 
-/// Makes a new code lead to the order's voucher at index `place`.
-fn index(cx: &mut Context, order: &Order, place: u32, code: &Secret) -> Result<(), DomainError> {
+/// Makes a new code lead to the order's voucher at index `unit`.
+fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &Secret) -> Result<(), DomainError> {
     let key = keys::voucher(cx.namespace(), &code.hash);
-    if code.hash.is_empty() || cx.raw(&key)?.is_some() {
+    if code.hash.is_empty() || cx.get_raw(&key)?.is_some() {
         return Err(Refusal::collision("code").into());
     }
-    cx.put(&key, &VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place })
+    cx.put(&key, &VoucherLocation { sale: order.sale.clone(), order: order.id.clone(), voucher_index: unit })
 }
 
-/// Gives the order's voucher at index `place` a new code. The caller saves the order.
-pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, place: usize, code: Secret) -> Result<(), DomainError> {
-    index(cx, order, place as u32, &code)?;
-    let row = VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place: place as u32 };
-    let voucher = &mut order.vouchers[place];
-    let old = voucher.code.replace(code).unwrap_or_default().hash;
-    cx.delete(&keys::voucher(cx.namespace(), &old))?;
+/// Gives the order's voucher at index `unit` a new code. The caller saves the order.
+pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, unit: usize, code: Secret) -> Result<(), DomainError> {
+    index_code(cx, order, unit as u32, &code)?;
+    let row = VoucherLocation { sale: order.sale.clone(), order: order.id.clone(), voucher_index: unit as u32 };
+    let voucher = &mut order.vouchers[unit];
+    let old_hash = voucher.code.replace(code).unwrap_or_default().hash;
+    cx.delete(&keys::voucher(cx.namespace(), &old_hash))?;
     if voucher.uses.is_empty() {
         return Ok(());
     }
     // A shop knows only the code with which it made a use.
     if voucher.former_codes.len() >= FORMER_CODES_MAX {
-        cx.delete(&keys::voucher(cx.namespace(), &former(&voucher.former_codes.remove(0))))?;
+        cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(&voucher.former_codes.remove(0))))?;
     }
-    cx.put(&keys::voucher(cx.namespace(), &former(&old)), &row)?;
-    voucher.former_codes.push(old);
+    cx.put(&keys::voucher(cx.namespace(), &replaced_code_name(&old_hash)), &row)?;
+    voucher.former_codes.push(old_hash);
     Ok(())
 }
 
 /// Returns the name under which a replaced code is indexed. No hash is that long.
-fn former(hash: &[u8]) -> Vec<u8> {
+fn replaced_code_name(hash: &[u8]) -> Vec<u8> {
     [hash, b" replaced"].concat()
 }
 
-impl read::Voucher {
+impl read::FoundVoucher {
     /// Returns the voucher whose code had this hash, if that was replaced after a use.
     pub fn of_replaced_code(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<Self>, StoreError> {
-        read::voucher(rows, namespace, &former(code))
+        read::voucher(rows, namespace, &replaced_code_name(code))
     }
 }
 
 /// Removes an order's vouchers, with the index rows of their codes and holders.
-pub(crate) fn forget(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
+pub(crate) fn delete_all(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     for Voucher { code, holder, former_codes, .. } in std::mem::take(&mut order.vouchers) {
         if let Some(code) = code {
             cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
         }
-        former_codes.iter().try_for_each(|hash| cx.delete(&keys::voucher(cx.namespace(), &former(hash))))?;
+        former_codes
+            .iter()
+            .try_for_each(|hash| cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(hash))))?;
         if !holder.is_empty() {
-            cx.delete(&keys::order_of_user(cx.namespace(), &holder, Generation::from_number(order.made)))?;
+            cx.delete(&keys::order_of_user(
+                cx.namespace(),
+                &holder,
+                Generation::from_number(order.created_generation),
+            ))?;
         }
     }
     Ok(())
 }
 
-pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
     check_request(&command.request)?;
     let mut found = find(cx, &command.code, &command.request)?;
     check_expected(&found, &command)?;
     let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
-    let key_id = if cx.has_level_0_3() { key_id } else { String::new() };
+    let key_id = if cx.has_level_3() { key_id } else { String::new() };
     let shop = cx.truncate(shop, SHOP_CHARS_MAX);
-    let new = Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
-    match uses::find(cx, &found, &new.request)? {
-        Some(Known::Use(_, first)) => {
-            check_repeat(cx, &first, &new, shop_key.as_ref())?;
-            return Ok(Answered { log_index: first.log_index, time: first.at, ..Answered::again(found.answer()) });
+    let new_use =
+        VoucherUse { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
+    match uses::find_request(cx, &found, &new_use.request)? {
+        Some(KnownRequest::Use(_, original)) => {
+            check_repeat(cx, &original, &new_use, shop_key.as_ref())?;
+            return Ok(CommandOutcome {
+                log_index: original.log_index,
+                time: original.at,
+                ..CommandOutcome::replayed(found.answer())
+            });
         }
-        Some(Known::ReturnedEarly(at)) => return Err(use_returned(at).into()),
+        Some(KnownRequest::ReturnedEarly(at)) => return Err(use_returned_error(at).into()),
         None => {}
     }
     let voucher = found.voucher();
-    match found.order.voucher_state(voucher, now, cx.level()) {
-        VoucherState::Issued => {}
+    check_usable(cx, &found.order, voucher)?;
+    check_amount(voucher, amount_won)?;
+    shop_allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
+    let before = counted_usage(voucher);
+    found.voucher_mut().spent_won += amount_won;
+    uses::push(cx, &mut found, new_use)?;
+    save(cx, &mut found, before, OrderChange::VoucherUsed)?;
+    Ok(CommandOutcome::applied(found.answer()))
+}
+
+/// Rejects a voucher that is used up, revoked or expired.
+fn check_usable(cx: &Context, order: &Order, voucher: &Voucher) -> Result<(), Refusal> {
+    match order.voucher_state(voucher, cx.now(), cx.level()) {
+        VoucherState::Issued => Ok(()),
         VoucherState::Used => {
-            let used = Detail::at("usedAt", voucher.used().map_or(0, |used| used.at));
-            let details = [Detail::text("state", "USED"), used];
-            return Err(Refusal::named("WRONG_STATE", "the voucher was used before", details).into());
+            let used_at = Detail::at("usedAt", voucher.used().map_or(0, |used| used.at));
+            let details = [Detail::text("state", "USED"), used_at];
+            Err(Refusal::named("WRONG_STATE", "the voucher was used before", details))
         }
-        VoucherState::Revoked => return Err(revoked(voucher.revoked).into()),
+        VoucherState::Revoked => Err(revoked_error(voucher.revoked)),
         VoucherState::Expired => {
             let details = [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at)];
-            return Err(Refusal::named("TOO_LATE", "the voucher has expired", details).into());
+            Err(Refusal::named("TOO_LATE", "the voucher has expired", details))
         }
     }
-    check_amount(voucher, amount_won)?;
-    allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
-    let before = counted(voucher);
-    found.voucher_mut().spent_won += amount_won;
-    uses::push(cx, &mut found, new)?;
-    save(cx, &mut found, before, Change::VoucherUsed)?;
-    Ok(Answered::now(found.answer()))
 }
 
 /// Rejects a voucher that is not for the sale, item or show that the gate expects.
-fn check_expected(found: &read::Voucher, command: &UseVoucher) -> Result<(), Refusal> {
+fn check_expected(found: &read::FoundVoucher, command: &UseVoucher) -> Result<(), Refusal> {
     let order = &found.order;
     // ListShows lists an item without a show under the item's id.
     let show = if order.show.is_empty() { &order.item } else { &order.show };
@@ -146,107 +164,134 @@ fn check_expected(found: &read::Voucher, command: &UseVoucher) -> Result<(), Ref
     if pairs.iter().all(|(expected, actual)| expected.is_empty() || expected == actual) {
         return Ok(());
     }
-    let of_show = if order.show.is_empty() { String::new() } else { format!(" and the show {show:?}") };
-    let text = format!("the voucher is for the item {:?}{of_show} of the sale {:?}", order.item, order.sale);
+    let show_text = if order.show.is_empty() { String::new() } else { format!(" and the show {show:?}") };
+    let text = format!("the voucher is for the item {:?}{show_text} of the sale {:?}", order.item, order.sale);
     let details = [("saleId", &order.sale), ("itemId", &order.item), ("show", show)];
     Err(Refusal::named("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
 }
 
-/// Rejects a use with the request id of `first`, unless it repeats `first` and that is still in effect.
-fn check_repeat(cx: &Context, first: &Use, repeat: &Use, shop_key: Option<&ShopKey>) -> Result<(), Refusal> {
-    if first.amount_won != repeat.amount_won {
-        let expected = format!("another one: this one has spent {} won", first.amount_won);
+/// Rejects a use with the request id of `original`, unless it repeats `original` and that is still in effect.
+fn check_repeat(
+    cx: &Context,
+    original: &VoucherUse,
+    repeat: &VoucherUse,
+    shop_key: Option<&ShopKey>,
+) -> Result<(), Refusal> {
+    if original.amount_won != repeat.amount_won {
+        let expected = format!("another one: this one has spent {} won", original.amount_won);
         return Err(Refusal::invalid("request_id", expected));
     }
-    if !cx.has_level_0_3() {
+    if !cx.has_level_3() {
         return Ok(());
     }
-    if first.shop != repeat.shop || !is_own(first, shop_key) {
+    if original.shop != repeat.shop || !is_callers_use(original, shop_key) {
         return Err(Refusal::invalid("request_id", "another one: this one was used at another shop"));
     }
-    if first.returned == 0 { Ok(()) } else { Err(use_returned(first.returned)) }
+    if original.returned == 0 { Ok(()) } else { Err(use_returned_error(original.returned)) }
 }
 
 /// Returns whether a caller may treat a use as its own. Only shop keys are limited.
-fn is_own(one: &Use, shop_key: Option<&ShopKey>) -> bool {
-    shop_key.is_none_or(|key| one.key_id.is_empty() || key.owns(&one.key_id, &one.shop))
+fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool {
+    shop_key.is_none_or(|key| voucher_use.key_id.is_empty() || key.owns(&voucher_use.key_id, &voucher_use.shop))
 }
 
-fn allowance(cx: &Context, found: &read::Voucher, caller: Option<&ShopKey>) -> Result<Allowance, DomainError> {
+fn shop_allowance(
+    cx: &Context,
+    found: &read::FoundVoucher,
+    caller: Option<&ShopKey>,
+) -> Result<ShopAllowance, DomainError> {
     let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
-    Allowance::of(cx, code, caller, |name| uses::request_key(cx.namespace(), found, name))
+    ShopAllowance::load(cx, code, caller, |name| uses::request_key(cx.namespace(), found, name))
 }
 
-pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
     check_request(&command.request)?;
     let mut found = find(cx, &command.code, &command.request)?;
-    let wanted = if command.request.is_empty() {
+    let target = if command.request.is_empty() {
         if found.voucher().value_won > 0 && command.number == 0 {
             // A repeat could undo a use that was made meanwhile.
             return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
         }
         let number = if command.number == 0 { uses::count(&found) } else { command.number };
-        uses::get(cx, cx.namespace(), &found, number)?.map(|one| Known::Use(number, one))
+        uses::get(cx, cx.namespace(), &found, number)?.map(|voucher_use| KnownRequest::Use(number, voucher_use))
     } else {
-        uses::find(cx, &found, &command.request)?
+        uses::find_request(cx, &found, &command.request)?
     };
-    let allowance = allowance(cx, &found, command.shop_key.as_ref())?;
-    let unknown = |found: read::Voucher| Answer { is_use_unknown: true, ..found.answer() };
-    let (number, wanted) = match wanted {
-        Some(Known::Use(number, wanted)) => (number, wanted),
-        Some(Known::ReturnedEarly(_)) => return Ok(Answered::again(unknown(found))),
-        None if allowance.is_spent() && !command.request.is_empty() => return Ok(Answered::again(unknown(found))),
-        // The return may have overtaken its use. A rejection could not store that, so the server reports the error.
-        None if cx.has_level_0_3() && !command.request.is_empty() => {
+    let allowance = shop_allowance(cx, &found, command.shop_key.as_ref())?;
+    let unknown_use = |found: read::FoundVoucher| Answer { is_use_unknown: true, ..found.answer() };
+    let (number, target) = match target {
+        Some(KnownRequest::Use(number, target)) => (number, target),
+        Some(KnownRequest::ReturnedEarly(_)) => return Ok(CommandOutcome::replayed(unknown_use(found))),
+        None if allowance.is_spent() && !command.request.is_empty() => {
+            return Ok(CommandOutcome::replayed(unknown_use(found)));
+        }
+        // The return may have overtaken its use, which must then be rejected. A rejected command stores nothing, so
+        // this one succeeds, and the server turns `is_use_unknown` into an error.
+        None if cx.has_level_3() && !command.request.is_empty() => {
             allowance.count_return(cx)?;
-            uses::return_early(cx, &found, &command.request)?;
-            return Ok(Answered::now(unknown(found)));
+            uses::record_early_return(cx, &found, &command.request)?;
+            return Ok(CommandOutcome::applied(unknown_use(found)));
         }
         None => {
             let details = [Detail::text("state", "ISSUED")];
             return Err(Refusal::named("WRONG_STATE", "the voucher has no such use", details).into());
         }
     };
-    if !is_own(&wanted, command.shop_key.as_ref()) {
-        return Err(not_own().into());
+    if !is_callers_use(&target, command.shop_key.as_ref()) {
+        return Err(foreign_use_error().into());
     }
-    if wanted.returned != 0 {
-        return Ok(Answered::again(found.answer()));
+    if target.returned != 0 {
+        return Ok(CommandOutcome::replayed(found.answer()));
     }
     if found.voucher().revoked != 0 {
-        return Err(revoked(found.voucher().revoked).into());
+        return Err(revoked_error(found.voucher().revoked).into());
     }
     allowance.count_return(cx)?;
-    let before = counted(found.voucher());
-    found.voucher_mut().spent_won -= wanted.amount_won;
+    let before = counted_usage(found.voucher());
+    found.voucher_mut().spent_won -= target.amount_won;
     let returned = cx.now().as_millis();
-    uses::replace(cx, &mut found, number, Use { returned, ..wanted })?;
-    save(cx, &mut found, before, Change::VoucherReturned)?;
-    Ok(Answered::now(found.answer()))
+    uses::replace(cx, &mut found, number, VoucherUse { returned, ..target })?;
+    save(cx, &mut found, before, OrderChange::VoucherReturned)?;
+    Ok(CommandOutcome::applied(found.answer()))
 }
 
-/// Returns the voucher's share of its item's counters `used` and `spent_won`.
-fn counted(voucher: &Voucher) -> (u32, u64) {
-    if voucher.is_counted { (voucher.is_used().into(), voucher.spent_won) } else { (0, 0) }
+/// A voucher's share of its item's counters with the same names.
+#[derive(Default)]
+struct CountedUsage {
+    used: u32,
+    spent_won: u64,
+}
+
+fn counted_usage(voucher: &Voucher) -> CountedUsage {
+    if voucher.is_counted {
+        CountedUsage { used: voucher.is_used().into(), spent_won: voucher.spent_won }
+    } else {
+        CountedUsage::default()
+    }
 }
 
 /// Saves a voucher whose uses have changed, and reports that. `before` is its former share of the item's counters.
-fn save(cx: &mut Context, found: &mut read::Voucher, before: (u32, u64), change: Change) -> Result<(), DomainError> {
-    if !cx.has_level_0_3() {
+fn save(
+    cx: &mut Context,
+    found: &mut read::FoundVoucher,
+    before: CountedUsage,
+    change: OrderChange,
+) -> Result<(), DomainError> {
+    if !cx.has_level_3() {
         return transition::save(cx, &mut found.order);
     }
     found.voucher_mut().is_counted = true;
-    let after = counted(found.voucher());
-    transition::count(cx, &found.order, |counts| {
-        counts.used = counts.used + after.0 - before.0;
-        counts.spent_won = counts.spent_won + after.1 - before.1;
+    let after = counted_usage(found.voucher());
+    transition::update_counts(cx, &found.order, |counts| {
+        counts.used = counts.used + after.used - before.used;
+        counts.spent_won = counts.spent_won + after.spent_won - before.spent_won;
     })?;
     transition::save(cx, &mut found.order)?;
-    let topic = transition::item(cx, &found.order)?.topic;
+    let topic = transition::item_of(cx, &found.order)?.topic;
     notify::send(cx, &found.order, &topic, change)
 }
 
-fn revoked(at: u64) -> Refusal {
+fn revoked_error(at: u64) -> Refusal {
     let details = [Detail::text("state", "REVOKED"), Detail::at("revokedAt", at)];
     Refusal::named("WRONG_STATE", "the order of the voucher was cancelled", details)
 }
@@ -270,12 +315,12 @@ fn check_request(request: &Bytes) -> Result<(), Refusal> {
 
 /// Returns the voucher of a code. A replaced code counts only with the request id of a recorded use, so it can repeat
 /// or return that use, and cannot make a new one.
-fn find(cx: &Context, code: &[u8], request: &Bytes) -> Result<read::Voucher, DomainError> {
+fn find(cx: &Context, code: &[u8], request: &Bytes) -> Result<read::FoundVoucher, DomainError> {
     if let Some(found) = read::voucher(cx, cx.namespace(), code)? {
         return Ok(found);
     }
-    match read::Voucher::of_replaced_code(cx, cx.namespace(), code)? {
-        Some(found) if matches!(uses::find(cx, &found, request)?, Some(Known::Use(..))) => Ok(found),
+    match read::FoundVoucher::of_replaced_code(cx, cx.namespace(), code)? {
+        Some(found) if matches!(uses::find_request(cx, &found, request)?, Some(KnownRequest::Use(..))) => Ok(found),
         _ => Err(Refusal::not_found("voucher").into()),
     }
 }

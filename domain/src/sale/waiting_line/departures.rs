@@ -15,13 +15,13 @@ const BLOCKS_PER_COMMAND: usize = 64;
 
 /// One bit for each number of a block, the lowest first, without trailing zero bytes.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Leavers {
+pub struct LeaverBitmap {
     /// A set bit stands for a user who left.
     #[prost(bytes = "vec", tag = "1")]
     pub bits: Vec<u8>,
 }
 
-impl Leavers {
+impl LeaverBitmap {
     fn insert(&mut self, number: u64) {
         let (byte, mask) = bit_of(number);
         self.bits.resize(self.bits.len().max(byte + 1), 0);
@@ -33,40 +33,46 @@ impl Leavers {
         let (byte, mask) = bit_of(number);
         let Some(bits) = self.bits.get_mut(byte).filter(|bits| **bits & mask != 0) else { return false };
         *bits &= !mask;
-        while self.bits.pop_if(|last| *last == 0).is_some() {}
+        while self.bits.pop_if(|last_number| *last_number == 0).is_some() {}
         true
     }
 }
 
+/// Returns the index of a number's byte in its block, and the mask of its bit.
 fn bit_of(number: u64) -> (usize, u8) {
     ((number % NUMBERS_PER_BLOCK / 8) as usize, 1 << (number % 8))
 }
 
 /// Returns the key and the content of the block that holds a number.
-fn load(cx: &Context, sale: &str, priority: bool, number: u64) -> Result<(Vec<u8>, Leavers), DomainError> {
-    let key = keys::leavers(cx.namespace(), sale, priority, number / NUMBERS_PER_BLOCK);
+fn load_block(
+    cx: &Context,
+    sale: &str,
+    is_priority: bool,
+    number: u64,
+) -> Result<(Vec<u8>, LeaverBitmap), DomainError> {
+    let key = keys::leavers(cx.namespace(), sale, is_priority, number / NUMBERS_PER_BLOCK);
     let block = cx.get("leavers", &key)?.unwrap_or_default();
     Ok((key, block))
 }
 
-fn store(cx: &mut Context, key: &[u8], block: &Leavers) -> Result<(), DomainError> {
+fn save_block(cx: &mut Context, key: &[u8], block: &LeaverBitmap) -> Result<(), DomainError> {
     if block.bits.is_empty() { cx.delete(key) } else { cx.put(key, block) }
 }
 
 /// Records that the user of a place has left before the turn.
 pub(crate) fn add(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
-    let (key, mut block) = load(cx, sale, place.priority, place.number)?;
+    let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     block.insert(place.number);
     queue.leavers += 1;
-    store(cx, &key, &block)
+    save_block(cx, &key, &block)
 }
 
 /// Puts the number of a place back into its queue. A number that was left below feature level 3 was never taken out.
 pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
-    let (key, mut block) = load(cx, sale, place.priority, place.number)?;
+    let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     if block.remove(place.number) {
         queue.leavers -= 1;
-        store(cx, &key, &block)?;
+        save_block(cx, &key, &block)?;
     }
     Ok(())
 }
@@ -77,7 +83,7 @@ pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Pl
 pub(crate) fn admit(
     cx: &mut Context,
     sale: &str,
-    priority: bool,
+    is_priority: bool,
     queue: &mut Queue,
     room: u64,
 ) -> Result<u64, DomainError> {
@@ -86,10 +92,11 @@ pub(crate) fn admit(
         if queue.leavers == 0 || offers == room {
             return Ok(offers + queue.admit(room - offers));
         }
-        let (first, leavers_before) = (queue.admitted + 1, queue.leavers);
-        let (key, mut block) = load(cx, sale, priority, first)?;
-        let last = queue.issued.min((first / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
-        while queue.admitted < last && offers < room {
+        let first_number = queue.admitted + 1;
+        let leavers_before = queue.leavers;
+        let (key, mut block) = load_block(cx, sale, is_priority, first_number)?;
+        let last_number = queue.issued.min((first_number / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
+        while queue.admitted < last_number && offers < room {
             if block.remove(queue.admitted + 1) {
                 queue.skip_leaver();
             } else {
@@ -97,15 +104,15 @@ pub(crate) fn admit(
             }
         }
         if queue.leavers != leavers_before {
-            store(cx, &key, &block)?;
+            save_block(cx, &key, &block)?;
         }
     }
     Ok(offers)
 }
 
 /// Deletes some blocks of a line whose counters were cleared, and returns whether there were any.
-pub(crate) fn sweep(cx: &mut Context, sale: &str) -> Result<bool, DomainError> {
-    let found = cx.keys(keys::within_sale(keys::LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
-    found.iter().try_for_each(|key| cx.delete(key))?;
-    Ok(!found.is_empty())
+pub(crate) fn delete_some_blocks(cx: &mut Context, sale: &str) -> Result<bool, DomainError> {
+    let block_keys = cx.first_keys(keys::first_field_range(keys::LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
+    block_keys.iter().try_for_each(|key| cx.delete(key))?;
+    Ok(!block_keys.is_empty())
 }

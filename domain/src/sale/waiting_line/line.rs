@@ -1,5 +1,7 @@
 //! The waiting line. Users join, enter when it is their turn, and leave. After every change, as many users as there is
 //! room for get an offer to enter.
+//!
+//! A user's entry in the line is a *place*. The [parent module](super) shows its states.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
@@ -8,7 +10,7 @@ use scheduler::time::Timestamp;
 
 use super::departures;
 use super::line_record::{Line, LineTerms, Place, PlaceState};
-use crate::base::business::Answered;
+use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers::{self, Purpose};
@@ -19,8 +21,9 @@ use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
 
-/// The time between two steps. An unused offer expires at the second step after it was made.
-const STEP_MS: u64 = 20_000;
+/// The time between two expiry steps. An unused offer expires at the second step after it was made, so it lasts for one
+/// to two intervals.
+const OFFER_EXPIRY_INTERVAL_MS: u64 = 20_000;
 
 /// The state of a line for one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +36,9 @@ pub struct LineStatus {
 
 /// Returns the state of a line for a user, or `None` if the sale does not exist. It costs three point reads.
 pub fn line_status(rows: &dyn Read, namespace: &str, sale: &str, user: &str) -> Result<Option<LineStatus>, StoreError> {
-    let Some(found) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
+    let Some(stored_sale) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
     let place = stored::read(rows, "place", &keys::place(namespace, sale, user))?;
-    Ok(Some(LineStatus { sale: found, line: counters(rows, namespace, sale)?, place }))
+    Ok(Some(LineStatus { sale: stored_sale, line: counters(rows, namespace, sale)?, place }))
 }
 
 pub(crate) fn counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Line, StoreError> {
@@ -46,7 +49,10 @@ impl LineStatus {
     /// Returns whether a command would change anything, or its rejection. The leader checks this first, so that
     /// duplicates and rejections cost no log entry.
     pub fn is_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
-        let place = self.place.as_ref().filter(|place| command.made == 0 || command.made == place.made);
+        let place = self
+            .place
+            .as_ref()
+            .filter(|place| command.created_generation == 0 || command.created_generation == place.created_generation);
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
         match (command.what(), place) {
             (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
@@ -83,7 +89,7 @@ impl LineStatus {
         })
     }
 
-    /// Returns the standing that an overdue trigger will cause, if it sends the place to the end of the line. Such a
+    /// Returns the status after the place has rejoined the line, if that is due and its trigger has not run yet. Such a
     /// place must never be shown as EXPIRED, because clients then stop polling.
     pub fn rejoined(&self, now: Timestamp) -> Option<LineStatus> {
         let mut next = self.is_due_to_rejoin(now).then(|| self.clone())?;
@@ -115,12 +121,13 @@ impl LineStatus {
 
     /// Estimates the wait at this position, including the time until the sale opens.
     pub fn wait_ms(&self, position: u64, now: Timestamp) -> u64 {
-        let terms = terms(&self.sale);
+        let terms = line_terms(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
         let Line { priority, normal, .. } = &self.line;
-        let (first, own) = if is_normal { (priority.waiting(), normal) } else { (0, priority) };
+        let priority_users_ahead = if is_normal { priority.waiting() } else { 0 };
+        let own_queue = if is_normal { normal } else { priority };
         // A position also counts users who left.
-        let users = first + position.min(own.waiting());
+        let users = priority_users_ahead + position.min(own_queue.waiting());
         let room = self.line.room(terms.active_max);
         let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
         if position == 0 { 0 } else { until_open + self.line.wait_ms(&terms, users.saturating_sub(room), now) }
@@ -131,7 +138,7 @@ impl LineStatus {
     }
 }
 
-fn terms(sale: &Sale) -> LineTerms {
+fn line_terms(sale: &Sale) -> LineTerms {
     sale.line.clone().unwrap_or(LineTerms::REMOVED)
 }
 
@@ -152,48 +159,54 @@ pub fn not_admitted(state: PlaceState) -> Refusal {
     Refusal::named("NOT_ADMITTED", text, [Detail::text("state", state.name())])
 }
 
-pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<Answered<Answer>, DomainError> {
+pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOutcome<Answer>, DomainError> {
     check_user("user_id", &command.user)?;
-    let found =
+    let status =
         line_status(cx, cx.namespace(), &command.sale, &command.user)?.ok_or_else(|| Refusal::not_found("sale"))?;
-    if !found.is_changed_by(command, cx.now())? {
-        return Ok(Answered::again(found.answer()));
+    if !status.is_changed_by(command, cx.now())? {
+        return Ok(CommandOutcome::replayed(status.answer()));
     }
-    let is_due_to_rejoin = found.is_due_to_rejoin(cx.now());
-    let LineStatus { sale, mut line, place } = found;
+    let is_due_to_rejoin = status.is_due_to_rejoin(cx.now());
+    let LineStatus { sale, mut line, place } = status;
     let mut place = place.unwrap_or_default();
     match command.what() {
         Move::Join | Move::Enter | Move::End if is_due_to_rejoin => time_out(cx, &sale, &mut line, &mut place)?,
         Move::Join => {
             // The trigger that ends the previous place may not have run yet.
-            end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
+            end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
             place = join(cx, command, &mut line, &place)?;
             if planted::is(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
-                (line.normal.admitted, line.normal.new_offers) = (line.normal.admitted - 1, line.normal.new_offers - 1);
+                line.normal.admitted -= 1;
+                line.normal.new_offers -= 1;
             }
         }
         Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
         // An order has extended the place.
-        Move::End if cx.now().as_millis() < place.ends_at => set_end(cx, &sale, &mut place)?,
-        Move::Leave | Move::End => end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
+        Move::End if cx.now().as_millis() < place.ends_at => schedule_place_end(cx, &sale, &mut place)?,
+        Move::Leave | Move::End => end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
         Move::Unspecified => {
             return Err(DomainError::Halt("a move in a line that this build does not know".to_owned()));
         }
     }
-    save(cx, &sale.id, &place)?;
+    save_place(cx, &sale.id, &place)?;
     admit(cx, &sale, &mut line)?;
-    Ok(Answered::now(LineStatus { sale, line, place: Some(place) }.answer()))
+    Ok(CommandOutcome::applied(LineStatus { sale, line, place: Some(place) }.answer()))
 }
 
 /// Makes a new place. A user whose former number has not been passed yet gets it back: other users' positions still
 /// count it, so they lose nothing, and leaving and joining uses up no numbers.
-fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former: &Place) -> Result<Place, DomainError> {
-    let (state, made) = (PlaceState::Waiting.into(), cx.generation().number());
-    let mut place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
-    let queue = line.queue_of(former);
-    if cx.has_level_0_3() && former.priority == place.priority && former.number > queue.admitted {
-        departures::remove(cx, &command.sale, queue, former)?;
-        place.number = former.number;
+fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former_place: &Place) -> Result<Place, DomainError> {
+    let mut place = Place {
+        user: command.user.clone(),
+        state: PlaceState::Waiting.into(),
+        priority: command.priority,
+        created_generation: cx.generation().number(),
+        ..Place::default()
+    };
+    let queue = line.queue_of(former_place);
+    if cx.has_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted {
+        departures::remove(cx, &command.sale, queue, former_place)?;
+        place.number = former_place.number;
     } else {
         line.enqueue(&mut place);
     }
@@ -201,7 +214,7 @@ fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former: &Place)
 }
 
 fn enter(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
-    let terms = terms(sale);
+    let terms = line_terms(sale);
     if !line.queue_of(place).take_offer(place.number) {
         // The user missed the turn, and gets one of the next free places.
         place.priority = true;
@@ -215,53 +228,65 @@ fn enter(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> R
     place.ends_at = cx.now().as_millis() + terms.active_for;
     line.active += 1;
     line.entered += 1;
-    set_end(cx, sale, place)
+    schedule_place_end(cx, sale, place)
 }
 
-fn set_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Result<(), DomainError> {
-    let (user, what) = (place.user.clone(), Move::End.into());
-    let end = MoveInLine { sale: sale.id.clone(), user, what, made: place.made, priority: false };
-    place.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::EndPlace, place.ends_at, Kind::MoveInLine(end))?;
+fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Result<(), DomainError> {
+    let end = MoveInLine {
+        sale: sale.id.clone(),
+        user: place.user.clone(),
+        what: Move::End.into(),
+        created_generation: place.created_generation,
+        priority: false,
+    };
+    place.timer =
+        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::EndPlace, place.ends_at, Kind::MoveInLine(end))?;
     Ok(())
 }
 
 /// Sends an ACTIVE place whose time is up to the end of the line, or ends it.
 ///
-/// A user who has gone does not circle: the next offer goes unused, and the place never becomes ACTIVE again.
-/// `rejoin_max` stops a page that enters by itself.
+/// No place rejoins forever. An absent user does not take the next offer, and `rejoin_max` stops a page that takes
+/// offers automatically.
 fn time_out(cx: &mut Context, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
     if !may_rejoin(sale, place) {
-        return end(cx, &sale.id, line, place, PlaceState::Expired);
+        return end_place(cx, &sale.id, line, place, PlaceState::Expired);
     }
-    triggers::drop_quietly(cx, &place.timer)?;
+    triggers::cancel_if_possible(cx, &place.timer)?;
     line.rejoin(place, cx.now());
     Ok(())
 }
 
-/// Ends a place, if its state can lead to `to`.
-fn end(cx: &mut Context, sale: &str, line: &mut Line, place: &mut Place, to: PlaceState) -> Result<(), DomainError> {
-    if !place.state().leads_to(to) {
+/// Ends a place, if its state can lead to `new_state`.
+fn end_place(
+    cx: &mut Context,
+    sale: &str,
+    line: &mut Line,
+    place: &mut Place,
+    new_state: PlaceState,
+) -> Result<(), DomainError> {
+    if !place.state().leads_to(new_state) {
         return Ok(());
     }
     if place.state() == PlaceState::Active {
         line.count_end(cx.now());
-    } else if cx.has_level_0_3() && line.position(place) > 0 {
+    } else if cx.has_level_3() && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
         // Below level 3, a number without an offer stays in its queue, and its offer will end unused.
         line.queue_of(place).take_offer(place.number);
     }
-    place.state = to.into();
-    triggers::drop_quietly(cx, &std::mem::take(&mut place.timer))
+    place.state = new_state.into();
+    triggers::cancel_and_clear(cx, &mut place.timer)
 }
 
-fn save(cx: &mut Context, sale: &str, place: &Place) -> Result<(), DomainError> {
-    cx.changed(&watched_place(sale, &place.user));
+fn save_place(cx: &mut Context, sale: &str, place: &Place) -> Result<(), DomainError> {
+    cx.notify_watchers(&place_watch_id(sale, &place.user));
     cx.put(&keys::place(cx.namespace(), sale, &place.user), place)
 }
 
 /// Returns the id under which watchers learn of a place's changes. It cannot collide with a trigger id.
-pub fn watched_place(sale: &str, user: &str) -> String {
+pub fn place_watch_id(sale: &str, user: &str) -> String {
     format!("place {sale} {user}")
 }
 
@@ -271,10 +296,10 @@ fn admit(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<(), DomainErr
     if sale.state(cx.now()) == State::Open {
         is_unfinished = make_offers(cx, sale, line)?;
     }
-    if (line.offers() > 0 || is_unfinished) && line.step_at == 0 {
-        line.step_at = cx.now().as_millis() + STEP_MS;
+    if (line.offers() > 0 || is_unfinished) && line.offer_expiry_at == 0 {
+        line.offer_expiry_at = cx.now().as_millis() + OFFER_EXPIRY_INTERVAL_MS;
         let step = Kind::EndOffers(EndOffers { sale: sale.id.clone() });
-        timer::set(cx, &subject::of_sale(&sale.id), Purpose::Offer, line.step_at, step)?;
+        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Offer, line.offer_expiry_at, step)?;
     }
     cx.put(&keys::line(cx.namespace(), &sale.id), line)
 }
@@ -282,7 +307,7 @@ fn admit(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<(), DomainErr
 /// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
 /// limit of work for one command; the next change of the line, or the next step, then continues.
 fn make_offers(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<bool, DomainError> {
-    let mut room = line.room(terms(sale).active_max);
+    let mut room = line.room(line_terms(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
         room -= departures::admit(cx, &sale.id, priority, queue, room)?;
         if queue.waiting() > 0 {
@@ -293,7 +318,7 @@ fn make_offers(cx: &mut Context, sale: &Sale, line: &mut Line) -> Result<bool, D
 }
 
 /// Admits users after the sale has opened or its settings have changed.
-pub(crate) fn refill(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
+pub(crate) fn admit_waiting(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = counters(cx, cx.namespace(), &sale.id)?;
     if line.waiting() > 0 { admit(cx, sale, &mut line) } else { Ok(()) }
 }
@@ -301,25 +326,28 @@ pub(crate) fn refill(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
 /// Expires old offers, if a step is due.
 pub(crate) fn end_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = counters(cx, cx.namespace(), &sale.id)?;
-    if !(1..=cx.now().as_millis()).contains(&line.step_at) {
+    if !(1..=cx.now().as_millis()).contains(&line.offer_expiry_at) {
         return Ok(());
     }
-    line.step();
+    line.expire_old_offers();
     if !planted::is(Bug::OffersNeverEnd) {
-        line.step_at = 0;
+        line.offer_expiry_at = 0;
     }
     admit(cx, sale, &mut line)
 }
 
-/// Returns the end of a new order. The first order of a place extends the place; later ones end with it.
-pub(crate) fn fit_order(cx: &mut Context, order: &Order, mut place: Place) -> Result<u64, DomainError> {
+/// Returns the time at which the hold of a new order ends. The first order of a place extends the place to the end of
+/// its hold. The holds of later orders end with the place at the latest.
+pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place: Place) -> Result<u64, DomainError> {
     if !place.has_ordered {
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
-        (place.has_ordered, place.ends_at) = (true, place.ends_at + added_ms);
-        if cx.has_level_0_3() {
-            (place.first_order, place.added_ms) = (order.id.clone(), added_ms);
+        place.has_ordered = true;
+        place.ends_at += added_ms;
+        if cx.has_level_3() {
+            place.first_order = order.id.clone();
+            place.added_ms = added_ms;
         }
-        save(cx, &order.sale, &place)?;
+        save_place(cx, &order.sale, &place)?;
     }
     Ok(order.expires_at.min(place.ends_at))
 }
@@ -338,13 +366,15 @@ pub(crate) fn undo_extension(cx: &mut Context, order: &Order) -> Result<(), Doma
         return Ok(());
     }
     place.ends_at -= place.added_ms;
-    (place.has_ordered, place.first_order, place.added_ms) = (false, String::new(), 0);
+    place.has_ordered = false;
+    place.first_order = String::new();
+    place.added_ms = 0;
     // If that time is still ahead, the place's trigger is due then.
     if cx.now().as_millis() >= place.ends_at {
         time_out(cx, &sale, &mut line, &mut place)?;
         admit(cx, &sale, &mut line)?;
     }
-    save(cx, &sale.id, &place)
+    save_place(cx, &sale.id, &place)
 }
 
 /// Ends the place of a user whose order is complete, and admits the next user.
@@ -353,14 +383,14 @@ pub(crate) fn complete(cx: &mut Context, sale: &str, user: &str) -> Result<(), D
     else {
         return Ok(());
     };
-    let to = match (place.state(), place.state_at(cx.now())) {
+    let new_state = match (place.state(), place.state_at(cx.now())) {
         (_, PlaceState::Active) => PlaceState::Completed,
         // The payment took longer than the place lasted. The user needs no further turn.
         (PlaceState::Active, _) if may_rejoin(&sale, &place) => PlaceState::Expired,
         (PlaceState::Waiting, _) if place.rejoins > 0 => PlaceState::Expired,
         _ => return Ok(()),
     };
-    end(cx, &sale.id, &mut line, &mut place, to)?;
-    save(cx, &sale.id, &place)?;
+    end_place(cx, &sale.id, &mut line, &mut place, new_state)?;
+    save_place(cx, &sale.id, &place)?;
     admit(cx, &sale, &mut line)
 }

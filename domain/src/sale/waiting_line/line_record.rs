@@ -2,6 +2,15 @@
 //!
 //! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter
 //! needs no row.
+//!
+//! Unused offers expire in *steps*, which a timer runs. Four counters divide the numbers of a queue:
+//!
+//! ```text
+//! 1 ........ lapsed ........ marked ........ admitted ........ issued
+//!   expired         old offers      new offers         waiting
+//! ```
+//!
+//! A step moves `lapsed` up to `marked`, and `marked` up to `admitted`.
 
 use scheduler::command::LocalTime;
 use scheduler::planted::{self, Bug};
@@ -67,7 +76,7 @@ pub struct Line {
     pub entered: u64,
     /// The time of the next step, which expires old offers; 0: none is scheduled.
     #[prost(uint64, tag = "5")]
-    pub step_at: u64,
+    pub offer_expiry_at: u64,
     /// The last minute in which a place ended, counted from 1970.
     #[prost(uint64, tag = "6")]
     pub minute: u64,
@@ -129,7 +138,11 @@ impl Queue {
     pub(crate) fn take_offer(&mut self, number: u64) -> bool {
         let has_offer = self.lapsed < number && number <= self.admitted;
         if has_offer {
-            *(if number <= self.marked { &mut self.old_offers } else { &mut self.new_offers }) -= 1;
+            if number <= self.marked {
+                self.old_offers -= 1;
+            } else {
+                self.new_offers -= 1;
+            }
         }
         has_offer
     }
@@ -157,10 +170,10 @@ impl Line {
     /// Estimates the time to admit `users` users. It uses the rate of the last minute, but no less than the slowest
     /// rate that the settings allow.
     pub fn wait_ms(&self, terms: &LineTerms, users: u64, now: Timestamp) -> u64 {
-        let (ended, before) = self.ended_around(now);
-        let per_minute = ended + before * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
-        let slowest = users * terms.active_for / u64::from(terms.active_max.max(1));
-        (users * MINUTE_MS).checked_div(per_minute).map_or(slowest, |recent| recent.min(slowest))
+        let (this_minute, last_minute) = self.recent_end_counts(now);
+        let per_minute = this_minute + last_minute * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
+        let slowest_ms = users * terms.active_for / u64::from(terms.active_max.max(1));
+        (users * MINUTE_MS).checked_div(per_minute).map_or(slowest_ms, |recent_ms| recent_ms.min(slowest_ms))
     }
 
     pub(crate) fn queue_of(&mut self, place: &Place) -> &mut Queue {
@@ -174,11 +187,19 @@ impl Line {
         place.number = queue.issued;
     }
 
-    /// Sends an ACTIVE place to the end of the line. It keeps `made`, and so its token.
+    /// Sends an ACTIVE place to the end of the line. It keeps `created_generation`, so the user's token for the place
+    /// stays valid.
     pub(crate) fn rejoin(&mut self, place: &mut Place, now: Timestamp) {
         self.count_end(now);
-        let (user, state) = (std::mem::take(&mut place.user), PlaceState::Waiting.into());
-        *place = Place { user, state, made: place.made, rejoins: place.rejoins + 1, ..Place::default() };
+        let user = std::mem::take(&mut place.user);
+        let state = PlaceState::Waiting.into();
+        *place = Place {
+            user,
+            state,
+            created_generation: place.created_generation,
+            rejoins: place.rejoins + 1,
+            ..Place::default()
+        };
         self.enqueue(place);
     }
 
@@ -189,9 +210,10 @@ impl Line {
     }
 
     /// Expires the offers from before the last step.
-    pub(crate) fn step(&mut self) {
+    pub(crate) fn expire_old_offers(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
-            (queue.lapsed, queue.marked) = (queue.marked, queue.admitted);
+            queue.lapsed = queue.marked;
+            queue.marked = queue.admitted;
             queue.old_offers = std::mem::take(&mut queue.new_offers);
         }
     }
@@ -206,13 +228,15 @@ impl Line {
 
     /// Counts the end of an ACTIVE place.
     pub(crate) fn count_end(&mut self, now: Timestamp) {
-        let (ended, before) = self.ended_around(now);
-        (self.minute, self.ended, self.ended_before) = (now.as_millis() / MINUTE_MS, ended + 1, before);
+        let (this_minute, last_minute) = self.recent_end_counts(now);
+        self.minute = now.as_millis() / MINUTE_MS;
+        self.ended = this_minute + 1;
+        self.ended_before = last_minute;
         self.active -= 1;
     }
 
     /// Returns the numbers of places that ended in this minute and in the one before.
-    fn ended_around(&self, now: Timestamp) -> (u64, u64) {
+    fn recent_end_counts(&self, now: Timestamp) -> (u64, u64) {
         match (now.as_millis() / MINUTE_MS).saturating_sub(self.minute) {
             0 => (self.ended, self.ended_before),
             1 => (0, self.ended),
@@ -274,9 +298,9 @@ pub struct Place {
     /// The number in that queue.
     #[prost(uint64, tag = "4")]
     pub number: u64,
-    /// The number of the command that created the place. A later place of the user has a higher one.
+    /// The generation of the command that created the place. A later place of the user has a higher one.
     #[prost(uint64, tag = "5")]
-    pub made: u64,
+    pub created_generation: u64,
     /// The end of an ACTIVE place.
     #[prost(uint64, tag = "6")]
     pub ends_at: u64,

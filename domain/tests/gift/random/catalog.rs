@@ -2,10 +2,10 @@
 //! has a name here. The test then fails until the command succeeds in a run.
 
 use domain::gift::prepared::{self, Preparation};
-use domain::gift::{Backfill, Cleanup, Moves, Privacy, PrivacyKind, Returns, Support, SupportKind};
+use domain::gift::{Backfill, Cleanup, Privacy, PrivacyKind, Returns, Support, SupportKind, ZoneMoves};
 use domain::recovery::{self, Recovery};
 use domain::users::{self, Users};
-use domain::{Business, Kind, Own, audit, calendar, debounce, sale, series, wallet};
+use domain::{Business, BusinessCommand, Kind, audit, calendar, debounce, sale, series, wallet};
 use prost::Message;
 
 use crate::world::*;
@@ -101,8 +101,8 @@ pub enum Step {
 }
 
 /// Returns `None` for a business that has nothing to do with gifts.
-fn of_business(own: &Own) -> Option<&'static str> {
-    fn command<B: Business>(own: &Own) -> B::Command {
+fn of_business(own: &BusinessCommand) -> Option<&'static str> {
+    fn command<B: Business>(own: &BusinessCommand) -> B::Command {
         B::Command::decode(own.command.clone()).expect("a command")
     }
     let step = match own.business {
@@ -119,7 +119,7 @@ fn of_business(own: &Own) -> Option<&'static str> {
                 command::<Recovery>(own);
             if gift.is_empty() { Step::Backup } else { Step::MarkRestored }
         }
-        Moves::NUMBER => Step::Move,
+        ZoneMoves::NUMBER => Step::Move,
         Backfill::NUMBER => Step::Backfill,
         Cleanup::NUMBER => Step::Cleanup,
         Returns::NUMBER => Step::Return,
@@ -141,7 +141,7 @@ pub fn check_businesses() {
         domain::shifts::Shifts::NUMBER,
     ];
     for number in (1..100).filter(|number| !unrelated.contains(number)) {
-        let own = Own { business: number, ..Own::default() };
+        let own = BusinessCommand { business: number, ..BusinessCommand::default() };
         if of_business(&own).is_none() {
             let halt = World::default().try_entry(vec![business(Kind::Own(own))]).err();
             let is_unknown = format!("{halt:?}").contains(&format!("business {number}, which this build does not"));

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use domain::Domains;
-use domain::gift::prepared::Prepared;
-use domain::gift::{self, Draw, Gift, State};
+use domain::gift::prepared::PreparedGift;
+use domain::gift::{self, Gift, GiftSecrets, State};
 use domain::ledger::report;
-use domain::notification::News;
+use domain::notification::NotificationKind;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::read;
@@ -56,7 +56,7 @@ impl Run {
         let mut needed: BTreeSet<String> = self.people.accounts.values().flatten().cloned().collect();
         for gift in gifts {
             let case = &self.cases[&gift.id];
-            let is_settled = !Prepared::exists(&self.world.store, SHOP, &gift.id).expect("read");
+            let is_settled = !PreparedGift::exists(&self.world.store, SHOP, &gift.id).expect("read");
             let is_held = gift.state().is_held() && is_settled;
             let is_void = gift.has_ended() || matches!(gift.state(), State::Expired | State::Cancelled | State::Failed);
             let needs_sender = !(case.is_sender_erased && (is_held || gift.has_ended()));
@@ -75,7 +75,9 @@ impl Run {
             let notice = notice_of(stored.expect("content").payload);
             let is_sent = gifts.iter().any(|gift| gift.id == notice.gift && gift.state() == State::Sent);
             let is_wanted = self.cases.get(&notice.gift).is_some_and(|case| !case.is_recipient_erased);
-            if notice.news() == News::PassOn && is_sent || notice.news() == News::Withdrawn && is_wanted {
+            if notice.news() == NotificationKind::PassOn && is_sent
+                || notice.news() == NotificationKind::Withdrawn && is_wanted
+            {
                 needed.extend(notice.to.iter().flat_map(markers));
             }
         }
@@ -111,11 +113,11 @@ impl Run {
 
 /// Checks that a delivered link and its code work until the gift ends, and that replaced ones do not.
 fn links_work(world: &World, gift: &Gift, case: &Case) {
-    let works = |draw: &Draw| {
+    let works = |draw: &GiftSecrets| {
         let (link, code) = (draw.link.as_ref().expect("a link"), draw.code.as_ref().expect("a code"));
         let opened = gift::by_link(&world.store, SHOP, &link.hash).expect("read");
         let redeemed = gift::by_code(&world.store, SHOP, &code.hash).expect("read");
-        let is_holder = opened.and_then(|found| found.draw?.link).is_some_and(|current| current == *link);
+        let is_holder = opened.and_then(|found| found.secrets?.link).is_some_and(|current| current == *link);
         (is_holder, redeemed.is_some_and(|found| found.id == gift.id))
     };
     for draw in &case.replaced {
@@ -128,9 +130,9 @@ fn links_work(world: &World, gift: &Gift, case: &Case) {
         case.forgotten_at_level.is_some_and(|level| gift.state() == State::Reserved || may_be_refunded(level));
     if case.holder.has_link() && !case.is_over(world.now) && !is_forgotten {
         let is_alive = gift.state().is_held() || matches!(gift.state(), State::Sending | State::SendUnknown);
-        assert!(is_alive && works(&case.holder.draw) == (true, true), "a delivered link is dead: {gift:?}");
+        assert!(is_alive && works(&case.holder.secrets) == (true, true), "a delivered link is dead: {gift:?}");
     }
-    assert!(!(case.holder.is_proven && gift.untold), "{} has arrived, and counts as undelivered", gift.id);
+    assert!(!(case.holder.is_proven && gift.is_link_undelivered), "{} has arrived, and counts as undelivered", gift.id);
     assert!(!gift.state().is_held() || gift.expires_at == case.expires_at, "{}: its expiry has moved", gift.id);
 }
 
@@ -140,11 +142,16 @@ fn nothing_is_sent_twice(id: &str, case: &Case) {
     for ((news, _), count) in &case.notified {
         let most = match news {
             // The links are counted above, and a gift can need review more than once.
-            News::Arrived | News::PassOn | News::Attention => u32::MAX,
-            News::ExpiresSoon => 2,
-            News::Reserved | News::Sent | News::Received | News::Failed | News::Refunded | News::Declined => 1,
-            News::Withdrawn => 1,
-            News::Unspecified | News::TerminalLocked => 0,
+            NotificationKind::Arrived | NotificationKind::PassOn | NotificationKind::Attention => u32::MAX,
+            NotificationKind::ExpiresSoon => 2,
+            NotificationKind::Reserved
+            | NotificationKind::Sent
+            | NotificationKind::Received
+            | NotificationKind::Failed
+            | NotificationKind::Refunded
+            | NotificationKind::Declined => 1,
+            NotificationKind::Withdrawn => 1,
+            NotificationKind::Unspecified | NotificationKind::TerminalLocked => 0,
         };
         assert!(*count <= most, "{id}: {news:?} was sent {count} times");
     }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, Return, Returns, State, Transfer};
 use domain::product::PutProduct;
-use domain::shop::{AddTerminal, Count, Forget, PutShop, RevokeTerminal, Unlock};
-use domain::{Kind, Own};
+use domain::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
+use domain::{BusinessCommand, Kind};
 use scheduler::command::LocalTime;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
@@ -52,7 +52,7 @@ impl Run {
         };
         if self.ask_with_retry(&id, Kind::Reserve(command)) {
             // The server derives the first link and code from the gift, so every turn brings the same ones.
-            let holder = Holder { draw: draw(u64::MAX - self.cases.len() as u64), ..Holder::default() };
+            let holder = Holder { secrets: draw(u64::MAX - self.cases.len() as u64), ..Holder::default() };
             self.cases.insert(id, Case { sender, recipient, text, holder, ..Case::default() });
         }
     }
@@ -69,7 +69,7 @@ impl Run {
             message: text.clone(),
             send_at: if !is_held && self.one_in(3) { self.world.now + 2 * HOUR } else { 0 },
             sender: if self.one_in(2) { gift.sender().id.clone() } else { String::new() },
-            draw: Some(draw.clone()),
+            secrets: Some(draw.clone()),
             ..Edit::default()
         };
         if !self.ask_with_retry(&gift.id, Kind::Edit(command)) {
@@ -103,7 +103,7 @@ impl Run {
         let is_proven_by_use =
             gift.state() == State::SendUnknown && self.world.level > LEVEL_0_4 && self.world.now < gift.expires_at;
         let is_usable = (gift.state().is_held() || is_proven_by_use) && !case.is_over(self.world.now);
-        let link = case.holder.draw.link.clone().filter(|_| case.holder.has_link())?.hash;
+        let link = case.holder.secrets.link.clone().filter(|_| case.holder.has_link())?.hash;
         Some((gift, link, is_usable))
     }
 
@@ -127,7 +127,7 @@ impl Run {
     pub fn transfer(&mut self) {
         let Some((gift, link, is_usable)) = self.opened(|gift| gift.state().is_held()) else { return };
         let (to, draw) = (self.recipient(), self.world.draw());
-        let command = Transfer { link, request: self.request(), to: Some(to.clone()), draw: Some(draw.clone()) };
+        let command = Transfer { link, request: self.request(), to: Some(to.clone()), secrets: Some(draw.clone()) };
         let is_transferred = self.ask_with_retry(&gift.id, Kind::Transfer(command));
         assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
         if is_transferred {
@@ -139,7 +139,7 @@ impl Run {
     pub fn redeem(&mut self) {
         let Some((gift, _, is_usable)) = self.opened(|gift| gift.state() == State::Accepted) else { return };
         let case = &self.cases[&gift.id];
-        let (code, expected) = (case.holder.draw.code.clone().expect("a code").hash, is_usable && case.is_accepted);
+        let (code, expected) = (case.holder.secrets.code.clone().expect("a code").hash, is_usable && case.is_accepted);
         let command = Redeem { code, request: self.request(), shop: "jongno".into(), ..Redeem::default() };
         assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command.clone())), expected);
         self.case(&gift.id).is_used |= expected;
@@ -154,7 +154,7 @@ impl Run {
         let is_in_effect = self.case(&gift.id).is_used && redemptions.last() == Some(&chosen);
         let request = if is_in_effect && self.one_in(3) { Bytes::new() } else { chosen.request.clone() };
         let command = Return { code: chosen.code.clone(), request, shop_key: None };
-        self.ask_with_retry(&gift.id, Kind::Own(Own::of::<Returns>(&command)));
+        self.ask_with_retry(&gift.id, Kind::Own(BusinessCommand::of::<Returns>(&command)));
         assert_eq!(self.world.state(&gift.id), if is_in_effect { State::Accepted } else { gift.state() });
         assert!(self.ask(&gift.id, Kind::Redeem(chosen)).is_err(), "a returned redemption counts as a success");
         if is_in_effect {
@@ -181,11 +181,11 @@ impl Run {
             4 => Kind::RevokeTerminal(RevokeTerminal { shop, terminal }),
             _ => {
                 let code = request.clone();
-                let count = Count { shop: shop.clone(), terminal: terminal.clone(), secret, code, request };
+                let count = CountAttempt { shop: shop.clone(), terminal: terminal.clone(), secret, code, request };
                 let verdict = self.ask("", Kind::Count(count)).ok().and_then(|reply| reply.verdict);
                 match verdict.filter(|_| self.one_in(2)) {
-                    Some(verdict) => Kind::Forget(Forget { shop, terminal, number: verdict.number }),
-                    None => Kind::Unlock(Unlock { shop, terminal }),
+                    Some(verdict) => Kind::Forget(ForgetAttempt { shop, terminal, number: verdict.number }),
+                    None => Kind::Unlock(UnlockTerminal { shop, terminal }),
                 }
             }
         };

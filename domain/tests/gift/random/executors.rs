@@ -1,8 +1,10 @@
 //! Executors and providers. They are honest, but they crash, lose responses, and fail to deliver.
 
 use domain::gift::prepared::{self, Preparation};
-use domain::gift::{Attempt, BeginSend, Found, ResolveSend, SendLater, SendUnknown, SendWork, Sent, Turn};
-use domain::notification::{Channel, News, Told};
+use domain::gift::{
+    BeginSend, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, SendWork, Sent, Turn,
+};
+use domain::notification::{Channel, NotificationKind, NotificationReport};
 use domain::payment::{Outcome, RefundOutcome, RefundWork};
 use domain::triggers::{self, Purpose};
 use domain::{Command, Kind};
@@ -68,7 +70,7 @@ impl Run {
         }
         self.world.entry(vec![Asked::Fail(Fail { report, error })]);
         self.dead.push(work.clone());
-        let is_link = work.purpose() == Purpose::Notify && work.notice().news() == News::Arrived;
+        let is_link = work.purpose() == Purpose::Notify && work.notice().news() == NotificationKind::Arrived;
         if is_link && self.case(id).holder.is_proven {
             self.reached.insert("a failed message after the arrival");
         }
@@ -108,7 +110,7 @@ impl Run {
 
     /// Lets a provider accept a message with the gift's current link.
     fn submit(&mut self, id: &str, channel: Channel, is_reminder: bool) -> Message {
-        assert_eq!(self.world.gift(id).draw.as_ref(), Some(&self.case(id).holder.draw), "{id}: an unknown link");
+        assert_eq!(self.world.gift(id).secrets.as_ref(), Some(&self.case(id).holder.secrets), "{id}: an unknown link");
         let arrives = !(matches!(channel, Channel::Kakao | Channel::Sms) && self.goes_wrong(3));
         // The time makes the id unique across a restore.
         let message_id = format!("m-{}-{}", self.world.log.len(), self.world.now);
@@ -118,16 +120,16 @@ impl Run {
         message
     }
 
-    fn turn(&mut self, id: &str, round: u32, rejected: Vec<Attempt>, turn: u32) -> Turn {
-        if round == 1 && turn == 0 && prepared::Prepared::exists(&self.world.store, SHOP, id).expect("read") {
+    fn turn(&mut self, id: &str, round: u32, rejected: Vec<SendAttempt>, turn: u32) -> Turn {
+        if round == 1 && turn == 0 && prepared::PreparedGift::exists(&self.world.store, SHOP, id).expect("read") {
             let begin = vec![crate::prepared::begin_command(&self.world, id, self.world.gift(id).version)];
             let answer = self.own::<Preparation>(id, &prepared::Command { begin, ..Default::default() });
             if let Some(granted) = answer.granted.first() {
                 return granted.turn();
             }
         }
-        let draw = Some(self.case(id).holder.draw.clone());
-        let command = BeginSend { draw, rejected, turn, ..self.world.begin_send(id, round) };
+        let draw = Some(self.case(id).holder.secrets.clone());
+        let command = BeginSend { secrets: draw, rejected, turn, ..self.world.begin_send(id, round) };
         self.ask(id, Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
     }
 
@@ -152,7 +154,12 @@ impl Run {
             } else if turn.channel() == Channel::Unspecified {
                 break crate::world::sent(id, round, turn.channel);
             } else if self.goes_wrong(6) {
-                let rejected = Attempt { channel: turn.channel, error, account: self.one_in(4), ..Attempt::default() };
+                let rejected = SendAttempt {
+                    channel: turn.channel,
+                    error,
+                    is_account_error: self.one_in(4),
+                    ..SendAttempt::default()
+                };
                 turn = self.turn(id, round, vec![rejected], turn.number);
                 continue;
             }
@@ -182,10 +189,15 @@ impl Run {
             asked => case.holder.messages.iter().find(|message| message.id == asked),
         };
         let (found, provider_id) = match message {
-            _ if is_unknown => (Found::Nothing, asked.clone()),
-            Some(message) => (if message.arrives { Found::Sent } else { Found::NotSent }, message.id.clone()),
+            _ if is_unknown => (SendCheckResult::Nothing, asked.clone()),
+            Some(message) => {
+                (if message.arrives { SendCheckResult::Sent } else { SendCheckResult::NotSent }, message.id.clone())
+            }
             // The gift was not sent, or the message had an earlier link.
-            None => (if asked.is_empty() || self.one_in(2) { Found::NotSent } else { Found::Sent }, asked.clone()),
+            None => (
+                if asked.is_empty() || self.one_in(2) { SendCheckResult::NotSent } else { SendCheckResult::Sent },
+                asked.clone(),
+            ),
         };
         let report = self.report(id, found, provider_id, !asked.is_empty());
         self.complete(work, Some(report));
@@ -195,24 +207,24 @@ impl Run {
     pub fn repeat_report(&mut self) {
         let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
         let holder = &self.cases[&gift.id].holder;
-        let is_reported = |message: &&Message| message.report == Some(Found::NotSent) || holder.is_proven;
+        let is_reported = |message: &&Message| message.report == Some(SendCheckResult::NotSent) || holder.is_proven;
         let reported: Vec<Message> = holder.messages.iter().filter(is_reported).cloned().collect();
         if let Some(message) = self.pick(&reported) {
-            let report = self.report(&gift.id, Found::NotSent, message.id, false);
+            let report = self.report(&gift.id, SendCheckResult::NotSent, message.id, false);
             self.ask(&gift.id, report).expect("applied");
         }
     }
 
     /// Records a provider's report in the model, and returns its command. `is_check` is true for a delivery check.
-    fn report(&mut self, id: &str, found: Found, provider_id: String, is_check: bool) -> Kind {
+    fn report(&mut self, id: &str, found: SendCheckResult, provider_id: String, is_check: bool) -> Kind {
         let can_prove = is_check && self.world.level >= LEVEL_0_4 && self.world.state(id).is_held();
         let holder = &mut self.case(id).holder;
         let message = holder.messages.iter_mut().find(|message| message.id == provider_id);
         // The first report of a failure stands.
-        if let Some(message) = message.filter(|message| message.report != Some(Found::NotSent)) {
+        if let Some(message) = message.filter(|message| message.report != Some(SendCheckResult::NotSent)) {
             message.report = Some(found);
-            holder.repeats += usize::from(found == Found::NotSent);
-            holder.is_proven |= found == Found::Sent && can_prove;
+            holder.repeats += usize::from(found == SendCheckResult::NotSent);
+            holder.is_proven |= found == SendCheckResult::Sent && can_prove;
         }
         Kind::ResolveSend(ResolveSend {
             gift: id.into(),
@@ -233,13 +245,14 @@ impl Run {
         let mut provider_id = String::new();
         if news.has_link() {
             let case = self.case(id);
-            let reader = if news == News::PassOn { &case.sender } else { &case.recipient };
+            let reader = if news == NotificationKind::PassOn { &case.sender } else { &case.recipient };
             assert_eq!(notice.to.as_ref().map(|to| &to.phone), Some(&reader.phone), "{id}: its link goes astray");
-            provider_id = self.submit(id, channel, news == News::ExpiresSoon).id;
+            provider_id = self.submit(id, channel, news == NotificationKind::ExpiresSoon).id;
         }
         *self.case(id).notified.entry((news, notice.holder)).or_default() += 1;
         let number = triggers::parse(&work.id).expect("a trigger of a gift").number;
-        let told = Told { gift: id.into(), number, channel: channel.into(), provider_id, moot: false };
+        let told =
+            NotificationReport { gift: id.into(), number, channel: channel.into(), provider_id, is_obsolete: false };
         self.complete(work, Some(Kind::Told(told)));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::gift::{Draw, Found, Party, Redeem};
-use domain::notification::{Channel, News};
+use domain::gift::{GiftSecrets, Party, Redeem, SendCheckResult};
+use domain::notification::{Channel, NotificationKind};
 use scheduler::upgrade::LEVEL_0_4;
 
 /// The model of one gift.
@@ -24,9 +24,9 @@ pub struct Case {
     pub first: Option<Message>,
     pub holder: Holder,
     /// The links and codes that were deliberately replaced.
-    pub replaced: Vec<Draw>,
+    pub replaced: Vec<GiftSecrets>,
     /// The number of notifications that providers accepted, by kind and holder.
-    pub notified: BTreeMap<(News, u32), u32>,
+    pub notified: BTreeMap<(NotificationKind, u32), u32>,
     /// The expiry as it was first seen; 0: not sent yet.
     pub expires_at: u64,
     pub is_accepted: bool,
@@ -44,7 +44,7 @@ pub struct Case {
 /// The current link and code of a gift, and how far they have come.
 #[derive(Debug, Default)]
 pub struct Holder {
-    pub draw: Draw,
+    pub secrets: GiftSecrets,
     /// The messages with this link that providers accepted.
     pub messages: Vec<Message>,
     /// The resends and failure reports, each of which justifies one more message.
@@ -62,13 +62,13 @@ pub struct Message {
     /// Whether it really reached the person.
     pub arrives: bool,
     /// The provider's last delivery report.
-    pub report: Option<Found>,
+    pub report: Option<SendCheckResult>,
 }
 
 impl Case {
     /// Records that the gift was deliberately given to `to`.
-    pub fn hand_over(&mut self, to: Party, draw: Draw, level: u32) {
-        self.replaced.push(std::mem::replace(&mut self.holder, Holder { draw, ..Holder::default() }).draw);
+    pub fn hand_over(&mut self, to: Party, draw: GiftSecrets, level: u32) {
+        self.replaced.push(std::mem::replace(&mut self.holder, Holder { secrets: draw, ..Holder::default() }).secrets);
         self.replace_recipient(to, level);
     }
 
@@ -96,7 +96,8 @@ impl Holder {
 
     /// Returns whether the person has the link, and the cluster has no reason to doubt that.
     pub fn must_keep_link(&self) -> bool {
-        let is_undoubted = |message: &Message| message.arrives && message.report.is_none_or(|it| it == Found::Sent);
+        let is_undoubted =
+            |message: &Message| message.arrives && message.report.is_none_or(|it| it == SendCheckResult::Sent);
         self.has_accepted || self.is_proven || self.messages.iter().any(is_undoubted)
     }
 }

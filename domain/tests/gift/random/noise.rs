@@ -4,13 +4,13 @@
 use bytes::Bytes;
 use domain::gift::prepared::{self, Prepare};
 use domain::gift::{
-    Accept, Attempt, BeginSend, Cancel, Correction, Draw, Edit, Expire, Party, Redeem, Remind, Reserve, ResolveSend,
-    Secret, SendLater, SendUnknown, Sent, SupportCommand, SupportKind, Transfer,
+    Accept, BeginSend, Cancel, Correction, Edit, Expire, GiftSecrets, Party, Redeem, Remind, Reserve, ResolveSend,
+    Secret, SendAttempt, SendLater, SendUnknown, Sent, SupportCommand, SupportKind, Transfer,
 };
-use domain::notification::Told;
-use domain::payment::{Resolve, ResolveRefund, RetryRefund, Settle, SettleRefund};
+use domain::notification::NotificationReport;
+use domain::payment::{Resolve, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
 use domain::recovery::{self, Recovery};
-use domain::{Kind, Own};
+use domain::{BusinessCommand, Kind};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 
 use super::run::Run;
@@ -40,8 +40,9 @@ impl Run {
         let choice = self.below(7) as i32 - 1;
         let bytes = Bytes::from(vec![7; self.pick(&[0, 0, 3, 16, 70]).expect("a length")]);
         let secret = Some(Secret { hash: bytes.clone(), sealed: bytes.clone() });
-        let (fresh, taken) = (world.draw(), found.draw.unwrap_or_default());
-        let draw = self.pick(&[fresh.clone(), fresh, taken.clone(), Draw { link: secret.clone(), code: secret }]);
+        let (fresh, taken) = (world.draw(), found.secrets.unwrap_or_default());
+        let draw =
+            self.pick(&[fresh.clone(), fresh, taken.clone(), GiftSecrets { link: secret.clone(), code: secret }]);
         let [link, code] = [taken.link, taken.code].map(|secret| secret.map_or(bytes.clone(), |secret| secret.hash));
         let party = Some(Party { id: text.clone(), name: long.clone(), phone: text.clone(), ..Party::default() });
         let (gift, request, flag) = (found.id, bytes, self.one_in(2));
@@ -53,13 +54,22 @@ impl Run {
             1 => {
                 let (payment, method, error) = (gift, long.clone(), long);
                 let (captured_won, refundable_until) = (number, u64::from(short));
-                let settle = Settle { payment, captured_won, method, error, refundable_until, ..Default::default() };
-                Kind::SettlePayment(Settle { outcome: choice, ..settle })
+                let settle =
+                    SettlePayment { payment, captured_won, method, error, refundable_until, ..Default::default() };
+                Kind::SettlePayment(SettlePayment { outcome: choice, ..settle })
             }
             2 => Kind::SettleRefund(SettleRefund { payment: gift, outcome: choice, error: long, part: short }),
             3 => {
                 let message = flag.then_some(long);
-                Kind::Edit(Edit { gift, request, recipient: party, message, send_at: number, draw, ..Edit::default() })
+                Kind::Edit(Edit {
+                    gift,
+                    request,
+                    recipient: party,
+                    message,
+                    send_at: number,
+                    secrets: draw,
+                    ..Edit::default()
+                })
             }
             4 => Kind::Cancel(Cancel {
                 gift,
@@ -69,11 +79,17 @@ impl Run {
                 sender: text,
             }),
             5 | 6 => {
-                let rejected =
-                    Attempt { channel: choice, at: number, error: long, account: flag, ..Default::default() };
+                let rejected = SendAttempt {
+                    channel: choice,
+                    at: number,
+                    error: long,
+                    is_account_error: flag,
+                    ..Default::default()
+                };
                 let (rejected, without_provider) = (vec![rejected; 3], vec![choice]);
                 let remind_at = vec![world.now; self.below(10) as usize];
-                let begin = BeginSend { gift, round: short, rejected, draw, without_provider, ..Default::default() };
+                let begin =
+                    BeginSend { gift, round: short, rejected, secrets: draw, without_provider, ..Default::default() };
                 Kind::BeginSend(BeginSend { expires_at: number, remind_at, turn: short, nonce: number, ..begin })
             }
             7 => Kind::Sent(Sent { gift, round: short, channel: choice, provider_id: long }),
@@ -90,21 +106,23 @@ impl Run {
                 ..Default::default()
             }),
             11 => Kind::Accept(Accept { link, request }),
-            12 => Kind::Transfer(Transfer { link, request, to: party, draw }),
+            12 => Kind::Transfer(Transfer { link, request, to: party, secrets: draw }),
             13 => Kind::Redeem(Redeem { code, request, shop: long, terminal: text, shop_key: None }),
             14 => Kind::Remind(Remind { gift, number: short }),
             15 => Kind::Expire(Expire { gift }),
             16 => {
                 let number = self.pick(&world.notifications(&gift)).map_or(number, |one| one.number);
                 let provider_id = if flag { String::new() } else { long };
-                Kind::Told(Told { gift, number, channel: choice, provider_id, moot: flag })
+                Kind::Told(NotificationReport { gift, number, channel: choice, provider_id, is_obsolete: flag })
             }
             17 => Kind::ResolvePayment(Resolve { request, by: long, ..resolve(&gift, flag, number) }),
             18 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: long, by: text, request }),
             19 => Kind::RetryRefund(RetryRefund { payment: gift, by: long, request }),
             20 => support(gift, request, SupportKind::Resend(())),
             21 => support(gift, request, SupportKind::Refund(())),
-            22 => support(gift, request, SupportKind::Correct(Correction { phone: text, draw, checksum: short })),
+            22 => {
+                support(gift, request, SupportKind::Correct(Correction { phone: text, secrets: draw, checksum: short }))
+            }
             23 => {
                 // A lost use makes up for several transitions, but has one event. The check of events would expect more.
                 let lost_use = (!is_alone && short.is_multiple_of(3)).then(recovery::LostUse::default);
@@ -115,10 +133,10 @@ impl Run {
                     lost_use,
                     ..Default::default()
                 };
-                Kind::Own(Own::of::<Recovery>(&command))
+                Kind::Own(BusinessCommand::of::<Recovery>(&command))
             }
             _ => {
-                let prepare = vec![Prepare { gift: gift.clone(), draw }];
+                let prepare = vec![Prepare { gift: gift.clone(), secrets: draw }];
                 crate::prepared::kind(prepared::Command { prepare, begin: Vec::new(), settle: vec![gift] })
             }
         }

@@ -34,7 +34,7 @@ impl Run {
         let (person, name, field): (_, _, fn(&Party) -> &String) = match self.below(4) {
             0 if !email.is_empty() => (Person::Email(email.clone()), email, |party| &party.email),
             1 if !kakao.is_empty() => (Person::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
-            2 if !id.is_empty() => (Person::Sender(id.clone()), id, |party| &party.id),
+            2 if !id.is_empty() => (Person::Id(id.clone()), id, |party| &party.id),
             _ if !phone.is_empty() => (Person::Phone(phone.clone()), phone, |party| &party.phone),
             _ => return,
         };
@@ -94,7 +94,7 @@ impl Run {
             while next != 0 {
                 next = self.user(&pass.user, users::Kind::EraseGifts(next)).next;
             }
-            self.search_and_erase(&pass.user, &Person::Recipient(pass.user.clone()));
+            self.search_and_erase(&pass.user, &Person::RecipientId(pass.user.clone()));
             self.user(&pass.user, users::Kind::EndPass(pass.due));
             for case in self.cases.values_mut() {
                 case.is_sender_erased |= case.sender.id == pass.user;

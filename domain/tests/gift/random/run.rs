@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use domain::gift::{self, Gift};
 use domain::ledger::Report;
-use domain::{Business, Kind, Own, Refusal, Reply};
+use domain::{Business, BusinessCommand, Kind, Refusal, Reply};
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply as Answer;
 
@@ -118,7 +118,11 @@ impl Run {
 
     /// Applies a command of a business that must succeed.
     pub fn own<B: Business>(&mut self, about: &str, command: &B::Command) -> B::Answer {
-        self.ask(about, Kind::Own(Own::of::<B>(command))).expect("applied").own::<B>().expect("an answer").answer
+        self.ask(about, Kind::Own(BusinessCommand::of::<B>(command)))
+            .expect("applied")
+            .own::<B>()
+            .expect("an answer")
+            .answer
     }
 
     /// Completes a trigger with a result.

@@ -1,12 +1,14 @@
 //! The actions of support, of operators, and of the leader's background tasks.
 
 use domain::gift::prepared::{self, Preparation, Prepare};
-use domain::gift::{Correction, Found, Gift, Move, Moves, Party, ResolveSend, State, SupportCommand, SupportKind};
-use domain::notification::News;
+use domain::gift::{
+    Correction, Gift, Party, ResolveSend, SendCheckResult, State, SupportCommand, SupportKind, ZoneMove, ZoneMoves,
+};
+use domain::notification::NotificationKind;
 use domain::payment::{RefundState, Resolve, ResolveRefund, RetryRefund};
 use domain::recovery::{self, Recovery};
 use domain::triggers::{self, Purpose};
-use domain::{Kind, Own};
+use domain::{BusinessCommand, Kind};
 use scheduler::command::{Kind as Asked, Requeue};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
@@ -27,10 +29,11 @@ impl Run {
     }
 
     pub fn correct(&mut self) {
-        let gift = self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.untold);
+        let gift =
+            self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.is_link_undelivered);
         let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_0_4) else { return };
         let (phone, draw) = (self.people.add(1).phone, self.world.draw());
-        let correction = Correction { phone: phone.clone(), draw: Some(draw.clone()), checksum: 0 };
+        let correction = Correction { phone: phone.clone(), secrets: Some(draw.clone()), checksum: 0 };
         if !self.support(&gift, SupportKind::Correct(correction)) {
             return;
         }
@@ -64,7 +67,9 @@ impl Run {
     /// Checks that the holder of `gift`, whose link has just stopped working, is notified if and only if that is due.
     fn check_withdrawal(&mut self, gift: &Gift) {
         let mut news = self.world.news();
-        news.retain(|one| one.news() == News::Withdrawn && one.gift == gift.id && one.holder == gift.holder);
+        news.retain(|one| {
+            one.news() == NotificationKind::Withdrawn && one.gift == gift.id && one.holder == gift.holder
+        });
         let case = &self.cases[&gift.id];
         let to = &case.recipient;
         let has_address = [&to.phone, &to.email, &to.push_token].iter().any(|address| !address.is_empty());
@@ -96,7 +101,9 @@ impl Run {
         for Gift { id, state, .. } in self.gifts().into_iter().filter(|gift| gift.attention) {
             let request = self.request();
             if state == State::SendUnknown as i32 {
-                let found = if self.case(&id).first.is_some() { Found::Sent } else { Found::NotSent }.into();
+                let found =
+                    if self.case(&id).first.is_some() { SendCheckResult::Sent } else { SendCheckResult::NotSent }
+                        .into();
                 let command = ResolveSend {
                     gift: id.clone(),
                     found,
@@ -126,7 +133,7 @@ impl Run {
 
     pub fn prepare(&mut self) {
         let Some(Gift { id, .. }) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
-        let prepare = vec![Prepare { gift: id.clone(), draw: Some(self.case(&id).holder.draw.clone()) }];
+        let prepare = vec![Prepare { gift: id.clone(), secrets: Some(self.case(&id).holder.secrets.clone()) }];
         self.own::<Preparation>(&id, &prepared::Command { prepare, ..Default::default() });
     }
 
@@ -140,8 +147,9 @@ impl Run {
 
     pub fn move_zone(&mut self) {
         let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
-        let command = Move { gift: gift.id.clone(), from: gift.send_at, to: gift.send_at + HOUR, local: gift.local };
-        self.own::<Moves>(&gift.id, &command);
+        let command =
+            ZoneMove { gift: gift.id.clone(), from: gift.send_at, to: gift.send_at + HOUR, local: gift.local };
+        self.own::<ZoneMoves>(&gift.id, &command);
     }
 
     /// Makes a backup, sends the gifts that become due, and then loses the cluster and restores the backup.
@@ -168,7 +176,7 @@ impl Run {
         let restored_at = self.world.now;
         for (_, gift) in recovery::unsent_gifts(&self.world.store, Timestamp::from_millis(restored_at)).expect("read") {
             let command = recovery::Command { gift: gift.clone(), restored_at, ..Default::default() };
-            self.ask(&gift, Kind::Own(Own::of::<Recovery>(&command))).expect("marked");
+            self.ask(&gift, Kind::Own(BusinessCommand::of::<Recovery>(&command))).expect("marked");
         }
     }
 }

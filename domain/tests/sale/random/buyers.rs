@@ -1,6 +1,6 @@
 //! The steps of buyers: the line, and placing, paying and cancelling orders.
 
-use domain::payment::{Ask, WALLET};
+use domain::payment::{PaymentAuthorization, WALLET};
 use domain::sale::{
     self, CancelOrder, Kind, Move, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState, Quote, State,
 };
@@ -14,7 +14,7 @@ use crate::world::*;
 
 fn make_move(run: &mut Run, user: &str, what: Move) {
     let (sale, user, priority) = (SALE.into(), user.into(), run.rng.chance(20));
-    run.send(of_sales(Kind::MoveInLine(MoveInLine { sale, user, what: what.into(), made: 0, priority })));
+    run.send(of_sales(Kind::MoveInLine(MoveInLine { sale, user, what: what.into(), created_generation: 0, priority })));
 }
 
 pub fn move_in_line(run: &mut Run) {
@@ -82,7 +82,8 @@ pub fn pay(run: &mut Run) {
     let (provider, payment_key) =
         if run.rng.chance(25) { (WALLET, bought.user) } else { ("toss", format!("key-{}", run.rng.below(2))) };
     let order_id = subject::of_order(SALE, &bought.id);
-    let payment = Some(Ask { provider: provider.into(), payment_key, order_id, amount_won: bought.price_won });
+    let payment =
+        Some(PaymentAuthorization { provider: provider.into(), payment_key, order_id, amount_won: bought.price_won });
     let codes = draw(run, bought.units);
     let hashes = codes.iter().map(|code| code.hash.clone()).collect();
     let command = of_sales(Kind::PayOrder(PayOrder { sale: SALE.into(), order: bought.id.clone(), payment, codes }));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::sale::{self, Order, OrderState, PlaceState, Stocked, VoucherState};
+use domain::sale::{self, ItemStock, Order, OrderState, PlaceState, VoucherState};
 use domain::triggers::{self, Purpose};
 use domain::{keys, ledger, subject, wallet};
 use serde_json::{Value, json};
@@ -70,7 +70,10 @@ fn vouchers(run: &mut Run, order: &Order) {
     for (place, held) in bought.held.iter_mut().enumerate() {
         let found = sale::voucher(store, SHOP, &held.code).expect("read").expect("an issued code leads nowhere");
         let voucher = found.voucher();
-        assert_eq!((&found.order.id, found.place, order.holder(voucher)), (&order.id, place, held.holder.as_str()));
+        assert_eq!(
+            (&found.order.id, found.voucher_index, order.holder(voucher)),
+            (&order.id, place, held.holder.as_str())
+        );
         assert!(voucher.expires_at >= held.valid_until || held.is_revoked, "{held:?} expires earlier: {order:?}");
         held.valid_until = voucher.expires_at;
         assert_eq!(
@@ -97,7 +100,7 @@ fn events(run: &mut Run, orders: &[Order]) {
             continue;
         }
         let event: Value = serde_json::from_slice(&work.payload).expect("JSON");
-        let id = subject::order_of(&named.subject).expect("of a sale").1.to_owned();
+        let id = subject::parse_order(&named.subject).expect("of a sale").1.to_owned();
         found.push((id.clone(), event["event"].as_str().expect("a name").to_owned()));
         if !id.is_empty() {
             let version = event["version"].as_str().and_then(|version| version.parse().ok());
@@ -156,7 +159,7 @@ fn money(run: &Run) {
     assert_eq!(total, model.balances.values().sum::<u64>().cast_signed());
 }
 
-fn counters(run: &Run, stocked: &Stocked, orders: &[Order]) {
+fn counters(run: &Run, stocked: &ItemStock, orders: &[Order]) {
     let (Some(item), Some(counts)) = (&stocked.item, &stocked.counts) else { panic!("{stocked:?}") };
     let orders: Vec<&Order> = orders.iter().filter(|order| order.item == item.id).collect();
     let of = |state: OrderState| orders.iter().filter(move |order| order.state() == state);
@@ -178,7 +181,7 @@ fn counters(run: &Run, stocked: &Stocked, orders: &[Order]) {
 }
 
 /// Checks that the seat plan shows exactly the seats of live orders, and that no two orders share one.
-fn seats(run: &Run, stocked: &Stocked, orders: &[Order]) {
+fn seats(run: &Run, stocked: &ItemStock, orders: &[Order]) {
     let Some(item) = stocked.item.as_ref().filter(|item| !item.seats.is_empty()) else { return };
     let mut expected = vec![b'.'; item.stock as usize];
     for order in orders.iter().filter(|order| order.item == item.id || run.model.shares_seats) {
@@ -193,7 +196,7 @@ fn seats(run: &Run, stocked: &Stocked, orders: &[Order]) {
             assert_eq!(std::mem::replace(&mut expected[number - 1], mark), b'.', "two orders have {seat}");
         }
     }
-    let plan = sale::plan(&run.world.store, SHOP, SALE, &item.id, run.now()).expect("read").expect("there");
+    let plan = sale::seat_occupancy(&run.world.store, SHOP, SALE, &item.id, run.now()).expect("read").expect("there");
     assert_eq!(plan.seats, String::from_utf8_lossy(&expected), "{}", item.id);
 }
 
@@ -205,8 +208,8 @@ fn lists(run: &Run) {
     }
     let (mut active, mut counted) = (0, 0);
     for user in USERS {
-        let listed = sale::of_user(store, SHOP, user, 0, usize::MAX).expect("read");
-        assert!(listed.is_sorted_by(|newer, older| newer.made > older.made));
+        let listed = sale::orders_of_user(store, SHOP, user, 0, usize::MAX).expect("read");
+        assert!(listed.is_sorted_by(|newer, older| newer.created_generation > older.created_generation));
         let has = |bought: &&Bought| bought.user == user || bought.held.iter().any(|held| held.holder == user);
         let expected: BTreeSet<&String> = run.model.orders.values().filter(has).map(|bought| &bought.id).collect();
         assert_eq!(listed.iter().map(|order| &order.id).collect::<BTreeSet<_>>(), expected, "the orders of {user}");

@@ -5,7 +5,7 @@ use domain::payment::{Outcome, RefundOutcome};
 use domain::sale::{Move, Sales};
 use domain::users::Users;
 use domain::wallet::Wallets;
-use domain::{Business, Kind as Asked, Own, sale, users, wallet};
+use domain::{Business, BusinessCommand, Kind as Asked, sale, users, wallet};
 use prost::Message;
 
 /// Defines the names of the variants in `drawn`, and a function that returns the name of a value.
@@ -80,5 +80,5 @@ pub fn opened<B: Business>(command: &Asked) -> Option<B::Command> {
 }
 
 pub fn of_sales(kind: sale::Kind) -> Asked {
-    Asked::Own(Own::of::<Sales>(&sale::Command { kind: Some(kind) }))
+    Asked::Own(BusinessCommand::of::<Sales>(&sale::Command { kind: Some(kind) }))
 }

@@ -1,6 +1,6 @@
 //! Runs the triggers that are due, as executors and the leader do. Some crash, give up, or get no response.
 
-use domain::payment::{Outcome, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
+use domain::payment::{Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use domain::remote::Step;
 use domain::sale::{DecideOrder, Kind, OrderState};
 use domain::triggers::{self, Purpose};
@@ -41,7 +41,7 @@ pub fn work(run: &mut Run) {
 pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
     run.print(|| format!("{} runs with the fault {fault:?}", work.id));
     let named = triggers::parse(&work.id).expect("a trigger of a sale");
-    let (_, order) = subject::order_of(&named.subject).expect("of a sale");
+    let (_, order) = subject::parse_order(&named.subject).expect("of a sale");
     let is_first = run.provider.delivered.insert(work.id.clone());
     let result = match named.purpose {
         _ if fault == (Fault::DeadLetter { has_acted: false }) => None,
@@ -92,7 +92,7 @@ fn approve(run: &mut Run, id: &str) {
 
 fn confirm(run: &mut Run, order: &str, work: &Work, (purpose, is_first): (Purpose, bool), fault: Fault) -> Asked {
     let PayWork { payment, payment_key: key, amount_won, .. } = PayWork::decode(work.payload.clone()).expect("work");
-    let mut settle = Settle { payment, outcome: Outcome::Unknown.into(), ..Settle::default() };
+    let mut settle = SettlePayment { payment, outcome: Outcome::Unknown.into(), ..SettlePayment::default() };
     if fault == Fault::Unreachable {
         settle.set_outcome(if is_first && purpose == Purpose::Pay { Outcome::NotReached } else { Outcome::Unknown });
         return Asked::SettlePayment(settle);

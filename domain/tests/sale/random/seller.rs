@@ -2,7 +2,7 @@
 
 use domain::sale::{
     self, CancelOrder, CancelTerms, CardTerms, CloseSale, Item, Kind, LineTerms, OpenSale, Order, PutSale, RefundStep,
-    Refused, Rejection, Sale, State, Tally, TallyOfItem,
+    Rejection, RejectionCount, Sale, State, Tally, TallyOfItem,
 };
 
 use super::commands::of_sales;
@@ -182,7 +182,7 @@ pub fn open_or_close(run: &mut Run) {
 }
 
 pub fn tally(run: &mut Run) {
-    let refused = vec![Refused { reason: "SOLD_OUT".into(), count: 3 }];
+    let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count: 3 }];
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 1, refused }];
     let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
     let rejections = vec![Rejection { item, reason, units: 1, at: run.world.now, ..Rejection::default() }];

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::users::{self, Block, Kind, LogIn, Password, Session, SignUp, Users};
 use domain::wallet::{self, Wallets};
-use domain::{Kind as Asked, Own};
+use domain::{BusinessCommand, Kind as Asked};
 
 use super::model::USERS;
 use super::run::Run;
@@ -32,7 +32,11 @@ fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
     let (id, before) = (format!("case-{}", run.serial()), run.model.balances.get(user).copied().unwrap_or_default());
     let command = wallet::Command { kind: kind.into(), user: user.into(), reference: id.clone(), id, part: 0, won };
     let after = if kind == wallet::Kind::Charge { Some(before + won) } else { before.checked_sub(won) };
-    assert_eq!(run.send_once(Asked::Own(Own::of::<Wallets>(&command))), after.is_some(), "{before} won in the wallet");
+    assert_eq!(
+        run.send_once(Asked::Own(BusinessCommand::of::<Wallets>(&command))),
+        after.is_some(),
+        "{before} won in the wallet"
+    );
     let Some(after) = after else { return };
     run.model.balances.insert(user.into(), after);
     match kind {
@@ -43,7 +47,7 @@ fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
 }
 
 fn send(run: &mut Run, user: &str, kind: Kind) -> bool {
-    run.send(Asked::Own(Own::of::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
+    run.send(Asked::Own(BusinessCommand::of::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
 }
 
 pub fn change_account(run: &mut Run) {

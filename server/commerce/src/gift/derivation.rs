@@ -1,7 +1,7 @@
 //! Derives a gift's first link and code, and the idempotency keys of its messages. They depend only on the gift and the
 //! gift key, so a restored cluster derives the same values.
 
-use domain::gift::{Draw, Gift};
+use domain::gift::{Gift, GiftSecrets};
 use node::replica::routing;
 use node::security::vault::Vault;
 use rpc::codes;
@@ -11,7 +11,7 @@ use super::link;
 
 /// Returns the first link and code of a gift at a feature level. `number` starts at 1 and increases after each
 /// collision.
-pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, level: u32, number: usize) -> Draw {
+pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, level: u32, number: usize) -> GiftSecrets {
     derive(vault, namespace, gift, fingerprint_in_seed(gift, level), number)
 }
 
@@ -22,13 +22,13 @@ pub(super) fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
     if level < LEVEL_0_4 || was_marked_earlier { gift.fingerprint } else { 0 }
 }
 
-pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> Draw {
+pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> GiftSecrets {
     let slot = routing::slot(namespace, &gift.id);
     let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, edition(gift), gift.created);
     let token = link::draw_with(slot, keyed_bytes(vault, "link", &seed));
     let mut bytes = keyed_bytes(vault, "code", &seed);
     let code = codes::draw_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
-    Draw {
+    GiftSecrets {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &token)),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
     }
@@ -38,8 +38,8 @@ pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u
 /// link, and does not count as a duplicate.
 fn edition(gift: &Gift) -> String {
     match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
-        0 => gift.made.to_string(),
-        at => format!("{}-{at}", gift.made),
+        0 => gift.created_generation.to_string(),
+        at => format!("{}-{at}", gift.created_generation),
     }
 }
 
@@ -70,7 +70,7 @@ mod tests {
     }
 
     fn reserved() -> Gift {
-        Gift { id: "g".into(), made: 1, created: 2, fingerprint: 3, ..Gift::default() }
+        Gift { id: "g".into(), created_generation: 1, created: 2, fingerprint: 3, ..Gift::default() }
     }
 
     /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
-        let restored = Some(Box::new(domain::gift::Restored { sent_anew_at: 9, ..Default::default() }));
+        let restored = Some(Box::new(domain::gift::RestoreMarks { sent_anew_at: 9, ..Default::default() }));
         let anew = Gift { restored, ..reserved() };
         assert_ne!(token(&anew, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 1));
         let keys = [&reserved(), &anew].map(|gift| key_prefix("shop", gift, "SMS"));

@@ -78,7 +78,8 @@ impl List for Search {
             gift::list_in_period(from.rows, namespace, &period, after, most)?
         } else {
             let gifts = gift::list_of_sender(from.rows, namespace, sender, after.parse().unwrap_or_default(), most)?;
-            let row = |gift: Gift| (gift.made.to_string(), period.contains(&gift.send_at).then_some(gift));
+            let row =
+                |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));
             gifts.into_iter().map(row).collect()
         };
         let at_shop = |gift: &Gift| shop.is_empty() || input::text::line(&gift.shop) == *shop;

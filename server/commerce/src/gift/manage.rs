@@ -1,6 +1,6 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
-use domain::gift::{self, Found, Gift};
+use domain::gift::{self, Gift, SendCheckResult};
 use domain::{Kind, Reason, payment};
 use node::error::{Error, not_found};
 use node::partition::Partition;
@@ -62,7 +62,7 @@ impl GiftHandler {
         // The new link and code are used only if the current link has not reached the recipient.
         let draw = now.state().is_held().then(|| drawn(vault, at.namespace, &now));
         let command = Kind::Edit(gift::Edit {
-            draw,
+            secrets: draw,
             gift: message.gift_id,
             request,
             expected_version: if message.expected_version == 0 { now.version } else { message.expected_version },
@@ -128,7 +128,7 @@ impl Lead<v1::ResolveGiftRequest> for GiftHandler {
             return super::restored::record_use(at, v, by, message).await;
         }
         v.finish(())?;
-        let found = if message.was_sent { Found::Sent } else { Found::NotSent };
+        let found = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
             found: found.into(),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::Kind;
-use domain::gift::{self, Draw, Gift, Party, State};
+use domain::gift::{self, Gift, GiftSecrets, Party, State};
 use domain::gifticon::Code;
 use domain::product::CodeForm;
 use node::call::Call;
@@ -86,7 +86,7 @@ impl Lead<v1::TransferGiftRequest> for GiftHandler {
                 link: token.hash.clone(),
                 request: Bytes::new(),
                 to: Some(to.clone()),
-                draw: Some(drawn(vault, namespace, &gift)),
+                secrets: Some(drawn(vault, namespace, &gift)),
             });
             partition.commit(namespace, command)
         };
@@ -205,7 +205,7 @@ fn seen_at(gift: Gift, now: Timestamp) -> v1::Gift {
 }
 
 fn code_of(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
-    let code = gift.draw.as_ref().and_then(|draw| draw.code.as_ref());
+    let code = gift.secrets.as_ref().and_then(|draw| draw.code.as_ref());
     link::open(vault, "code", namespace, &gift.id, code)
 }
 
@@ -220,11 +220,11 @@ fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.
-pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
+pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
     let code = rpc::codes::draw(form, slot);
-    Draw {
+    GiftSecrets {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
     }

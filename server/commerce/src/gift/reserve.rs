@@ -42,7 +42,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
-        let payment = payment::Ask {
+        let payment = payment::PaymentAuthorization {
             provider: PROVIDER.to_owned(),
             order_id: if asked.order_id.is_empty() { message.gift_id.clone() } else { asked.order_id },
             payment_key: asked.payment_key,
@@ -60,7 +60,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             payment: Some(payment),
         };
         // Subscribe before proposing, so that no change is missed.
-        let waiting = partition.feed().records().wait_for(namespace, &gift::watched(&message.gift_id));
+        let waiting = partition.feed().records().wait_for(namespace, &gift::watch_id(&message.gift_id));
         let reply = self.reserve_once(at, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
         let look = || read(partition, namespace, &message.gift_id);

@@ -2,7 +2,7 @@
 //! executors the keys to look up messages that were sent after the backup.
 
 use bytes::Bytes;
-use domain::gift::{self, Draw, Gift, State};
+use domain::gift::{self, Gift, GiftSecrets, State};
 use domain::notification::Channel;
 use domain::recovery::{self, LostUse, Recovery};
 use domain::{Kind, Reason, Reply};
@@ -32,14 +32,14 @@ pub fn former_draw(
     level: u32,
     namespace: &str,
     id: &str,
-) -> Result<Option<Draw>, StoreError> {
+) -> Result<Option<GiftSecrets>, StoreError> {
     let Some((gift, prepared)) = gift::get_with_preparation(rows, namespace, id)? else { return Ok(None) };
     if let Some(prepared) = prepared {
         // It may have been prepared before the level rose.
-        let link = |draw: &Draw| draw.link.as_ref().map(|link| link.hash.clone());
+        let link = |draw: &GiftSecrets| draw.link.as_ref().map(|link| link.hash.clone());
         return Ok((link(&prepared) != link(&derive(vault, namespace, &gift, 0, 1))).then_some(prepared));
     }
-    if gift.draw.is_some() || fingerprint_in_seed(&gift, level) == 0 {
+    if gift.secrets.is_some() || fingerprint_in_seed(&gift, level) == 0 {
         return Ok(None);
     }
     for number in 1..=DRAWS_MAX {
@@ -82,7 +82,7 @@ pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift
     let unaccepted_link = |rows: &dyn Read| {
         let is_restored = is_restored(rows)?;
         let gift = gift::by_code(rows, namespace, &command.code)?;
-        Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.draw?.link))
+        Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.secrets?.link))
     };
     let Some(link) = partition.find(unaccepted_link).await? else { return answer };
     partition.commit(namespace, Kind::Accept(gift::Accept { link: link.hash, request: Bytes::new() })).await?;

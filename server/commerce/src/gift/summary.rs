@@ -101,7 +101,7 @@ fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) 
     let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
     let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
     *match state {
-        State::PendingPayment if !gift.taken_back => &mut summary.pending_payment,
+        State::PendingPayment if !gift.is_cancel_requested => &mut summary.pending_payment,
         State::Reserved if gift.send_at > now.as_millis() => &mut summary.due,
         State::Reserved | State::Sending => &mut summary.waiting,
         State::Sent | State::Accepted | State::Used | State::Expired => &mut summary.sent,

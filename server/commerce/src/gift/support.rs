@@ -1,6 +1,6 @@
 //! The calls of customer support: resend a link, correct a number, and refund a gift.
 
-use domain::Answered;
+use domain::CommandOutcome;
 use domain::gift::{self, Correction, Support, SupportCommand, SupportKind};
 use node::error::{Error, not_found};
 use node::validate::Violations;
@@ -37,7 +37,7 @@ impl GiftHandler {
     async fn resend(&self, at: At<'_>, mut command: SupportCommand) -> Result<Committed, Error> {
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
         if let Some(gift) = found.filter(gift::Gift::has_lost_link) {
-            command.draw = Some(drawn(self.node.gift_vault()?, at.namespace, &gift));
+            command.secrets = Some(drawn(self.node.gift_vault()?, at.namespace, &gift));
         }
         commit(at, command).await
     }
@@ -50,7 +50,7 @@ impl GiftHandler {
         let hash = vault.hash(&["correct", at.namespace, &gift.id], &phone);
         let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
         let attempt = |_| {
-            let to = Correction { phone: phone.clone(), draw: Some(drawn(vault, at.namespace, &gift)), checksum };
+            let to = Correction { phone: phone.clone(), secrets: Some(drawn(vault, at.namespace, &gift)), checksum };
             commit(at, SupportCommand { kind: Some(SupportKind::Correct(to)), ..command.clone() })
         };
         collisions::retry(attempt).await
@@ -69,14 +69,14 @@ impl Lead<v1::RefundGiftRequest> for GiftHandler {
 fn command(kind: SupportKind, gift: String, request_id: &str) -> Result<SupportCommand, Error> {
     check_id(&gift)?;
     let request = Violations::check(|v| v.request_id("request_id", request_id))?;
-    Ok(SupportCommand { gift, request, expected_version: 0, kind: Some(kind), draw: None })
+    Ok(SupportCommand { gift, request, expected_version: 0, kind: Some(kind), secrets: None })
 }
 
 /// The gift, the receipt, and whether the request was a duplicate.
 type Committed = (v1::Gift, v1::GiftReceipt, bool);
 
 async fn commit(at: At<'_>, command: SupportCommand) -> Result<Committed, Error> {
-    let Answered { answer, replayed, log_index, time } =
+    let CommandOutcome { answer, replayed, log_index, time } =
         at.partition.commit_as::<Support>(at.namespace, command).await?;
     let decided = Some(moment(Timestamp::from_millis(time)));
     Ok((convert::shown(answer), v1::GiftReceipt { partition: at.partition.number(), log_index, decided }, replayed))

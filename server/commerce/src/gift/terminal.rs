@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use domain::gifticon::Code;
 use domain::product::CodeForm;
-use domain::shop::{self, Count, Forget, VerdictKind};
+use domain::shop::{self, CountAttempt, ForgetAttempt, VerdictKind};
 use domain::{Kind, Reason, Refusal};
 use node::call::Call;
 use node::error::Error;
@@ -84,7 +84,7 @@ impl GiftHandler {
         let failed = answer.as_ref().is_err_and(is_no_such_code);
         metrics::attempted(if failed { Attempt::WrongCode } else { Attempt::Right });
         if let Some(number) = number.filter(|_| !failed) {
-            let forget = Kind::Forget(Forget { shop: shop.clone(), terminal: terminal.clone(), number });
+            let forget = Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number });
             if let Err(error) = partition.commit(namespace, forget).await {
                 tracing::warn!(shop, terminal, %error, "a valid attempt stays counted as a failure for an hour");
             }
@@ -120,7 +120,7 @@ impl GiftHandler {
             }
             // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
         }
-        let count = Count {
+        let count = CountAttempt {
             shop: shop.clone(),
             terminal: terminal.clone(),
             secret,

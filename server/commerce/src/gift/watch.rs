@@ -49,7 +49,7 @@ impl GiftHandler {
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
         let (namespace, partition) = self.place(&message.namespace, &message.gift_id)?;
-        let (record, key) = (gift::watched(&message.gift_id), keys::gift(&namespace, &message.gift_id));
+        let (record, key) = (gift::watch_id(&message.gift_id), keys::gift(&namespace, &message.gift_id));
         let subscription = Subscription::new(&self.node, partition, &namespace, record, key)
             .with_row(keys::prepared(&namespace, &message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };

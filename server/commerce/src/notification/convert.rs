@@ -1,6 +1,6 @@
 //! Converts a notification to the public protocol, from its stored record and from its trigger while that is retained.
 
-use domain::notification::{Fate, News, Notification};
+use domain::notification::{Notification, NotificationKind, NotificationStatus};
 use domain::triggers::{self, Purpose};
 use node::wire::moment;
 use proto::notification::v1;
@@ -24,7 +24,7 @@ pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
         ended: ended.and_then(at),
         channel: shown_channel(notification.channel()).into(),
         ways: notification
-            .ways
+            .addresses
             .into_iter()
             .map(|way| v1::Way { channel: shown_channel(way.channel()).into(), address: way.address })
             .collect(),
@@ -42,10 +42,10 @@ pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
 fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
     use v1::NotificationState as State;
     let since = Some(notification.since);
-    match notification.fate() {
-        Fate::Told => return (State::Told, since),
-        Fate::Moot => return (State::Moot, since),
-        Fate::Open | Fate::Dead => {}
+    match notification.status() {
+        NotificationStatus::Sent => return (State::Told, since),
+        NotificationStatus::Obsolete => return (State::Moot, since),
+        NotificationStatus::Open | NotificationStatus::Dead => {}
     }
     match trigger.map(|trigger| (trigger.state, trigger)) {
         Some((Outcome::Scheduled | Outcome::Fired, _)) => (State::Waiting, None),
@@ -56,13 +56,13 @@ fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::Not
         }
         // The trigger's retention is over. A dead letter would have been recorded, so an executor delivered the
         // notification without reporting a result.
-        None if notification.fate() == Fate::Open => (State::Told, None),
+        None if notification.status() == NotificationStatus::Open => (State::Told, None),
         None => (State::Dead, since),
     }
 }
 
-fn news(news: News) -> v1::News {
-    same_variant!(news, News => v1::News, [
+fn news(news: NotificationKind) -> v1::News {
+    same_variant!(news, NotificationKind => v1::News, [
         Unspecified, Reserved, Sent, Received, Failed, PassOn, Refunded, Arrived, ExpiresSoon, Attention, Declined,
         Withdrawn, TerminalLocked,
     ])
@@ -72,9 +72,9 @@ fn news(news: News) -> v1::News {
 mod tests {
     use super::*;
 
-    fn kept(fate: Fate) -> Known {
-        let since = if fate == Fate::Open { 0 } else { 7 };
-        let notification = Notification { number: 9, at: 3, fate: fate.into(), since, ..Notification::default() };
+    fn kept(fate: NotificationStatus) -> Known {
+        let since = if fate == NotificationStatus::Open { 0 } else { 7 };
+        let notification = Notification { number: 9, at: 3, status: fate.into(), since, ..Notification::default() };
         Known { notification, trigger: None }
     }
 
@@ -84,10 +84,10 @@ mod tests {
         use v1::NotificationState as State;
         let at = |millis| Some(moment(Timestamp::from_millis(millis)));
         for (fate, state, ended) in [
-            (Fate::Open, State::Told, None),
-            (Fate::Told, State::Told, at(7)),
-            (Fate::Moot, State::Moot, at(7)),
-            (Fate::Dead, State::Dead, at(7)),
+            (NotificationStatus::Open, State::Told, None),
+            (NotificationStatus::Sent, State::Told, at(7)),
+            (NotificationStatus::Obsolete, State::Moot, at(7)),
+            (NotificationStatus::Dead, State::Dead, at(7)),
         ] {
             let shown = shown("g", kept(fate));
             assert_eq!((shown.state(), shown.ended, shown.created), (state, ended, at(3)), "{fate:?}");
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn every_kind_of_notification_has_its_number() {
         for number in 0..=11 {
-            let of = News::try_from(number).expect("known to the domain");
+            let of = NotificationKind::try_from(number).expect("known to the domain");
             assert_eq!(news(of) as i32, number);
         }
     }

@@ -4,7 +4,7 @@ mod convert;
 
 use domain::gift;
 use domain::notification::{self, Notification};
-use domain::triggers::{self, Named, Purpose};
+use domain::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
 use node::error::{Error, not_found, unexpected};
 use node::validate::Violations;
@@ -73,7 +73,7 @@ impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
     ) -> Result<v1::RetryNotificationResponse, Error> {
         let named = named(&message.id)?;
         let mut v = Violations::new();
-        v.require(domain::subject::order_of(&named.subject).is_none(), "id", || {
+        v.require(domain::subject::parse_order(&named.subject).is_none(), "id", || {
             "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
         });
         let request = v.request_id("request_id", &message.request_id);
@@ -93,13 +93,13 @@ impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
 }
 
 /// Parses the id of a notification.
-fn named(id: &str) -> Result<Named, Error> {
+fn named(id: &str) -> Result<ParsedTriggerId, Error> {
     let named = triggers::parse(id).filter(|named| named.purpose == Purpose::Notify);
     named.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))
 }
 
 /// Reads the current state of one notification.
-async fn known(at: At<'_>, named: &Named) -> Result<v1::Notification, Error> {
+async fn known(at: At<'_>, named: &ParsedTriggerId) -> Result<v1::Notification, Error> {
     let found = at
         .partition
         .read(|rows| {

@@ -31,7 +31,7 @@ async fn pass(replica: &Replica) -> Result<(), Error> {
     for namespace in namespaces.keys() {
         let mut after = String::new();
         loop {
-            let orders = replica.find(|rows| sale::attention(rows, namespace, &after, ORDERS_PER_READ)).await?;
+            let orders = replica.find(|rows| sale::orders_in_review(rows, namespace, &after, ORDERS_PER_READ)).await?;
             let Some(last) = orders.last() else { break };
             after = last.subject();
             for order in &orders {

@@ -1,6 +1,6 @@
 //! Converts orders and vouchers between their stored form and the public protocol.
 
-use domain::Answered;
+use domain::CommandOutcome;
 use domain::sale::{self, Event, Order, VoucherState};
 use node::error::Error;
 use node::security::vault::Vault;
@@ -117,7 +117,7 @@ pub fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [
 }
 
 /// Returns the receipt for the log entry that produced a reply.
-pub(super) fn receipt<A>(partition: u32, answered: &Answered<A>) -> v1::Receipt {
+pub(super) fn receipt<A>(partition: u32, answered: &CommandOutcome<A>) -> v1::Receipt {
     v1::Receipt { partition, log_index: answered.log_index, decided: Some(at(answered.time)) }
 }
 

@@ -49,7 +49,7 @@ pub fn write_gauges(page: &mut Page, led: &[Replica]) {
             now.after(AROUND) >= opens && now < closes.after(AROUND)
         };
         let look = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
-            let near = sale::everywhere(rows, is_near, SALES_MAX - found.len())?;
+            let near = sale::find_in_all_namespaces(rows, is_near, SALES_MAX - found.len())?;
             let whole = near
                 .into_iter()
                 .map(|(namespace, id)| Ok(sale::get(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
@@ -152,7 +152,7 @@ pub fn payments(page: &mut Page, led: &[Replica]) {
 
 type Labels = [(&'static str, String); 3];
 
-fn each(found: &[(String, Answer)], mut write: impl FnMut(&Labels, &sale::Stocked)) {
+fn each(found: &[(String, Answer)], mut write: impl FnMut(&Labels, &sale::ItemStock)) {
     for (namespace, answer) in found {
         let sale = answer.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
         for item in &answer.items {

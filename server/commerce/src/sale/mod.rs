@@ -19,7 +19,7 @@ mod watch;
 
 use std::sync::Arc;
 
-use domain::Answered;
+use domain::CommandOutcome;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use node::Node;
 use node::call::Call;
@@ -73,7 +73,7 @@ pub(crate) struct Memory {
 }
 
 impl SaleHandler {
-    async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
+    async fn sale(&self, at: At<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
         at.partition.commit_as::<Sales>(at.namespace, Command { kind: Some(kind) }).await
     }
 
@@ -170,7 +170,7 @@ impl List for AllSales {
             let now = time_of_list(from.replica, from.now, &sale);
             let items = match sale.state(now) {
                 sale::State::Closed => Vec::new(),
-                _ => sale::stocked(from.rows, &self.namespace, &sale.id)?,
+                _ => sale::item_stocks(from.rows, &self.namespace, &sale.id)?,
             };
             let availability = settings::availability_of_sale(&sale, &items, now).into();
             Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::without_items(sale, now) })))

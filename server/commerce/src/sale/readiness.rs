@@ -52,7 +52,7 @@ fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, Stri
         let items = sale::get(rows, &namespace, &id)?.unwrap_or_default().items;
         Ok((namespace, id, items.iter().filter_map(|one| one.item.as_ref()).any(|item| item.price_won > 0)))
     };
-    sale::everywhere(rows, is_near, max)?.into_iter().map(with_price).collect()
+    sale::find_in_all_namespaces(rows, is_near, max)?.into_iter().map(with_price).collect()
 }
 
 /// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use domain::payment::WALLET;
 use domain::sale::{
-    Answer, Availability, Block, CancelTerms, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale,
-    State, Stocked,
+    Answer, Availability, Block, CancelTerms, CardTerms, Counts, Item, ItemStock, KEEP_DAYS, Line, LineTerms,
+    RefundStep, Sale, State,
 };
 use node::time::zones::Zones;
 use node::validate::Violations;
@@ -177,7 +177,7 @@ pub(super) fn moment_of_sale(
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
 pub(crate) fn normalized(given: v1::Sale, zones: &Zones) -> Option<v1::Sale> {
     let (sale, items) = Violations::check(|v| stored(v, given, zones)).ok()?;
-    let item = |it| v1::Item { free: 0, results: None, ..item(Stocked { item: Some(it), ..Stocked::default() }) };
+    let item = |it| v1::Item { free: 0, results: None, ..item(ItemStock { item: Some(it), ..ItemStock::default() }) };
     let items = items.into_iter().map(item).collect();
     Some(v1::Sale { items, state: 0, ..without_items(sale, Timestamp::from_millis(0)) })
 }
@@ -186,7 +186,7 @@ pub(crate) fn normalized(given: v1::Sale, zones: &Zones) -> Option<v1::Sale> {
 pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
     let sale = answer.sale?;
     let of_sale = availability_of_sale(&sale, &answer.items, now).into();
-    let item = |one: Stocked| {
+    let item = |one: ItemStock| {
         let availability = availability(one.availability(&sale, now)).into();
         v1::Item { availability, ..item(one) }
     };
@@ -196,7 +196,7 @@ pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
 }
 
 /// Returns the availability of a sale's most available item. A closed sale needs no `items`.
-pub(super) fn availability_of_sale(sale: &Sale, items: &[Stocked], now: Timestamp) -> v1::Availability {
+pub(super) fn availability_of_sale(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Availability {
     availability(items.iter().map(|one| one.availability(sale, now)).min().unwrap_or(Availability::Closed))
 }
 
@@ -250,7 +250,7 @@ pub(super) fn block(block: Block) -> v1::SeatBlock {
     v1::SeatBlock { section, rows, seats_per_row, first_row }
 }
 
-fn item(stocked: Stocked) -> v1::Item {
+fn item(stocked: ItemStock) -> v1::Item {
     let free = stocked.free();
     let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
     v1::Item {

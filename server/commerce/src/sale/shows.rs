@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{self, Answer, Availability, Item, Sale, Stocked};
+use domain::sale::{self, Answer, Availability, Item, ItemStock, Sale};
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
@@ -69,9 +69,9 @@ impl Query for Shows {
     }
 }
 
-fn shown(sale: &Sale, items: &[Stocked], now: Timestamp) -> v1::ListShowsResponse {
+fn shown(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::ListShowsResponse {
     // An item without a show forms its own group, even if a show has the same name.
-    let mut groups: BTreeMap<_, Vec<(&Item, &Stocked)>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<(&Item, &ItemStock)>> = BTreeMap::new();
     for stocked in items {
         if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {
             let id = if item.show.is_empty() { &item.id } else { &item.show };
@@ -82,10 +82,10 @@ fn shown(sale: &Sale, items: &[Stocked], now: Timestamp) -> v1::ListShowsRespons
     v1::ListShowsResponse { title: sale.title.clone(), shows }
 }
 
-fn show(sale: &Sale, id: &str, classes: &[(&Item, &Stocked)], now: Timestamp) -> v1::Show {
-    let is_offered = |one: &&Stocked| one.availability(sale, now) <= Availability::SoldOut;
-    let offered: Vec<&Stocked> = classes.iter().map(|(_, one)| *one).filter(is_offered).collect();
-    let class = |(item, stocked): &(&Item, &Stocked)| v1::PriceClass {
+fn show(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Timestamp) -> v1::Show {
+    let is_offered = |one: &&ItemStock| one.availability(sale, now) <= Availability::SoldOut;
+    let offered: Vec<&ItemStock> = classes.iter().map(|(_, one)| *one).filter(is_offered).collect();
+    let class = |(item, stocked): &(&Item, &ItemStock)| v1::PriceClass {
         item_id: item.id.clone(),
         name: item.name.clone(),
         price_won: item.price_won,

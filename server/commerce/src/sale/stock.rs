@@ -51,7 +51,7 @@ impl Stock {
         {
             let read = || {
                 let now = at.partition.present();
-                ready(at.partition.read_local(|rows| sale::earliest_return(rows, at.namespace, sale, item, now)))
+                ready(at.partition.read_local(|rows| sale::earliest_hold_end(rows, at.namespace, sale, item, now)))
             };
             // If this read fails, still return the rejection.
             let earliest = self.returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
@@ -105,7 +105,7 @@ fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Le
         let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
         left.held += counts.held;
         if counts.held > 0 {
-            let earliest = sale::earliest_return(rows, namespace, id, &item.id, now)?;
+            let earliest = sale::earliest_hold_end(rows, namespace, id, &item.id, now)?;
             left.earliest_return_ms =
                 left.earliest_return_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
         }
@@ -166,7 +166,7 @@ impl Query for Seats {
     async fn run(&self, replica: &Replica) -> Result<v1::ListSeatsResponse, Error> {
         let now = replica.log_time();
         let (plan, found) = replica.read_local(|rows| {
-            let plan = sale::plan(rows, &self.namespace, &self.sale, &self.item, now)?;
+            let plan = sale::seat_occupancy(rows, &self.namespace, &self.sale, &self.item, now)?;
             Ok((plan, sale::get(rows, &self.namespace, &self.sale)?.unwrap_or_default()))
         })?;
         let item = found.items.iter().find(|one| one.item.as_ref().is_some_and(|item| item.id == self.item));
@@ -178,7 +178,7 @@ impl Query for Seats {
     }
 }
 
-fn shown(plan: sale::Plan, with_names: bool) -> v1::ListSeatsResponse {
+fn shown(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsResponse {
     let mut shown = v1::ListSeatsResponse::default();
     if with_names {
         for (name, state) in plan.blocks.iter().flat_map(sale::Block::names).zip(plan.seats.chars()) {

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use domain::sale::{self, Command, Kind, PlaceOrder, REJECTIONS_MAX, Refused, Rejection, Sales, Tally, TallyOfItem};
+use domain::sale::{
+    self, Command, Kind, PlaceOrder, REJECTIONS_MAX, Rejection, RejectionCount, Sales, Tally, TallyOfItem,
+};
 use node::error::Error;
 use node::partition::Replica;
 use parking_lot::Mutex;
@@ -126,7 +128,7 @@ fn by_item(counted: Counts) -> Vec<TallyOfItem> {
         let Some(last) = items.last_mut() else { continue };
         match result.as_str() {
             "repeated" => last.repeated += count,
-            _ => last.refused.push(Refused { reason: result, count }),
+            _ => last.refused.push(RejectionCount { reason: result, count }),
         }
     }
     items
@@ -157,7 +159,7 @@ mod tests {
     fn answered_requests_are_counted_by_item() {
         let count = |item: &str, result: &str, count| ((item.to_owned(), result.to_owned()), count);
         let counted = [count("a", "SOLD_OUT", 3), count("a", "repeated", 2), count("b", "CLOSED", 1)];
-        let refused = |reason: &str, count| vec![Refused { reason: reason.into(), count }];
+        let refused = |reason: &str, count| vec![RejectionCount { reason: reason.into(), count }];
         let expected = [
             TallyOfItem { item: "a".into(), repeated: 2, refused: refused("SOLD_OUT", 3) },
             TallyOfItem { item: "b".into(), repeated: 0, refused: refused("CLOSED", 1) },

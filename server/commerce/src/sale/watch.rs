@@ -61,7 +61,7 @@ impl SaleHandler {
         let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
         sale::check_id("sale_id", &sale_id).map_err(invalid)?;
         let partition = self.node.partition_of(&namespace, &sale_id);
-        let record = sale::watched(&subject::of_order(&sale_id, &order_id));
+        let record = sale::watch_id(&subject::of_order(&sale_id, &order_id));
         let key = keys::order(&namespace, &sale_id, &order_id);
         let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
@@ -94,7 +94,7 @@ impl SaleHandler {
         self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
         let (partition, record) =
-            (self.node.partition_of(&namespace, &sale_id), sale::watched_place(&sale_id, &holder.user));
+            (self.node.partition_of(&namespace, &sale_id), sale::place_watch_id(&sale_id, &holder.user));
         let subscription = Subscription::local(&self.node, partition, &namespace, &record);
         if subscription.others() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {

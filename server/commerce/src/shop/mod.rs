@@ -4,7 +4,7 @@
 mod convert;
 pub(crate) mod secret;
 
-use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, Unlock};
+use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, UnlockTerminal};
 use domain::{Kind, Reply};
 use node::Node;
 use node::call::Call;
@@ -110,7 +110,7 @@ impl Lead<v1::UnlockTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::UnlockTerminalRequest) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = at.partition.commit(at.namespace, Kind::Unlock(Unlock { shop, terminal })).await?;
+        let reply = at.partition.commit(at.namespace, Kind::Unlock(UnlockTerminal { shop, terminal })).await?;
         Ok(v1::UnlockTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
     }
 }

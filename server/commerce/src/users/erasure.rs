@@ -72,7 +72,7 @@ impl Anywhere<v1::EraseGiftsRequest> for UserHandler {
 
 /// Erases a user from the gifts whose recipient has the user's id.
 async fn erase_received(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
-    let (person, mut position) = (Person::Recipient(user.to_owned()), Some(String::new()));
+    let (person, mut position) = (Person::RecipientId(user.to_owned()), Some(String::new()));
     while let Some(after) = position {
         let search = |rows: &dyn Read| {
             let (gifts, next) = person.gifts(rows, namespace, &after)?;

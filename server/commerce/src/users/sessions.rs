@@ -97,7 +97,7 @@ impl UserHandler {
     }
 
     pub(super) fn wait_for_user(&self, token: &Token) -> Subscription {
-        let (record, key) = (users::watched(&token.user), keys::user(&token.namespace, &token.user));
+        let (record, key) = (users::watch_id(&token.user), keys::user(&token.namespace, &token.user));
         Subscription::new(&self.node, self.node.partition_of_slot(token.slot), &token.namespace, record, key)
     }
 }

@@ -1,7 +1,7 @@
 //! Proposes commands, and decodes the replies and rejections of the business domains.
 
 use bytes::Bytes;
-use domain::{Answered, Business, Command, Kind, Own, Refusal, Reply};
+use domain::{Business, BusinessCommand, Command, CommandOutcome, Kind, Refusal, Reply};
 use prost::Message;
 use scheduler::command::{Business as Wrapped, Kind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -34,9 +34,9 @@ impl Partition {
         &self,
         namespace: &str,
         command: B::Command,
-    ) -> Result<Answered<B::Answer>, Error> {
+    ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
-        let kind = Kind::Own(Own::of::<B>(&command));
+        let kind = Kind::Own(BusinessCommand::of::<B>(&command));
         self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(unreadable)
     }
 
@@ -46,7 +46,7 @@ impl Partition {
         &self,
         namespace: &str,
         command: B::Command,
-    ) -> Result<Answered<B::Answer>, Error> {
+    ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
         let (wrapped, triggers) = (wrapped::<B>(namespace, &command), B::triggers(&command));
         let answer = self.proposer().propose_internal_with_room(wrapped, triggers)?.answer().await?;
@@ -56,7 +56,10 @@ impl Partition {
 
 /// Wraps the command of a business for a log entry.
 pub fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Proposed {
-    Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(Kind::Own(Own::of::<B>(command))) })
+    Proposed::Business(Wrapped {
+        namespace: namespace.to_owned(),
+        body: encode(Kind::Own(BusinessCommand::of::<B>(command))),
+    })
 }
 
 /// Rejects a request until the feature level that it needs is in force in the partition.

@@ -76,7 +76,7 @@ impl Query for VoucherQuery {
             None => sale::FoundVoucher::of_replaced_code(rows, &self.namespace, &self.hash),
             found => Ok(found),
         })?;
-        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, place, .. }| {
+        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, voucher_index: place, .. }| {
             format!("sale_id={} order_id={} voucher={}", order.sale, order.id, place + 1)
         }))
     }

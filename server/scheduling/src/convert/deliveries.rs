@@ -134,7 +134,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
                 None
             });
             // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
-            let keeps_output = !success.output.is_empty() && domain::triggers::Business::of(&lease.id).is_none();
+            let keeps_output = !success.output.is_empty() && domain::triggers::TriggerOwner::of(&lease.id).is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.payload("success.output", &output);
             done.unwrap_or(Done::Success { business: Bytes::new(), output })
@@ -156,7 +156,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
                 no_effect: snooze.no_effect,
             };
             let reason = if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::kept(snooze.reason) };
-            match domain::triggers::Business::of(&lease.id) {
+            match domain::triggers::TriggerOwner::of(&lease.id) {
                 // Older handlers of gifts and orders, which give no cause, detect a possible duplicate by the attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => Done::Retry { error: reason, after, hints },
                 _ => Done::Snooze { reason, after, hints },
@@ -167,7 +167,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
             Done::Fail { error: String::new() }
         }
     };
-    let result = domain::results::with_approval(&lease.id, result);
+    let result = domain::results::to_approval_decision(&lease.id, result);
     v.finish(Outcome { sequence, lease, result })
 }
 

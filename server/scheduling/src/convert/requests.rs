@@ -149,7 +149,7 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", namespace);
     v.id("id", &id);
-    if domain::triggers::Business::of(&id).is_none() {
+    if domain::triggers::TriggerOwner::of(&id).is_none() {
         v.callers_id("id", &id);
     } else if let Err(instead) = domain::triggers::check_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {instead}"));
@@ -166,7 +166,7 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     v.id("id", &id);
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
     let is_timer = domain::series::series_of_timer(&id).is_some();
-    if !is_timer && domain::triggers::Business::of(&id).is_none() {
+    if !is_timer && domain::triggers::TriggerOwner::of(&id).is_none() {
         v.callers_id("id", &id);
     } else if let Err(instead) = domain::triggers::check_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {instead}"));

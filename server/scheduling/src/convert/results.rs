@@ -1,8 +1,8 @@
 //! Converts the results that executors report to domain commands.
 
-use domain::gift::{Found, ResolveSend, SendLater, SendUnknown, Sent};
-use domain::notification::Told;
-use domain::payment::{Outcome, RefundOutcome, Settle, SettleRefund};
+use domain::gift::{ResolveSend, SendCheckResult, SendLater, SendUnknown, Sent};
+use domain::notification::NotificationReport;
+use domain::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
 use domain::{Kind, results};
 use node::wire::channel_of;
 use prost::Message;
@@ -49,17 +49,30 @@ fn command_of(result: &Any) -> Result<Kind, String> {
         "bosingak.gift.v1.SendFound" => {
             let found: v1::SendFound = read(result)?;
             let kind = match found.kind() {
-                v1::send_found::Kind::Unspecified => Found::Nothing,
-                v1::send_found::Kind::Sent => Found::Sent,
-                v1::send_found::Kind::NotSent => Found::NotSent,
+                v1::send_found::Kind::Unspecified => SendCheckResult::Nothing,
+                v1::send_found::Kind::Sent => SendCheckResult::Sent,
+                v1::send_found::Kind::NotSent => SendCheckResult::NotSent,
             };
             let v1::SendFound { gift, provider_id, account, .. } = found;
             let by = "provider".to_owned();
-            Kind::ResolveSend(ResolveSend { gift, found: kind.into(), provider_id, by, account, nonce: 0 })
+            Kind::ResolveSend(ResolveSend {
+                gift,
+                found: kind.into(),
+                provider_id,
+                by,
+                is_account_error: account,
+                nonce: 0,
+            })
         }
         "bosingak.notification.v1.Told" => {
             let notification::Told { gift, channel, provider_id, moot } = read(result)?;
-            Kind::Told(Told { gift, number: 0, channel: channel_of(channel).into(), provider_id, moot })
+            Kind::Told(NotificationReport {
+                gift,
+                number: 0,
+                channel: channel_of(channel).into(),
+                provider_id,
+                is_obsolete: moot,
+            })
         }
         other => {
             return Err(format!("expected one of {RESULTS}, got {:?}", other.chars().take(64).collect::<String>()));
@@ -71,7 +84,7 @@ fn read<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
 }
 
-fn settle(outcome: payment::PaymentOutcome) -> Settle {
+fn settle(outcome: payment::PaymentOutcome) -> SettlePayment {
     use payment::payment_outcome::Kind;
     let kind = match outcome.kind() {
         Kind::Unspecified => Outcome::Unspecified,
@@ -80,7 +93,7 @@ fn settle(outcome: payment::PaymentOutcome) -> Settle {
         Kind::NotReached => Outcome::NotReached,
         Kind::Unknown => Outcome::Unknown,
     };
-    Settle {
+    SettlePayment {
         payment: outcome.payment,
         outcome: kind.into(),
         captured_won: outcome.captured_won,
@@ -136,7 +149,12 @@ mod tests {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
         let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
         let Ok(Done::Success { business, .. }) = done(&trigger("g"), &result) else { panic!("a command") };
-        let expected = Told { gift: "g".into(), number: 7, provider_id: "m".into(), ..Told::default() };
+        let expected = NotificationReport {
+            gift: "g".into(),
+            number: 7,
+            provider_id: "m".into(),
+            ..NotificationReport::default()
+        };
         assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::Told(expected)));
     }
 

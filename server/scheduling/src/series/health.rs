@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use domain::series::{self, TIMER_TOPIC, Why};
+use domain::series::{self, NotRunReason, TIMER_TOPIC};
 use node::Node;
 use node::call::Call;
 use node::cluster::at::Query;
@@ -25,7 +25,7 @@ pub fn write_metrics(page: &mut Page, led: &[Replica]) {
     for partition in led {
         for namespace in namespaces(partition) {
             // Report zeros too: `rate()` misses the increase from no sample to the first one.
-            for why in Why::ALL {
+            for why in NotRunReason::ALL {
                 let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, why)) else {
                     continue;
                 };

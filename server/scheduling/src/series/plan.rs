@@ -1,6 +1,6 @@
 //! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
 
-use domain::series::{Date, Missed, Move, NOT_RUN_MAX, NotRun, Occur, Put, Series, Settings, State, Why};
+use domain::series::{Date, Missed, Move, NOT_RUN_MAX, NotRunDate, NotRunReason, Occur, Put, Series, Settings, State};
 use scheduler::machine::HORIZON;
 
 use super::calendar::{Calendar, Occurrence};
@@ -52,10 +52,10 @@ pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
         let is_outdated =
             || dates.clone().take_while(|later| later.at <= now).any(|later| runs(series, calendar, &later));
         let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && is_outdated()));
-        match left_out(exclusions(series), calendar, &date).or(is_dropped.then_some(Why::Missed)) {
+        match left_out(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(why) => {
                 *occur.passed.of(why) += 1;
-                occur.not_run.push(NotRun { date, why: why.into() });
+                occur.not_run.push(NotRunDate { date, why: why.into() });
             }
             None => (occur.run, occur.catches_up) = (Some(date), is_missed && policy == Missed::All),
         }
@@ -123,11 +123,11 @@ pub(super) fn left_out<'a>(
     mut excluded: impl Iterator<Item = &'a String>,
     calendar: &Calendar,
     date: &Date,
-) -> Option<Why> {
+) -> Option<NotRunReason> {
     if excluded.any(|name| *name == date.name || calendar.is_on(date, name)) {
-        return Some(Why::Excluded);
+        return Some(NotRunReason::Excluded);
     }
-    date.is_day_off.then_some(Why::DayOff).or(date.is_rejected.then_some(Why::ClockChange))
+    date.is_day_off.then_some(NotRunReason::DayOff).or(date.is_rejected.then_some(NotRunReason::ClockChange))
 }
 
 fn exclusions(series: &Series) -> impl Iterator<Item = &String> {

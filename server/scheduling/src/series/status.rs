@@ -1,6 +1,6 @@
 //! The status of a series as callers see it, and the messages of its occurrences.
 
-use domain::series::{self, Date, Series, State, Why};
+use domain::series::{self, Date, NotRunReason, Series, State};
 use node::wire::moment;
 use proto::series::v1;
 use scheduler::time::Timestamp;
@@ -65,22 +65,22 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
 }
 
 /// Converts an occurrence to its message, with the effects of days off and of clock changes in its note.
-pub(super) fn explained(calendar: &Calendar, found: Occurrence, why: Option<Why>) -> v1::Occurrence {
+pub(super) fn explained(calendar: &Calendar, found: Occurrence, why: Option<NotRunReason>) -> v1::Occurrence {
     let mut notes = vec![found.date.note.clone(), calendar.note(&found)];
     notes.retain(|note| !note.is_empty());
     v1::Occurrence { note: notes.join("; "), ..occurrence(found.date, why) }
 }
 
 /// Converts a date to its message. `why` is the reason if it does not run.
-fn occurrence(date: Date, why: Option<Why>) -> v1::Occurrence {
+fn occurrence(date: Date, why: Option<NotRunReason>) -> v1::Occurrence {
     let not_run = match why {
         None => v1::NotRunReason::Unspecified,
-        Some(Why::Missed) => v1::NotRunReason::Missed,
-        Some(Why::Overlap) => v1::NotRunReason::Overlap,
-        Some(Why::Excluded) => v1::NotRunReason::Excluded,
-        Some(Why::ClockChange) => v1::NotRunReason::ClockChange,
-        Some(Why::Refused) => v1::NotRunReason::Refused,
-        Some(Why::DayOff) => v1::NotRunReason::DayOff,
+        Some(NotRunReason::Missed) => v1::NotRunReason::Missed,
+        Some(NotRunReason::Overlap) => v1::NotRunReason::Overlap,
+        Some(NotRunReason::Excluded) => v1::NotRunReason::Excluded,
+        Some(NotRunReason::ClockChange) => v1::NotRunReason::ClockChange,
+        Some(NotRunReason::Refused) => v1::NotRunReason::Refused,
+        Some(NotRunReason::DayOff) => v1::NotRunReason::DayOff,
     };
     let due = Some(moment(Timestamp::from_millis(date.at)));
     v1::Occurrence { local_time: date.name, due, not_run: not_run.into(), note: date.note }

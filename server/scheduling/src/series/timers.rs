@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use domain::series::{self, Command, Kind, Occur, Recurring, Rule, Series, State, TIMER_TOPIC};
-use domain::{Kind as Wrapped, Own};
+use domain::{BusinessCommand, Kind as Wrapped};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
@@ -54,7 +54,7 @@ fn complete(node: &Node, partition: &Replica, cache: &mut Cache, namespace: &str
         },
     };
     let command = Command { series: id, kind: Some(Kind::Occur(Box::new(occur))) };
-    Done::success(commands::encode(Wrapped::Own(Own::of::<Recurring>(&command))))
+    Done::success(commands::encode(Wrapped::Own(BusinessCommand::of::<Recurring>(&command))))
 }
 
 /// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.

@@ -35,7 +35,11 @@ impl Lead<v1::DebounceRequest> for TriggerHandler {
             replayed: answered.replayed,
             deadline: Some(wire::moment(Timestamp::from_millis(round.deadline))),
             calls: round.calls,
-            waits_for: if round.waits_for == 0 { String::new() } else { debounce::trigger_id(&id, round.waits_for) },
+            waits_for: if round.awaited_round == 0 {
+                String::new()
+            } else {
+                debounce::trigger_id(&id, round.awaited_round)
+            },
         })
     }
 }

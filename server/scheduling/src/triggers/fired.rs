@@ -69,7 +69,7 @@ fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
     let mut v = Violations::new();
     v.not_reserved_namespace("namespace", at.namespace);
     v.id("id", id);
-    if domain::triggers::Business::of(id).is_some() {
+    if domain::triggers::TriggerOwner::of(id).is_some() {
         v.push(
             "id",
             "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",

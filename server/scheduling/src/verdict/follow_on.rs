@@ -62,7 +62,9 @@ pub(super) fn of_sales(
 ) -> Result<Vec<(Name, Cell)>, StoreError> {
     let is_near = |sale: &Sale| sale.opens_at <= now + AHEAD_MS && now.max(sale.opens_at) < sale.ends_at();
     let mut work = Vec::new();
-    for (namespace, id) in sale::everywhere(rows, is_near, SALES_MAX)?.into_iter().filter(|(name, _)| is_wanted(name)) {
+    for (namespace, id) in
+        sale::find_in_all_namespaces(rows, is_near, SALES_MAX)?.into_iter().filter(|(name, _)| is_wanted(name))
+    {
         let Some(sale::Answer { sale: Some(sale), items, .. }) = sale::get(rows, &namespace, &id)? else { continue };
         let opens = sale.opens_at.max(now);
         let mut orders = BTreeMap::<&str, u64>::new();

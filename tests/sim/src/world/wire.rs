@@ -190,7 +190,7 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
         }
         None => Done::Fail { error: String::new() },
     };
-    let result = results::with_approval(&outcome.id, result);
+    let result = results::to_approval_decision(&outcome.id, result);
     Ok(Outcome {
         sequence: outcome.sequence,
         lease: held(v1::HeldLease {

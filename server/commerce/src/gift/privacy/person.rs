@@ -15,7 +15,7 @@ pub(crate) fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) ->
         }
         (sender, "", "") => {
             domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
-            Ok(Person::Sender(sender.to_owned()))
+            Ok(Person::Id(sender.to_owned()))
         }
         ("", address, "") => of_address(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),

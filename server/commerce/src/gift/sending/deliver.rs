@@ -1,7 +1,7 @@
 //! Starts a send attempt (a turn) of a gift that is not prepared, and serves the other calls of executors.
 
 use domain::Kind;
-use domain::gift::{self, Attempt, Draw, Gift, Turn};
+use domain::gift::{self, Gift, GiftSecrets, SendAttempt, Turn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
 use node::wire::moment;
@@ -53,14 +53,14 @@ impl GiftHandler {
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
         let moments = self.moments(partition, &gift)?;
-        let rejected: Vec<Attempt> = message
+        let rejected: Vec<SendAttempt> = message
             .rejected
             .iter()
-            .map(|one| Attempt {
+            .map(|one| SendAttempt {
                 channel: node::wire::channel_of(one.channel).into(),
                 error: one.error.clone(),
-                account: one.account,
-                ..Attempt::default()
+                is_account_error: one.account,
+                ..SendAttempt::default()
             })
             .collect();
         let attempt = |draws| {
@@ -68,7 +68,7 @@ impl GiftHandler {
                 gift: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
-                draw: Some(derivation::first_draw(vault, namespace, &gift, partition.writes_at(), draws)),
+                secrets: Some(derivation::first_draw(vault, namespace, &gift, partition.writes_at(), draws)),
                 expires_at: moments.expires_at,
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
@@ -92,7 +92,7 @@ impl GiftHandler {
         if turn.later {
             return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
         }
-        let link = self.link_of(namespace, &gift.id, gift.draw.as_ref())?;
+        let link = self.link_of(namespace, &gift.id, gift.secrets.as_ref())?;
         Ok(granted(namespace, gift, &turn, link))
     }
 
@@ -102,7 +102,7 @@ impl GiftHandler {
         calendar::moments(self.node.zones(), &gift.recipient().zone, gift.product(), sent)
     }
 
-    pub(crate) fn link_of(&self, namespace: &str, id: &str, draw: Option<&Draw>) -> Result<String, Error> {
+    pub(crate) fn link_of(&self, namespace: &str, id: &str, draw: Option<&GiftSecrets>) -> Result<String, Error> {
         let vault = self.node.gift_vault()?;
         let secret = draw.and_then(|draw| draw.link.as_ref());
         let token = link::open(vault, "link", namespace, id, secret)?;
@@ -139,7 +139,7 @@ impl Lead<v1::ReportMailRequest> for GiftHandler {
         }
         // An error would make executors repeat the report of every e-mail until the upgrade is finished.
         if at.partition.writes_at() >= LEVEL_0_5 {
-            let found = if message.sent { gift::Found::Sent } else { gift::Found::NotSent };
+            let found = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
             let report = gift::ResolveSend {
                 gift: message.gift_id,
                 found: found.into(),
@@ -162,7 +162,7 @@ impl Lead<v1::GetLinkRequest> for GiftHandler {
         let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
         let is_theirs = message.holder == 0 || message.holder == gift.holder;
         let link = if gift.state().is_held() && is_theirs && !gift.has_lost_link() {
-            self.link_of(at.namespace, &gift.id, gift.draw.as_ref())?
+            self.link_of(at.namespace, &gift.id, gift.secrets.as_ref())?
         } else {
             String::new()
         };

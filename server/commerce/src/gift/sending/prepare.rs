@@ -77,7 +77,7 @@ async fn prepare_minute(
         let found = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
         let (gifts, Some(last)) = found else { break };
         let draw = |gift| Some(first_draw(vault, namespace, gift, replica.writes_at(), 1));
-        let with_draw = |gift| Prepare { draw: draw(gift), gift: gift.id.clone() };
+        let with_draw = |gift| Prepare { secrets: draw(gift), gift: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(with_draw).collect();
         if !prepare.is_empty() {
             count += prepare.len();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use domain::gift::prepared::{self, GIFTS_MAX, Preparation, Unsettled};
+use domain::gift::prepared::{self, GIFTS_MAX, Preparation, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use parking_lot::Mutex;
@@ -76,7 +76,7 @@ async fn pass(replica: &Replica, last_turn: &LastTurn, settled: &mut u64) -> Res
 }
 
 /// Settles gifts of one namespace. The inner error is a rejection, for example because no further topic can be created.
-async fn settle(replica: &Replica, gifts: &[Unsettled]) -> Result<Result<(), Error>, Error> {
+async fn settle(replica: &Replica, gifts: &[UnsettledGift]) -> Result<Result<(), Error>, Error> {
     let command =
         prepared::Command { settle: gifts.iter().map(|one| one.gift.clone()).collect(), ..Default::default() };
     // The messages are out, so a full disk must not keep their gifts from expiring and being refunded.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::gift::prepared::{self, Begin, Preparation};
-use domain::gift::{self, Draw, Gift, Sending};
+use domain::gift::{self, Gift, GiftSecrets, SendProgress};
 use futures::future::join_all;
 use node::call::Call;
 use node::error::Error;
@@ -30,7 +30,7 @@ struct Group {
 type Results = Vec<(usize, Result<BeginSendResponse, Error>)>;
 
 /// A gift, and its prepared link and code if the request is for its first turn.
-type Found = (Box<Gift>, Option<Draw>);
+type Found = (Box<Gift>, Option<GiftSecrets>);
 
 impl Lead<BeginSendRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: BeginSendRequest) -> Result<BeginSendResponse, Error> {
@@ -157,7 +157,7 @@ impl GiftHandler {
             let is_as_read = |(_, draw): &mut Found| draw.as_ref().is_some_and(|draw| draw.link == grant.link);
             let Some((mut gift, _)) = gifts[*at].take_if(is_as_read) else { continue };
             gift.expires_at = *expires_at;
-            gift.sending = Some(Sending { round: 1, ..Sending::default() });
+            gift.sending = Some(SendProgress { round: 1, ..SendProgress::default() });
             let response = granted(&group.namespace, *gift, &grant.turn(), std::mem::take(link));
             results[*at] = Some((group.items[*at].0, Ok(response)));
         }

@@ -106,8 +106,9 @@ impl SaleHandler {
         let holder = self.holder(at.namespace, &sale, token, user)?;
         self.memory.polls.take(Asked::Move, &sale, &holder)?;
         let Holder { user, made } = holder;
-        let (standing, _) =
-            self.move_in_line(at, MoveInLine { sale, user, what: what.into(), made, priority: false }).await?;
+        let (standing, _) = self
+            .move_in_line(at, MoveInLine { sale, user, what: what.into(), created_generation: made, priority: false })
+            .await?;
         self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await
     }
 
@@ -122,7 +123,8 @@ impl SaleHandler {
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &request.sale_id);
         let look = |rows: &dyn Read| sale::line_status(rows, namespace, &request.sale_id, &holder.user);
-        let has_it = |found: &LineStatus| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
+        let has_it =
+            |found: &LineStatus| found.place.as_ref().is_some_and(|place| place.created_generation >= holder.made);
         let (now, here) = match partition.complete() {
             _ if holder.made == 0 => (Timestamp::MIN, None),
             Some(replica) => (replica.log_time(), replica.find_local(look).ok().flatten()),
@@ -145,7 +147,9 @@ impl SaleHandler {
                 }
             },
         };
-        if let Some(place) = found.place.as_mut().filter(|place| holder.made != 0 && place.made != holder.made) {
+        if let Some(place) =
+            found.place.as_mut().filter(|place| holder.made != 0 && place.created_generation != holder.made)
+        {
             // The user has joined again with a new token, so this token's place has expired.
             *place =
                 sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
@@ -223,10 +227,11 @@ impl Lead<v1::JoinLineRequest> for SaleHandler {
         let vault = self.node.gift_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
         let mut holder = self.holder(at.namespace, &sale, "", &user)?;
-        let (standing, replayed) =
-            self.move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), made: 0, priority }).await?;
+        let (standing, replayed) = self
+            .move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })
+            .await?;
         let place = self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await?;
-        holder.made = standing.place.map_or(0, |place| place.made);
+        holder.made = standing.place.map_or(0, |place| place.created_generation);
         Ok(v1::JoinLineResponse {
             place: Some(place),
             token: holder.token(vault, at.namespace, &standing.sale.id),

@@ -6,7 +6,7 @@ mod cancel;
 mod pay;
 
 use domain::sale::{self, Evaluation, Kind, Order, PlaceOrder};
-use domain::{Answered, Reason};
+use domain::{CommandOutcome, Reason};
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
@@ -70,14 +70,14 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
 }
 
 impl SaleHandler {
-    async fn take_units(&self, at: At<'_>, order: &PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
+    async fn take_units(&self, at: At<'_>, order: &PlaceOrder, vault: &Vault) -> Result<CommandOutcome<Order>, Error> {
         let look = |rows: &dyn Read| sale::evaluate(rows, at.namespace, at.partition.present(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
         match at.partition.find(look).await? {
             Evaluation::Repeated(order) => {
                 let (log_index, time) = (order.log_index, order.placed);
-                return Ok(Answered { answer: *order, replayed: true, log_index, time });
+                return Ok(CommandOutcome { answer: *order, replayed: true, log_index, time });
             }
             Evaluation::Refused(refusal) => {
                 return Err(Error::Domain { partition: at.partition.number(), refusal: *refusal });
@@ -167,9 +167,10 @@ impl List for Orders {
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
         let found = match self.user.as_str() {
             "" => sale::orders(from.rows, &self.namespace, &self.sale, after, most)?,
-            user => sale::of_user(from.rows, &self.namespace, user, after.parse().unwrap_or_default(), most)?,
+            user => sale::orders_of_user(from.rows, &self.namespace, user, after.parse().unwrap_or_default(), most)?,
         };
-        let place = |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.made.to_string() };
+        let place =
+            |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.created_generation.to_string() };
         let shown = |order: Order| {
             // A user's index also has other users' orders, whose vouchers were passed to this one.
             let is_own = self.user.is_empty() || order.user == self.user;
@@ -214,7 +215,7 @@ impl List for Attention {
     type Item = v1::Order;
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
-        let found = sale::attention(from.rows, &self.namespace, after, most)?.into_iter();
+        let found = sale::orders_in_review(from.rows, &self.namespace, after, most)?.into_iter();
         Ok(found
             .map(|order| {
                 (order.subject(), Some(convert::order_without_codes(order, from.now, from.replica.level_here())))

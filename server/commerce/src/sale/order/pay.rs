@@ -31,9 +31,9 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         let order = found.ok_or_else(|| not_found(at.partition.number(), "order"))?;
         let subject = subject::of_order(&sale, &id);
         let payment_key = if has_key { payment_key } else { order.user.clone() };
-        let payment = payment::Ask { provider, payment_key, order_id: subject.clone(), amount_won };
+        let payment = payment::PaymentAuthorization { provider, payment_key, order_id: subject.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.
-        let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watched(&subject));
+        let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watch_id(&subject));
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
         };

@@ -1,6 +1,6 @@
 //! Voucher codes. The node that proposes an order generates them, and they are looked up by their keyed hashes.
 
-use domain::Answered;
+use domain::CommandOutcome;
 use domain::product::CodeForm;
 use domain::sale::{Kind, Order};
 use domain::secret::Secret;
@@ -21,10 +21,10 @@ impl SaleHandler {
         order: (&str, &str),
         units: u32,
         command: impl Fn(Vec<Secret>) -> Kind,
-    ) -> Result<Answered<Order>, Error> {
+    ) -> Result<CommandOutcome<Order>, Error> {
         let attempt = |_| self.sale(at, command((0..units).map(|_| draw(vault, at.namespace, order)).collect()));
-        let Answered { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
-        Ok(Answered { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
+        let CommandOutcome { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
+        Ok(CommandOutcome { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
     }
 }
 

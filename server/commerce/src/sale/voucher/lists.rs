@@ -1,7 +1,7 @@
 //! Lists the uses of a voucher, and the usable vouchers of a user.
 
 use bytes::Bytes;
-use domain::sale::{self, Order, Sale, Use, VoucherState};
+use domain::sale::{self, Order, Sale, VoucherState, VoucherUse};
 use domain::{keys, stored};
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
@@ -40,8 +40,8 @@ impl Lead<v1::ListVoucherUsesRequest> for SaleHandler {
     }
 }
 
-fn shown_use((number, one): (u32, Use)) -> v1::VoucherUse {
-    let Use { at, shop, returned, amount_won, key_id, .. } = one;
+fn shown_use((number, one): (u32, VoucherUse)) -> v1::VoucherUse {
+    let VoucherUse { at, shop, returned, amount_won, key_id, .. } = one;
     v1::VoucherUse { number, at: maybe_at(at), shop, amount_won, returned_at: maybe_at(returned), key_id }
 }
 
@@ -84,8 +84,9 @@ impl List for Usable {
     type Item = OfOrder;
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<OfOrder>, StoreError> {
-        let orders = sale::of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
-        orders.iter().map(|order| Ok((order.made.to_string(), usable(from, self, order)?))).collect()
+        let orders =
+            sale::orders_of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
+        orders.iter().map(|order| Ok((order.created_generation.to_string(), usable(from, self, order)?))).collect()
     }
 }
 

@@ -7,7 +7,7 @@ pub(super) mod reissue;
 
 use bytes::Bytes;
 use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
-use domain::{Answered, Detail, Reason, Refusal};
+use domain::{CommandOutcome, Detail, Reason, Refusal};
 use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
@@ -48,11 +48,12 @@ impl SaleHandler {
         kind: Kind,
         code: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
-        let Answered { answer, replayed, log_index, time } = self.sale(at, kind).await?;
+        let CommandOutcome { answer, replayed, log_index, time } = self.sale(at, kind).await?;
         if answer.is_use_unknown {
             return Err(no_such_use(at, true));
         }
-        let receipt = convert::receipt(at.partition.number(), &Answered { answer: (), replayed, log_index, time });
+        let receipt =
+            convert::receipt(at.partition.number(), &CommandOutcome { answer: (), replayed, log_index, time });
         Ok((self.shown_voucher(at, answer, code)?, receipt, replayed))
     }
 }

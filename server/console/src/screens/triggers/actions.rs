@@ -1,6 +1,6 @@
 //! The changes of a single trigger, and the triggers for which the API accepts each.
 
-use domain::triggers::{self as business, Business};
+use domain::triggers::{self as business, TriggerOwner};
 use node::error::Error;
 use node::validate::{RESERVED, Violations};
 use proto::v1::{
@@ -79,8 +79,8 @@ impl Action {
     pub fn fits_owner(self, id: &str) -> bool {
         match self {
             Action::Move | Action::Run | Action::Close => !id.starts_with(RESERVED),
-            Action::Requeue if Business::of(id).is_some() => business::check_requeue(id).is_ok(),
-            Action::Drop if Business::of(id).is_some() => business::check_drop(id).is_ok(),
+            Action::Requeue if TriggerOwner::of(id).is_some() => business::check_requeue(id).is_ok(),
+            Action::Drop if TriggerOwner::of(id).is_some() => business::check_drop(id).is_ok(),
             Action::Drop if domain::series::series_of_timer(id).is_some() => true,
             _ => is_callers(id),
         }
@@ -112,7 +112,7 @@ impl Action {
             _ if !self.fits_state(it) => {
                 (cx.t("현재 상태에서는 할 수 없습니다.", "Its state does not allow this."), None)
             }
-            Action::Requeue if Business::of(&it.id).is_some() => (
+            Action::Requeue if TriggerOwner::of(&it.id).is_some() => (
                 cx.t(
                     "다시 실행하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
                     "A requeue could charge, refund or send twice. Settle its gift or order, and then drop it.",
@@ -126,7 +126,7 @@ impl Action {
                 ),
                 owner,
             ),
-            _ if Business::of(&it.id).is_some() => (
+            _ if TriggerOwner::of(&it.id).is_some() => (
                 cx.t(
                     "선물, 주문, 판매에 속한 트리거입니다. 그쪽에서 변경하세요.",
                     "It belongs to a gift, an order or a sale. Change that instead.",
@@ -172,7 +172,7 @@ pub fn is_callers(id: &str) -> bool {
 /// Returns the link to the gift, order or sale that a trigger belongs to.
 pub fn owner_link(cx: &Cx, id: &str) -> Option<Link> {
     let subject = business::parse(id)?.subject;
-    match domain::subject::order_of(&subject) {
+    match domain::subject::parse_order(&subject) {
         None => cx.link(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
         Some((sale, "")) => cx.link(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),
         Some((sale, id)) => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, Recurring, Settings, TIMER_TOPIC};
-use domain::{Domains, Own};
+use domain::{BusinessCommand, Domains};
 use leader::driver::{Driver, Proposal};
 use leader::dues::{Dues, NextEntry};
 use leader::rows::Source;
@@ -84,7 +84,10 @@ fn clock(ms: u64) -> Now {
 }
 
 fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
-    commands::encode(domain::Kind::Own(Own::of::<Recurring>(&SeriesCommand { series: id.into(), kind: Some(kind) })))
+    commands::encode(domain::Kind::Own(BusinessCommand::of::<Recurring>(&SeriesCommand {
+        series: id.into(),
+        kind: Some(kind),
+    })))
 }
 
 impl Partition {

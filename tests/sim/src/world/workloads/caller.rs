@@ -345,7 +345,7 @@ impl World {
         if let Ok(domain::Command { kind: Some(domain::Kind::BeginSend(begin)) }) =
             prost::Message::decode(business.body.clone())
         {
-            let begin = domain::gift::BeginSend { draw: Some(gifts.draw()), ..begin };
+            let begin = domain::gift::BeginSend { secrets: Some(gifts.draw()), ..begin };
             business.body = super::gifts::encoded(domain::Kind::BeginSend(begin));
         }
     }

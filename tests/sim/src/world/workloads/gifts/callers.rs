@@ -5,9 +5,9 @@ use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
 use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Support, SupportCommand, SupportKind, Transfer};
-use domain::payment::Ask as Payment;
+use domain::payment::PaymentAuthorization as Payment;
 use domain::product::Product;
-use domain::{Business as _, Command, Kind, Own, Refusal, Reply};
+use domain::{Business as _, BusinessCommand, Command, Kind, Refusal, Reply};
 use prost::Message as _;
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -177,15 +177,16 @@ impl Gifts {
 
     fn support(&mut self, request: Bytes, asked: Request, kind: SupportKind) -> Chosen {
         let (gift, _) = self.link()?;
-        let command = SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind), draw: None };
-        Some((gift, asked, Kind::Own(Own::of::<Support>(&command))))
+        let command =
+            SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind), secrets: None };
+        Some((gift, asked, Kind::Own(BusinessCommand::of::<Support>(&command))))
     }
 
     fn transfer(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Transfer { link: super::digest(&link) };
         let (to, draw) = (Some(self.person(0)), Some(self.draw()));
-        Some((gift, asked, Kind::Transfer(Transfer { link, request, to, draw })))
+        Some((gift, asked, Kind::Transfer(Transfer { link, request, to, secrets: draw })))
     }
 
     fn redeem(&mut self, request: Bytes, number: usize) -> Chosen {
@@ -244,7 +245,9 @@ fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
         _ => reply.gift.unwrap_or_default(),
     };
     let shown = match request {
-        Request::Accept { .. } => gift.draw.as_ref().and_then(|draw| draw.code.as_ref()).map(|code| code.hash.clone()),
+        Request::Accept { .. } => {
+            gift.secrets.as_ref().and_then(|draw| draw.code.as_ref()).map(|code| code.hash.clone())
+        }
         _ => None,
     };
     let state = State::from_name(gift.state().name()).unwrap_or(State::Absent);

@@ -9,7 +9,7 @@ use checkers::gifts::history::Kind;
 use checkers::history::Key;
 use client::Error;
 use domain::gift::{Gift, SendWork};
-use domain::notification::{Channel, News, Notice};
+use domain::notification::{Channel, Notice, NotificationKind};
 use domain::payment::{PayWork, RefundWork};
 use domain::triggers;
 use executor::Outcome;
@@ -55,7 +55,7 @@ pub enum Task {
     /// Approve or reject the order with this id, which was placed at this millisecond.
     Approve(String, u64),
     /// Record the event with this trigger id and name.
-    Event(triggers::Named, String),
+    Event(triggers::ParsedTriggerId, String),
 }
 
 /// The result of a step.
@@ -120,7 +120,7 @@ fn task(delivery: &v1::Delivery, missing: Vec<Channel>) -> Option<Task> {
         triggers::GIFT_SEND => Task::Send(Sending::new(SendWork::decode(payload()).ok()?, delivery.attempt, missing)),
         triggers::GIFT_FIND => Task::Find(Finding::new(SendWork::decode(payload()).ok()?, missing)),
         sales::APPROVAL_TOPIC => {
-            let order = domain::subject::order_of(&triggers::parse(&delivery.id)?.subject)?.1.to_owned();
+            let order = domain::subject::parse_order(&triggers::parse(&delivery.id)?.subject)?.1.to_owned();
             Task::Approve(order, delivery.due.map(|due| due.seconds as u64 * 1_000 + due.nanos as u64 / 1_000_000)?)
         }
         super::EVENT_TOPIC => Task::Event(triggers::parse(&delivery.id)?, delivery.labels.get("event")?.clone()),
@@ -275,7 +275,8 @@ impl World {
 /// Returns the next step of a notification. If the provider does not respond, it may have accepted the message, so
 /// the notification counts as sent.
 fn news(notice: &Notice, name: &str, channel: Channel, what: Happened) -> Next {
-    let has_link = matches!(notice.news(), News::Arrived | News::ExpiresSoon | News::PassOn);
+    let has_link =
+        matches!(notice.news(), NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::PassOn);
     let send = |link: Option<Bytes>| {
         let key = format!("{name}/{}", channel.name());
         Next::Provider(Request::Send(Sent { gift: notice.gift.clone(), kind: Kind::News, channel, link, key }))
@@ -284,7 +285,7 @@ fn news(notice: &Notice, name: &str, channel: Channel, what: Happened) -> Next {
         Happened::Begun if has_link => Next::Gift(notice.gift.clone()),
         Happened::Begun => send(None),
         Happened::Read(Ok(gift)) => {
-            let link = gift.filter(|gift| gift.state().is_held()).and_then(|gift| gift.draw?.link);
+            let link = gift.filter(|gift| gift.state().is_held()).and_then(|gift| gift.secrets?.link);
             // If the gift has ended, there is nothing to notify about.
             link.map_or(Next::End(Outcome::Success), |link| send(Some(link.hash)))
         }

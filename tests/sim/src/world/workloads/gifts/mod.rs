@@ -24,7 +24,7 @@ pub mod upkeep;
 
 use std::collections::BTreeMap;
 
-use ::domain::gift::{Draw, Reserve, Secret};
+use ::domain::gift::{GiftSecrets, Reserve, Secret};
 use ::domain::{Command, triggers};
 use bytes::Bytes;
 use checkers::gifts::history;
@@ -115,12 +115,12 @@ impl Gifts {
     }
 
     /// Generates a new link and a new code.
-    pub fn draw(&mut self) -> Draw {
+    pub fn draw(&mut self) -> GiftSecrets {
         let mut secret = || Secret {
             hash: Bytes::copy_from_slice(&self.rng.draw().to_be_bytes()),
             sealed: Bytes::from_static(b"sealed"),
         };
-        Draw { link: Some(secret()), code: Some(secret()) }
+        GiftSecrets { link: Some(secret()), code: Some(secret()) }
     }
 }
 

@@ -2,7 +2,7 @@
 //! `executor/src/business/{confirm,query,refund,refund_part}.rs`.
 
 use domain::Kind;
-use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
+use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use domain::remote::Step;
 use scheduler::planted::{self, Bug};
 
@@ -52,7 +52,12 @@ impl Paying {
 
 fn settle(work: &PayWork, outcome: Paid, captured_won: u64) -> Next {
     let payment = work.payment.clone();
-    Next::report(Kind::SettlePayment(Settle { payment, outcome: outcome.into(), captured_won, ..Settle::default() }))
+    Next::report(Kind::SettlePayment(SettlePayment {
+        payment,
+        outcome: outcome.into(),
+        captured_won,
+        ..SettlePayment::default()
+    }))
 }
 
 fn confirm(work: &PayWork, is_first: bool, what: Happened) -> Next {

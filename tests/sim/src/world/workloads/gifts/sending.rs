@@ -6,7 +6,8 @@ use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
 use domain::Kind;
 use domain::gift::{
-    Attempt, BeginSend, Found, Gift, NextChannel, ResolveSend, SendLater, SendUnknown, SendWork, Sent, prepared,
+    BeginSend, Gift, NextChannel, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, SendWork, Sent,
+    prepared,
 };
 use domain::notification::Channel;
 use executor::Outcome;
@@ -37,7 +38,7 @@ pub struct Sending {
     attempt: u32,
     /// The channels for which the executor has no provider.
     missing: Vec<Channel>,
-    rejected: Vec<Attempt>,
+    rejected: Vec<SendAttempt>,
     turn: Option<Turn>,
     at: Place,
     /// The time at which the newest turn was requested.
@@ -141,7 +142,7 @@ impl Sending {
         self.at = Place::Asks;
         let turn = Some(granted.turn());
         gift.sending.get_or_insert_default().round = 1;
-        gift.draw.get_or_insert_default().link = granted.link;
+        gift.secrets.get_or_insert_default().link = granted.link;
         self.begin(gifts, coverage, domain::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
     }
 
@@ -156,7 +157,7 @@ impl Sending {
             gift: self.work.gift.clone(),
             round: self.work.round,
             rejected: self.rejected.clone(),
-            draw: Some(gifts.draw()),
+            secrets: Some(gifts.draw()),
             expires_at,
             remind_at,
             turn: self.number(),
@@ -184,7 +185,7 @@ impl Sending {
         let passes_over = first_channel.is_some_and(|first| first != channel && self.missing.contains(&first));
         coverage.channels_passed_over += u64::from(passes_over);
         let key = key_of(&gift, channel);
-        let link = gift.draw.and_then(|draw| draw.link).map(|link| link.hash);
+        let link = gift.secrets.and_then(|draw| draw.link).map(|link| link.hash);
         self.turn = Some(Turn { number: turn.number, channel, resumed: turn.resumed, key, link });
         coverage.turns_resumed += u64::from(turn.resumed);
         if channel == Channel::Unspecified {
@@ -227,7 +228,7 @@ impl Sending {
     }
 
     fn reject(&mut self, gifts: &mut Gifts, channel: Channel, true_ms: u64) -> Next {
-        self.rejected.push(Attempt { channel: channel.into(), ..Attempt::default() });
+        self.rejected.push(SendAttempt { channel: channel.into(), ..SendAttempt::default() });
         self.ask(gifts, Place::Asks, true_ms)
     }
 
@@ -347,16 +348,16 @@ impl Finding {
             Happened::Decided(Ok(_)) => return Next::again("out of order", None),
         };
         match said {
-            ProviderResponse::Accepted => self.found(Found::Sent),
-            ProviderResponse::NotFound if self.rested => self.found(Found::NotSent),
+            ProviderResponse::Accepted => self.found(SendCheckResult::Sent),
+            ProviderResponse::NotFound if self.rested => self.found(SendCheckResult::NotSent),
             ProviderResponse::NotFound => {
                 self.rested = true;
                 Next::Rest(SETTLE)
             }
-            ProviderResponse::CannotTell => self.found(Found::Nothing),
+            ProviderResponse::CannotTell => self.found(SendCheckResult::Nothing),
             ProviderResponse::Throttled if attempt < FIND_ATTEMPTS_MAX => Next::Throttled,
             _ if attempt < FIND_ATTEMPTS_MAX => Next::again("no answer", None),
-            _ => self.found(Found::Nothing),
+            _ => self.found(SendCheckResult::Nothing),
         }
     }
 
@@ -364,14 +365,14 @@ impl Finding {
         let begun = gift.sending.as_ref().and_then(|sending| sending.begun.clone());
         let Some(channel) = begun.map(|begun| begun.channel()).filter(|channel| *channel != Channel::Unspecified)
         else {
-            return self.found(Found::Nothing);
+            return self.found(SendCheckResult::Nothing);
         };
         let is_searchable = can_search(gifts, &self.missing, channel);
         if !is_searchable && attempt < FIND_ATTEMPTS_WITHOUT_PROVIDER {
             return Next::again("no provider", None);
         }
         if !is_searchable || gifts.provider.class(channel) == Class::Blind {
-            return self.found(Found::Nothing);
+            return self.found(SendCheckResult::Nothing);
         }
         self.asked = Some((key_of(&gift, channel), channel));
         self.ask()
@@ -384,7 +385,7 @@ impl Finding {
         }
     }
 
-    fn found(&self, found: Found) -> Next {
+    fn found(&self, found: SendCheckResult) -> Next {
         let (gift, by) = (self.work.gift.clone(), "provider".to_owned());
         Next::report(Kind::ResolveSend(ResolveSend {
             gift,
@@ -399,5 +400,5 @@ impl Finding {
 /// Returns the idempotency key, which is the same for all attempts of one gift, channel and round.
 fn key_of(gift: &Gift, channel: Channel) -> String {
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
-    format!("{}/{}/{}/send/{}/{round}", super::NAMESPACE, gift.id, gift.made, channel.name())
+    format!("{}/{}/{}/send/{}/{round}", super::NAMESPACE, gift.id, gift.created_generation, channel.name())
 }

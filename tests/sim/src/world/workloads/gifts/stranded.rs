@@ -2,7 +2,7 @@
 //!
 //! The other checkers accept a refund or a manual review instead, because they do not know the shop's providers.
 
-use domain::gift::{Attempt, Gift, State};
+use domain::gift::{Gift, SendAttempt, State};
 use domain::notification::Channel;
 
 use super::provider::{self, Class, Provider};
@@ -23,7 +23,7 @@ pub fn check(gift: &Gift, provider: &Provider) -> Option<String> {
         true => shop.is_mixed,
         false => provider.class(begun) == Class::Blind,
     };
-    let begun = sending.begun.as_ref().map(Attempt::channel);
+    let begun = sending.begun.as_ref().map(SendAttempt::channel);
     let was_unknown = gift.events.iter().any(|event| event.state() == State::SendUnknown);
     if was_unknown && begun.is_some_and(is_unknowable) {
         return None;

@@ -3,9 +3,9 @@
 //! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling is
 //! slow, so that recipients meet unsettled ones.
 
-use ::domain::gift::prepared::{self, Command, GIFTS_MAX, Preparation, Prepare, Prepared};
+use ::domain::gift::prepared::{self, Command, GIFTS_MAX, Preparation, Prepare, PreparedGift};
 use ::domain::gift::{self, State};
-use ::domain::{Kind, Own};
+use ::domain::{BusinessCommand, Kind};
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::upgrade::LEVEL_0_3;
 
@@ -21,7 +21,7 @@ const RECENT: usize = 24;
 /// Wraps a command for prepared gifts.
 #[must_use]
 pub fn kind(command: &Command) -> Kind {
-    Kind::Own(Own::of::<Preparation>(command))
+    Kind::Own(BusinessCommand::of::<Preparation>(command))
 }
 
 impl World {
@@ -46,8 +46,8 @@ impl World {
         for index in (gifts.known.len().saturating_sub(RECENT)..gifts.known.len()).filter(|index| index % 2 == 0) {
             let Ok(Some(gift)) = gift::get(rows, NAMESPACE, &gifts.known[index]) else { continue };
             let waits = gift.state() == State::Reserved && gift.send_at > now.as_millis();
-            if waits && Prepared::exists(rows, NAMESPACE, &gift.id) == Ok(false) {
-                command.prepare.push(Prepare { gift: gift.id.clone(), draw: Some(gifts.draw()) });
+            if waits && PreparedGift::exists(rows, NAMESPACE, &gift.id) == Ok(false) {
+                command.prepare.push(Prepare { gift: gift.id.clone(), secrets: Some(gifts.draw()) });
                 gifts.prepared.insert(gift.id.clone(), gift);
             }
         }

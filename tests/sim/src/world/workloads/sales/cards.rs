@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use checkers::sales::{CardAction, CardCall, CardOutcome};
 use domain::sale::{Answer, Kind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
-use domain::{Answered, Refusal};
+use domain::{CommandOutcome, Refusal};
 
 use super::Asked;
 use super::shop::SHOP;
@@ -104,7 +104,7 @@ impl Cards {
         &mut self,
         sent: Sent,
         (invoked_us, ended_us): (i64, i64),
-        answer: Option<&Result<Answered<Answer>, Refusal>>,
+        answer: Option<&Result<CommandOutcome<Answer>, Refusal>>,
     ) -> CardCall {
         let outcome = match answer {
             Some(Ok(_)) => CardOutcome::Accepted,
@@ -127,7 +127,7 @@ impl Cards {
 
 impl Sent {
     /// Counts the answer to this call.
-    pub(super) fn count(self, answer: &Result<Answered<Answer>, Refusal>, coverage: &mut Coverage) {
+    pub(super) fn count(self, answer: &Result<CommandOutcome<Answer>, Refusal>, coverage: &mut Coverage) {
         let counter = match (self.action, answer) {
             (CardAction::Use(_), Ok(done)) if done.replayed => &mut coverage.card_uses_repeated,
             (CardAction::Use(_), Ok(_)) => &mut coverage.card_uses,

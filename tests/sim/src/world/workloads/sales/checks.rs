@@ -56,7 +56,8 @@ impl World {
     pub fn changed_sales(&self, writes: &[Write]) -> Vec<&'static str> {
         let changes = |id: &&str| {
             let tables = [keys::ITEM, keys::COUNTS, keys::ORDER, keys::PLACE];
-            let (starts, line) = (tables.map(|tag| keys::within_sale(tag, NAMESPACE, id).0), keys::line(NAMESPACE, id));
+            let (starts, line) =
+                (tables.map(|tag| keys::first_field_range(tag, NAMESPACE, id).0), keys::line(NAMESPACE, id));
             let is_own = |key: &[u8]| key == line || starts.iter().any(|start| key.starts_with(start));
             writes.iter().any(|write| matches!(write, Write::Put { key, .. } if is_own(key)))
         };
@@ -80,7 +81,7 @@ impl World {
             (0..USERS).filter_map(|number| sale::line_status(rows, NAMESPACE, SALE, &user(number)).expect(READ))
         {
             if let Some(place) = &status.place {
-                let name = format!("{} {} {}", place.user, place.made, place.number);
+                let name = format!("{} {} {}", place.user, place.created_generation, place.number);
                 sales.seen.position(&format!("{name} {}", place.priority), status.line.position(place) as u32);
             }
         }
@@ -121,7 +122,7 @@ impl World {
 
 /// Records the captures and refunds of a sale's payments.
 fn read_provider(provider: &Provider, sale: &str, seen: &mut Seen) {
-    let is_own = |payment: &str| subject::order_of(payment).is_some_and(|(of, _)| of == sale);
+    let is_own = |payment: &str| subject::parse_order(payment).is_some_and(|(of, _)| of == sale);
     for capture in provider.captures.iter().filter(|one| is_own(&one.gift.id)) {
         *seen.kept.entry(capture.gift.id.clone()).or_default() += capture.won.cast_signed();
     }

@@ -7,7 +7,7 @@ use domain::sale::{
     PlaceState, PutSale, RefundStep, Sale,
 };
 use domain::secret::Secret;
-use domain::{Own, payment, wallet};
+use domain::{BusinessCommand, payment, wallet};
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::store::Read;
 use scheduler::upgrade::LEVEL_0_3;
@@ -38,7 +38,7 @@ impl World {
             let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
             let (kind, id) = (wallet::Kind::Charge.into(), "once".into());
             let charge = wallet::Command { kind, user, id, won: CHARGE_WON, ..Default::default() };
-            (Own::of::<wallet::Wallets>(&charge), About::Nothing)
+            (BusinessCommand::of::<wallet::Wallets>(&charge), About::Nothing)
         } else {
             let (kind, asked) = if at_shop {
                 sales.shop.next_request(&node.store, began_ms)
@@ -46,7 +46,7 @@ impl World {
                 let kind = (0..20).find_map(|_| sales.next_request(&node.store)).filter(|_| !sales.rng.chance(20_000));
                 (kind.unwrap_or_else(|| sales.put(began_ms)), Asked::Other)
             };
-            (Own::of::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
+            (BusinessCommand::of::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
         };
         let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::Kind::Own(own)) };
         Some((Rpc::Decide(Proposed::Business(business)), about))
@@ -78,7 +78,7 @@ impl Sales {
     fn next_request(&mut self, rows: &dyn Read) -> Option<Kind> {
         let user = user(self.rng.below(USERS));
         let status = sale::line_status(rows, NAMESPACE, SALE, &user).ok()??;
-        let orders = sale::of_user(rows, NAMESPACE, &user, 0, 8).ok()?;
+        let orders = sale::orders_of_user(rows, NAMESPACE, &user, 0, 8).ok()?;
         let newest = |state| orders.iter().find(|order| order.state() == state);
         let place = status.place.unwrap_or_default();
         let what =
@@ -99,7 +99,7 @@ impl Sales {
             sale: SALE.into(),
             user,
             what: what.into(),
-            made: 0,
+            created_generation: 0,
             priority: self.rng.chance(200_000),
         }))
     }
@@ -144,8 +144,12 @@ pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> Kind {
             ("money", format!("key-{}{end}", order.subject()))
         }
     };
-    let payment =
-        payment::Ask { provider: provider.into(), payment_key, order_id: order.subject(), amount_won: order.price_won };
+    let payment = payment::PaymentAuthorization {
+        provider: provider.into(),
+        payment_key,
+        order_id: order.subject(),
+        amount_won: order.price_won,
+    };
     let codes = (0..order.units).map(|_| code(rng)).collect();
     Kind::PayOrder(PayOrder { sale: order.sale.clone(), order: order.id.clone(), payment: Some(payment), codes })
 }

@@ -1,7 +1,7 @@
 //! Converts the rows of a sale to protocol messages, for the checkers.
 
 use checkers::sales::Snapshot;
-use domain::sale::{self, Order, Stocked};
+use domain::sale::{self, ItemStock, Order};
 use proto::sale::v1;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
@@ -29,7 +29,7 @@ pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
     }
 }
 
-fn item(stocked: Stocked) -> v1::Item {
+fn item(stocked: ItemStock) -> v1::Item {
     let free = stocked.free();
     let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
     let block = |sale::Block { section, rows, seats_per_row, first_row }| v1::SeatBlock {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::wallet::{self, Kind, Movement};
-use domain::{Own, payment, sale};
+use domain::{BusinessCommand, payment, sale};
 use scheduler::command::{Business, Kind as Proposed};
 
 use super::shop::{BUYERS, SHOP, buyer};
@@ -34,7 +34,7 @@ impl World {
         let (user, id) = (link.rng.pick(&here)?.clone(), format!("top-up-{}", link.rng.below(periods)));
         let (kind, reference) = (Kind::Charge.into(), id.clone());
         let command = wallet::Command { kind, user, id, part: 0, reference, won: TOP_UP_WON };
-        let body = encoded(domain::Kind::Own(Own::of::<wallet::Wallets>(&command)));
+        let body = encoded(domain::Kind::Own(BusinessCommand::of::<wallet::Wallets>(&command)));
         Some((Rpc::Decide(Proposed::Business(Business { namespace: NAMESPACE.to_owned(), body })), About::Nothing))
     }
 }

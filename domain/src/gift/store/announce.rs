@@ -2,11 +2,11 @@
 
 use scheduler::domain::DomainError;
 
-use super::{Gift, State};
 use crate::base::context::Context;
-use crate::base::event::{self, Event};
+use crate::base::event::{self, SellerEvent};
 use crate::base::keys;
 use crate::base::triggers::Purpose;
+use crate::gift::{Gift, State};
 
 /// The payload of an event. It must hold no name, address, link or code, because an erasure does not reach it. Do not
 /// reorder the fields: all replicas must write the same bytes.
@@ -27,7 +27,7 @@ struct GiftJson<'a> {
 }
 
 /// Schedules an event if `gift`, which is about to be written, has another state or holder than its row.
-pub(super) fn changes(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
+pub(super) fn announce_change(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     // Only a gift that was reserved at feature level 3 has a topic.
     let topic = &gift.product().topic;
     if topic.is_empty() {
@@ -35,7 +35,7 @@ pub(super) fn changes(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> 
     }
     let before: Gift = cx.get("gift", &keys::gift(cx.namespace(), &gift.id))?.unwrap_or_default();
     let Some(name) = event_name(&before, gift) else { return Ok(()) };
-    let payload = event::json(&GiftJson {
+    let payload = event::encode_json(&GiftJson {
         event: name,
         id: &gift.id,
         product_id: &gift.product().id,
@@ -47,7 +47,7 @@ pub(super) fn changes(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> 
         shop: &gift.shop,
         version: gift.version.to_string(),
     })?;
-    event::schedule(cx, Event { name, subject: &gift.id, purpose: Purpose::Event, topic, payload })
+    event::schedule(cx, SellerEvent { name, subject: &gift.id, purpose: Purpose::Event, topic, payload })
 }
 
 fn event_name(before: &Gift, after: &Gift) -> Option<&'static str> {

@@ -7,7 +7,7 @@ use crate::base::triggers;
 /// The kind of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
-pub enum News {
+pub enum NotificationKind {
     /// Never sent.
     Unspecified = 0,
     /// To the sender: the gift is reserved.
@@ -36,22 +36,22 @@ pub enum News {
     Withdrawn = 20,
 }
 
-impl News {
+impl NotificationKind {
     /// Returns whether the notification contains the gift's link. Executors fetch the link when they send it.
     pub fn has_link(self) -> bool {
-        matches!(self, News::PassOn | News::Arrived | News::ExpiresSoon)
+        matches!(self, NotificationKind::PassOn | NotificationKind::Arrived | NotificationKind::ExpiresSoon)
     }
 
     /// Returns whether the notification delivers the link for the first time, so that the gift cannot be opened without
     /// it.
-    pub(crate) fn brings_gift(self) -> bool {
-        matches!(self, News::PassOn | News::Arrived)
+    pub(crate) fn delivers_gift(self) -> bool {
+        matches!(self, NotificationKind::PassOn | NotificationKind::Arrived)
     }
 
     /// Returns the retry policy, with pauses that grow from a second to 15 minutes. A notification that delivers a gift
     /// is retried for most of a day, about as long as the gift's own message. Others are retried for two hours, after
     /// which they are of little use.
     pub(super) fn retry(self) -> RetryPolicy {
-        triggers::retry(if self.brings_gift() { 100 } else { 18 }, 1_000, 900_000)
+        triggers::retry_policy(if self.delivers_gift() { 100 } else { 18 }, 1_000, 900_000)
     }
 }

@@ -1,0 +1,54 @@
+//! Applies what a provider, an executor or an operator found out about a gift's message after its turn.
+
+use scheduler::domain::DomainError;
+
+use super::outcomes::{fail, mark_sent};
+use super::{delivery_reports, evidence};
+use crate::base::business::CommandOutcome;
+use crate::base::context::Context;
+use crate::base::refusal::Refusal;
+use crate::base::text::truncate;
+use crate::gift::{Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_event, find, request_review, save};
+use crate::notification::Channel;
+
+/// Decides a gift in SEND_UNKNOWN. Reports on e-mails and on the delivery of sent gifts are passed on to their modules.
+pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
+    let mut gift = find(cx, &command.gift)?;
+    if cx.has_level_5() && command.nonce != 0 {
+        return evidence::apply_mail_report(cx, gift, command);
+    }
+    if gift.state() != State::SendUnknown {
+        let wanted = if command.found() == SendCheckResult::Sent { State::Sent } else { State::Failed };
+        // A provider's report may be about the delivery of an accepted message. An operator gets an error.
+        return match command.by.as_str() {
+            "provider" => delivery_reports::apply_report(cx, gift, &command),
+            _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
+        };
+    }
+    let channel = gift.sending.as_ref().and_then(|sending| sending.begun.as_ref()).map(SendAttempt::channel);
+    match command.found() {
+        SendCheckResult::Sent => {
+            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate(command.by, 64)));
+            mark_sent(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
+        }
+        SendCheckResult::NotSent => {
+            add_event(cx, &mut gift, &format!("{} says that it was not sent", cx.truncate(command.by, 64)));
+            fail(cx, &mut gift, "it was not sent")?;
+        }
+        SendCheckResult::Nothing => {
+            const REVIEW_REASON: &str = "nobody knows whether it was sent";
+            let cause = gift.trouble;
+            gift = request_review(cx, &command.gift, REVIEW_REASON)?;
+            if cx.has_level_4() && !cause.is_empty() {
+                // The operator needs to know where to look.
+                gift.trouble = if cause.starts_with(REVIEW_REASON) {
+                    cause
+                } else {
+                    truncate(format!("{REVIEW_REASON}: {cause}"), 256)
+                };
+                save(cx, &mut gift)?;
+            }
+        }
+    }
+    Ok(CommandOutcome::applied(gift))
+}

@@ -1,0 +1,34 @@
+//! Loads a gift for a command that may change it.
+//!
+//! The row of a [prepared] gift can be out of date, so commands load gifts through this file.
+
+use scheduler::domain::DomainError;
+
+use crate::base::context::Context;
+use crate::base::keys;
+use crate::base::refusal::Refusal;
+use crate::gift::{Gift, prepared};
+
+/// Returns a gift that the command may change. If it is prepared, this settles it first.
+pub(crate) fn load(cx: &mut Context, id: &str) -> Result<Option<Gift>, DomainError> {
+    let mut stored_gift = cx.get("gift", &keys::gift(cx.namespace(), id))?;
+    if let Some(gift) = &mut stored_gift {
+        prepared::settle(cx, gift)?;
+    }
+    Ok(stored_gift)
+}
+
+/// Like [`load`], but rejects with NOT_FOUND.
+pub(crate) fn find(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
+    Ok(load(cx, id)?.ok_or_else(|| Refusal::not_found("gift"))?)
+}
+
+/// Loads the gift of a link or a code, or rejects with NOT_FOUND for `secret_name`.
+pub(crate) fn find_by_secret(cx: &mut Context, index_key: &[u8], secret_name: &str) -> Result<Gift, DomainError> {
+    let id = cx.get_raw(index_key)?.ok_or_else(|| Refusal::not_found(secret_name))?;
+    let id = std::str::from_utf8(&id)
+        .map_err(|_| DomainError::Halt(format!("the {secret_name} of a gift cannot be read")))?;
+    let gift = find(cx, id)?;
+    // The link and code of a prepared gift do not work before its first turn.
+    if gift.secrets.is_some() { Ok(gift) } else { Err(Refusal::not_found(secret_name).into()) }
+}

@@ -1,0 +1,7 @@
+//! The steps that most commands about a gift share: load it, index its link and code, request a review, and save it.
+
+mod announce;
+pub(crate) mod load;
+pub(crate) mod review;
+pub(crate) mod save;
+pub(crate) mod secrets;

@@ -1,0 +1,24 @@
+//! Hands a gift over to the operators when automatic handling cannot continue.
+
+use scheduler::domain::DomainError;
+
+use crate::base::context::Context;
+use crate::base::keys;
+use crate::gift::{Gift, add_event, find, notify, save};
+use crate::notification::NotificationKind;
+
+/// Marks a gift for manual review. Notifies the operators unless it is marked already.
+pub(crate) fn request_review(cx: &mut Context, id: &str, reason: &str) -> Result<Gift, DomainError> {
+    let mut gift = find(cx, id)?;
+    if !gift.attention {
+        let key = keys::attention(cx.namespace(), id);
+        cx.put_raw(&key, &[])?;
+        gift.attention = true;
+        gift.trouble = reason.to_owned();
+        notify::send(cx, &gift, NotificationKind::Attention)?;
+    }
+    gift.trouble = reason.to_owned();
+    add_event(cx, &mut gift, reason);
+    save(cx, &mut gift)?;
+    Ok(gift)
+}

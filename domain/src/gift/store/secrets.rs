@@ -1,0 +1,27 @@
+//! The indexes that lead from the hash of a link or a code to its gift.
+
+use scheduler::domain::DomainError;
+
+use crate::base::context::Context;
+use crate::base::keys;
+use crate::gift::GiftSecrets;
+
+/// Indexes a link and a code for a gift. Returns false if one of them is invalid or belongs to another gift.
+pub(crate) fn claim(cx: &mut Context, gift_id: &str, secrets: &GiftSecrets) -> Result<bool, DomainError> {
+    let Some((link, code)) = secrets.link_and_code() else { return Ok(false) };
+    let link_key = keys::link(cx.namespace(), &link.hash);
+    let code_key = keys::code(cx.namespace(), &code.hash);
+    if cx.get_raw(&link_key)?.is_some() || cx.get_raw(&code_key)?.is_some() {
+        return Ok(false);
+    }
+    cx.put_raw(&link_key, gift_id.as_bytes())?;
+    cx.put_raw(&code_key, gift_id.as_bytes())?;
+    Ok(true)
+}
+
+/// Removes a link and a code from the indexes.
+pub(crate) fn release(cx: &mut Context, secrets: &GiftSecrets) -> Result<(), DomainError> {
+    let Some((link, code)) = secrets.link_and_code() else { return Ok(()) };
+    cx.delete(&keys::link(cx.namespace(), &link.hash))?;
+    cx.delete(&keys::code(cx.namespace(), &code.hash))
+}

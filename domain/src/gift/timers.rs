@@ -1,0 +1,90 @@
+//! Schedules the triggers that drive a paid gift.
+//!
+//! ```text
+//! paid --> send (one trigger for each round) --> reminder --> ... --> reminder --> expiry
+//!                                           `--> delivery check
+//! ```
+//!
+//! The reminders and the expiry share one trigger at a time, the *lifetime timer*. Each schedules the next.
+
+use prost::Message;
+use scheduler::domain::DomainError;
+use scheduler::lane::Class;
+use scheduler::time::{Delay, Timestamp};
+
+use super::{Expire, Gift, Remind, SendWork};
+use crate::base::context::Context;
+use crate::base::stored;
+use crate::base::triggers::{self, Purpose, TriggerPlan};
+use crate::notification::Channel;
+
+/// The delay before the first delivery check. Most messages have arrived or failed by then.
+const DELIVERY_CHECK_DELAY: Delay = Delay::from_secs(300);
+
+/// Schedules the trigger that sends the gift in this round.
+pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, round: u32) -> Result<(), DomainError> {
+    let local = gift.local.clone().filter(|_| round == 1);
+    // The previous round's trigger is being completed, or is obsolete.
+    triggers::cancel_and_clear(cx, &mut gift.send_trigger)?;
+    let plan = TriggerPlan {
+        subject: &gift.id,
+        purpose: Purpose::Send,
+        topic: triggers::GIFT_SEND,
+        due,
+        local,
+        payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
+        class: Class::High,
+        // A provider's error completes the trigger normally. These retries only cover executors that crashed.
+        retry: triggers::retry_policy(10, 1_000, 60_000),
+    };
+    gift.send_trigger = triggers::schedule(cx, plan)?;
+    Ok(())
+}
+
+/// Schedules a delivery check for a message with the gift's link, if its channel has delivery reports.
+pub(crate) fn schedule_delivery_check(
+    cx: &mut Context,
+    gift: &Gift,
+    channel: Channel,
+    provider_id: &str,
+) -> Result<(), DomainError> {
+    if !cx.has_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
+        return Ok(());
+    }
+    let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
+    let work = SendWork { gift: gift.id.clone(), round, channel: channel.into(), provider_id: provider_id.into() };
+    let plan = TriggerPlan {
+        subject: &gift.id,
+        purpose: Purpose::Find,
+        topic: triggers::GIFT_FIND,
+        due: cx.now().after(DELIVERY_CHECK_DELAY),
+        local: None,
+        payload: work.encode_to_vec(),
+        class: Class::Low,
+        // Check for more than a day: that is how long providers retry a phone that is off.
+        retry: triggers::retry_policy(40, 300_000, 3_600_000),
+    };
+    triggers::schedule(cx, plan)?;
+    Ok(())
+}
+
+/// Replaces the gift's timer with the first future reminder from index `first_index` on, or with the expiry if none is
+/// left.
+pub(super) fn schedule_lifetime_timer(cx: &mut Context, gift: &mut Gift, first_index: u32) -> Result<(), DomainError> {
+    let now = cx.now().as_millis();
+    let upcoming = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= first_index && **at > now);
+    let (purpose, due, command) = match upcoming {
+        Some((number, at)) => {
+            (Purpose::Remind, *at, stored::encode_command(Remind::NUMBER, &Remind { gift: gift.id.clone(), number }))
+        }
+        None => (
+            Purpose::Expire,
+            gift.expires_at,
+            stored::encode_command(Expire::NUMBER, &Expire { gift: gift.id.clone() }),
+        ),
+    };
+    gift.next_reminder = upcoming.map_or(u32::MAX, |(number, _)| number);
+    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer)?;
+    gift.lifetime_timer = triggers::schedule_internal(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
+    Ok(())
+}
