@@ -3,6 +3,7 @@
 /// The byte order mark. Without it, Excel reads UTF-8 as CP949.
 pub const START: &[u8] = "\u{feff}".as_bytes();
 
+/// Encodes rows as lines of CSV that end with CRLF.
 pub fn lines<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> std::io::Result<Vec<u8>> {
     let mut writer = csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
     rows.into_iter().try_for_each(|row| writer.write_record(row))?;

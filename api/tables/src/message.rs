@@ -20,7 +20,7 @@ macro_rules! message {
     };
     (@ $audience:ident, $text:literal, $($part:ident)*) => {{
         $(let $part = $part.text($crate::message::Audience::$audience);)*
-        $crate::message::formatted(format_args!($text))
+        $crate::message::format_or_borrow(format_args!($text))
     }};
 }
 
@@ -66,8 +66,8 @@ impl Message {
     }
 
     /// Escapes the control characters of the quoted parts.
-    pub(crate) fn clean(self) -> Message {
-        Message(self.0.map(|text| crate::text::clean(&text).into()))
+    pub(crate) fn sanitize(self) -> Message {
+        Message(self.0.map(|text| crate::text::sanitize(&text).into()))
     }
 }
 
@@ -78,21 +78,22 @@ impl From<Message> for String {
     }
 }
 
-/// Allocates only for a text with arguments, because every row builds the expectations of its cells.
-pub(crate) fn formatted(text: Arguments<'_>) -> Cow<'static, str> {
+/// Formats a text. Every row builds messages in case its cells are invalid, so a text without arguments must not
+/// allocate.
+pub(crate) fn format_or_borrow(text: Arguments<'_>) -> Cow<'static, str> {
     text.as_str().map_or_else(|| text.to_string().into(), Cow::Borrowed)
 }
 
 /// Returns a warning that lists the first few items, or `None` if there are none.
-pub(crate) fn listed(text: Message, items: impl Iterator<Item = impl ToString>) -> Option<Message> {
+pub(crate) fn warning_with_list(text: Message, items: impl Iterator<Item = impl ToString>) -> Option<Message> {
     const SHOWN_MAX: usize = 20;
     let items: Vec<String> = items.map(|item| item.to_string()).collect();
-    let shown = items[..items.len().min(SHOWN_MAX)].join(", ");
-    let more = items.len().saturating_sub(SHOWN_MAX);
+    let first_items = items[..items.len().min(SHOWN_MAX)].join(", ");
+    let omitted = items.len().saturating_sub(SHOWN_MAX);
     let warning = match items.len() {
         0 => return None,
-        1..=SHOWN_MAX => message!([text] "{text}: {shown}", "{text}: {shown}"),
-        _ => message!([text] "{text}: {shown} and {more} more", "{text}: {shown} 외 {more}개"),
+        1..=SHOWN_MAX => message!([text] "{text}: {first_items}", "{text}: {first_items}"),
+        _ => message!([text] "{text}: {first_items} and {omitted} more", "{text}: {first_items} 외 {omitted}개"),
     };
-    Some(warning.clean())
+    Some(warning.sanitize())
 }

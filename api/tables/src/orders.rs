@@ -27,14 +27,15 @@ pub fn order_state(order: &Order) -> String {
     order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
 }
 
-/// Returns whether a voucher has a use that was not returned.
+/// Returns whether a voucher was redeemed, fully or in part, and that was not undone.
 pub fn is_used(voucher: &Voucher) -> bool {
     voucher.used_at.is_some() || voucher.spent_won > 0
 }
 
+/// Returns the row of an order, with the columns of [`HEADER`].
 pub fn cells(order: &Order) -> [String; 15] {
-    let in_korea =
-        order.placed.map(|at| prost_types::Timestamp { seconds: at.seconds + 9 * 3_600, nanos: 0 }.to_string());
+    let placed_kst =
+        order.placed.map(|placed| prost_types::Timestamp { seconds: placed.seconds + 9 * 3_600, nanos: 0 }.to_string());
     [
         text(&order.id),
         text(&order.item_id),
@@ -47,7 +48,7 @@ pub fn cells(order: &Order) -> [String; 15] {
         text(&order.seats.join(if order.seats.iter().any(|seat| seat.contains(' ')) { ", " } else { " " })),
         order.price_won.to_string(),
         order.refund_won.to_string(),
-        in_korea.unwrap_or_default().replace('T', " ").replace('Z', ""),
+        placed_kst.unwrap_or_default().replace('T', " ").replace('Z', ""),
         text(&order.given_by),
         order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
         order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),

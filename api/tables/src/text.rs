@@ -3,25 +3,25 @@
 use unicode_width::UnicodeWidthStr;
 
 /// Escapes the control characters in untrusted text, so that it cannot control the terminal.
-pub fn clean(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     if !text.contains(char::is_control) {
         return text.to_owned();
     }
-    let visible = |c: char| {
+    let escape = |c: char| {
         if c.is_control() { c.escape_default().to_string() } else { c.to_string() }
     };
-    text.chars().map(visible).collect()
+    text.chars().map(escape).collect()
 }
 
 /// Truncates a text to `columns`, and marks the cut with an ellipsis.
-pub fn cut(text: &str, columns: usize) -> String {
+pub fn truncate(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();
     }
-    let mut used = 0;
+    let mut used_columns = 0;
     let fits = |character: &&str| {
-        used += character.width();
-        used < columns
+        used_columns += character.width();
+        used_columns < columns
     };
     input::text::characters(text).take_while(fits).chain(["…"]).collect()
 }
@@ -32,13 +32,13 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
-        assert_eq!(clean("a\x1b[2Jb\nc"), "a\\u{1b}[2Jb\\nc");
+        assert_eq!(sanitize("a\x1b[2Jb\nc"), "a\\u{1b}[2Jb\\nc");
     }
 
     #[test]
     fn truncation_is_marked() {
-        assert_eq!(cut("abcdef", 4), "abc…");
-        assert_eq!(cut("보신각 종", 5), "보신…");
-        assert_eq!(cut("abc", 3), "abc");
+        assert_eq!(truncate("abcdef", 4), "abc…");
+        assert_eq!(truncate("보신각 종", 5), "보신…");
+        assert_eq!(truncate("abc", 3), "abc");
     }
 }

@@ -4,12 +4,13 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Parser, Subcommand};
 
 use crate::commerce::{gift, notification, payment, product, sale, shop, user, wallet};
-use crate::common::global::Global;
+use crate::common::global::GlobalOptions;
 use crate::import;
 use crate::operations::{alert, api_key, audit, clock, cluster, setup, top};
 use crate::scheduling::{bulk, calendar, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
-/// In an optimized build, `./dev` appends the commit. No library reads the variable, so a commit recompiles none.
+/// The version to print. In an optimized build, `./dev` appends the commit. Only programs read the variable, so a new
+/// commit does not recompile the libraries.
 pub const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
     Some(with_commit) => with_commit,
     None => env!("CARGO_PKG_VERSION"),
@@ -26,7 +27,7 @@ pub const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
 #[command(name = "bosingak", version = VERSION, arg_required_else_help = true)]
 pub struct Args {
     #[command(flatten)]
-    pub global: Global,
+    pub global: GlobalOptions,
     #[command(subcommand)]
     pub command: Command,
 }
@@ -35,89 +36,89 @@ pub struct Args {
 pub enum Command {
     /// Schedules, inspects and controls triggers: jobs with a due time.
     #[command(subcommand, visible_alias = "triggers")]
-    Trigger(trigger::Verb),
+    Trigger(trigger::TriggerSubcommand),
     /// Manages recurring jobs, defined by a cron rule, an interval or an rrule.
     #[command(subcommand)]
-    Series(series::Verb),
+    Series(series::SeriesSubcommand),
     /// Manages calendars: the holidays and other days on which series do not run.
     #[command(subcommand, visible_alias = "calendars")]
-    Calendar(calendar::Verb),
+    Calendar(calendar::CalendarSubcommand),
     /// Lists, requeues and drops triggers that failed permanently.
     #[command(subcommand, visible_alias = "dead-letters")]
-    DeadLetter(dead_letter::Verb),
+    DeadLetter(dead_letter::DeadLetterSubcommand),
     /// Configures, pauses, resumes and deletes topics: the named queues of triggers.
     #[command(subcommand, visible_alias = "topics")]
-    Topic(topic::Verb),
+    Topic(topic::TopicSubcommand),
     /// Manages the quotas, payload encryption and pauses of namespaces (tenants).
     #[command(subcommand, visible_alias = "namespaces")]
-    Namespace(namespace::Verb),
+    Namespace(namespace::NamespaceSubcommand),
     /// Changes all triggers or dead letters that match a filter, after a preview.
     #[command(subcommand)]
-    Bulk(bulk::Verb),
+    Bulk(bulk::BulkSubcommand),
     /// Schedules triggers or reserves gifts from a spreadsheet, one per row.
-    Import(Box<import::Options>),
+    Import(Box<import::ImportOptions>),
     /// Tests the delivery of operator alerts.
     #[command(subcommand)]
-    Alert(alert::Verb),
+    Alert(alert::AlertSubcommand),
     /// Shows a chart of the number of triggers that are due over time, in all namespaces.
-    Forecast(forecast::Options),
+    Forecast(forecast::ForecastOptions),
     /// Shows the health of the cluster, manages its nodes and leaders, and takes backups.
     #[command(subcommand)]
-    Cluster(cluster::Verb),
+    Cluster(cluster::ClusterSubcommand),
     /// Shows the cluster live: leaders, lateness, rates, executors and forecast.
     ///
     /// Keys: q quits, p pauses, s sorts, r reverses, f switches the forecast, the arrows scroll, and ? shows help.
     ///
     /// With -o json, or if standard output is not a terminal, it prints one snapshot after one interval. With -o jsonl
     /// it prints one per interval until it is interrupted.
-    Top(top::Options),
+    Top(top::TopOptions),
     /// Runs and lists executors: the worker processes that handle triggers.
     #[command(subcommand, visible_alias = "executors")]
-    Executor(Box<executor::Verb>),
+    Executor(Box<executor::ExecutorSubcommand>),
     /// Manages the products that can be sent as gifts.
     #[command(subcommand, visible_alias = "products")]
-    Product(product::Verb),
+    Product(product::ProductSubcommand),
     /// Reserves, changes, cancels and redeems gifts.
     #[command(subcommand, visible_alias = "gifts")]
-    Gift(Box<gift::Verb>),
+    Gift(Box<gift::GiftSubcommand>),
     /// Shows, reconciles and resolves the payments of gifts and orders.
     #[command(subcommand, visible_alias = "payments")]
-    Payment(payment::Verb),
+    Payment(payment::PaymentSubcommand),
     /// Shows and retries the notifications about gifts.
     #[command(subcommand, visible_alias = "notifications")]
-    Notification(notification::Verb),
+    Notification(notification::NotificationSubcommand),
     /// Manages the shops and terminals that redeem gifts.
     #[command(subcommand, visible_alias = "shops")]
-    Shop(shop::Verb),
+    Shop(shop::ShopSubcommand),
     /// Manages sales of limited stock: coupons, gift cards and tickets.
     #[command(subcommand, visible_alias = "sales")]
-    Sale(sale::Verb),
+    Sale(sale::SaleSubcommand),
     /// Places, pays, cancels and refunds the orders of a sale.
     #[command(subcommand, visible_alias = "orders")]
-    Order(sale::order::Verb),
+    Order(sale::order::OrderSubcommand),
     /// Checks, uses, returns and extends vouchers: the codes that an order issues.
     #[command(subcommand, visible_alias = "vouchers")]
-    Voucher(sale::voucher::Verb),
+    Voucher(sale::voucher::VoucherSubcommand),
     /// Manages a user's position in the line (waiting room) of a sale.
     #[command(subcommand)]
-    Line(sale::line::Verb),
+    Line(sale::line::LineSubcommand),
     /// Manages the prepaid balances of users.
     #[command(subcommand, visible_alias = "wallets")]
-    Wallet(wallet::Verb),
+    Wallet(wallet::WalletSubcommand),
     /// Manages users and their sessions.
     #[command(subcommand, visible_alias = "users")]
-    User(user::Verb),
+    User(user::UserSubcommand),
     /// Reads the audit log.
     #[command(subcommand)]
-    Audit(audit::Verb),
+    Audit(audit::AuditSubcommand),
     /// Advances the virtual clock of a development server.
     #[command(subcommand)]
-    Clock(clock::Verb),
+    Clock(clock::ClockSubcommand),
     /// Creates API keys and node secrets. Works offline.
     #[command(subcommand)]
-    ApiKey(api_key::Verb),
+    ApiKey(api_key::ApiKeySubcommand),
     /// Writes the certificates, keys and configuration of a cluster. Works offline.
-    Setup(setup::Options),
+    Setup(setup::SetupOptions),
     /// Prints a completion script for a shell.
     Completion {
         /// The shell to print the script for.
@@ -130,8 +131,8 @@ pub enum Command {
 impl Command {
     /// Returns two hints for error messages: how to list the objects of this command, and how to show one of them.
     /// `None` keeps the default hints, which are about triggers and topics.
-    pub fn finders(&self) -> Option<(&'static str, &'static str)> {
-        let shows = "`bosingak gift get ID`";
+    pub fn lookup_hints(&self) -> Option<(&'static str, &'static str)> {
+        let get_gift = "`bosingak gift get ID`";
         match self {
             Command::Product(_) => Some(("`bosingak product list`", "`bosingak product get ID`")),
             Command::Shop(_) => Some(("`bosingak shop list`, `bosingak shop get ID`", "`bosingak shop get ID`")),
@@ -148,18 +149,20 @@ impl Command {
             )),
             Command::User(_) => Some(("a login or a user id", "`bosingak user get LOGIN`")),
             Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet movements USER`")),
-            Command::Voucher(verb) if !verb.reads_code() => {
+            Command::Voucher(subcommand) if !subcommand.reads_code() => {
                 Some(("`bosingak order list --user ID`", "`bosingak order get SALE ID`"))
             }
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
             // The gift is new, so the missing object is the product.
-            Command::Gift(verb) if matches!(**verb, gift::Verb::Reserve(_)) => Some(("`bosingak product list`", shows)),
+            Command::Gift(subcommand) if matches!(**subcommand, gift::GiftSubcommand::Reserve(_)) => {
+                Some(("`bosingak product list`", get_gift))
+            }
             // A shop knows only the code of a gift.
-            Command::Gift(verb) if matches!(**verb, gift::Verb::Redeem(_)) => {
-                Some(("the code as the recipient's page shows it now", shows))
+            Command::Gift(subcommand) if matches!(**subcommand, gift::GiftSubcommand::Redeem(_)) => {
+                Some(("the code as the recipient's page shows it now", get_gift))
             }
             Command::Payment(_) => Some(("`bosingak payment list`", "`bosingak payment get ID`")),
-            Command::Gift(_) => Some(("`bosingak gift list --sender ID`", shows)),
+            Command::Gift(_) => Some(("`bosingak gift list --sender ID`", get_gift)),
             _ => None,
         }
     }
@@ -167,9 +170,9 @@ impl Command {
 
 /// Returns a warning if `-n` is given to a command that does not work in a namespace. `BOSINGAK_NAMESPACE` causes none,
 /// because it is set for all commands.
-pub fn unused_namespace(matches: &ArgMatches) -> Option<String> {
-    let (noun, verb) = matches.subcommand()?;
-    let reason = match (noun, verb.subcommand_name()) {
+pub fn unused_namespace_warning(matches: &ArgMatches) -> Option<String> {
+    let (command_name, command_matches) = matches.subcommand()?;
+    let reason = match (command_name, command_matches.subcommand_name()) {
         ("forecast", _) => "it counts the triggers of all namespaces; --topic narrows it",
         ("top" | "audit", _) | ("executor" | "namespace", Some("list")) => "it shows all namespaces",
         ("cluster" | "clock" | "alert" | "setup", _) => "it applies to the whole cluster",
@@ -185,28 +188,28 @@ pub fn unused_namespace(matches: &ArgMatches) -> Option<String> {
 ///
 /// Returns `None` for commands that do not work in a namespace. Codes, links and tokens are secret, and are never
 /// included.
-pub fn subject(matches: &ArgMatches) -> Option<String> {
-    let (noun, mut leaf) = matches.subcommand()?;
-    if matches!(noun, "cluster" | "namespace" | "clock" | "alert" | "audit") {
+pub fn describe_target(matches: &ArgMatches) -> Option<String> {
+    let (command_name, mut leaf) = matches.subcommand()?;
+    if matches!(command_name, "cluster" | "namespace" | "clock" | "alert" | "audit") {
         return None;
     }
     while let Some((_, child)) = leaf.subcommand() {
         leaf = child;
     }
-    let own_id = if noun == "topic" { "name" } else { "id" };
-    let given = |id: &str| leaf.try_get_one::<String>(id).ok().flatten().filter(|value| !value.is_empty());
-    let mut named = Vec::new();
-    for id in ["sale", "order", "gift", own_id, "product", "item", "user", "shop", "terminal"] {
-        let kind = match (id == own_id, noun) {
+    let id_argument = if command_name == "topic" { "name" } else { "id" };
+    let value_of = |id: &str| leaf.try_get_one::<String>(id).ok().flatten().filter(|value| !value.is_empty());
+    let mut objects = Vec::new();
+    for id in ["sale", "order", "gift", id_argument, "product", "item", "user", "shop", "terminal"] {
+        let kind = match (id == id_argument, command_name) {
             (false, _) => id,
             // The `--id` of these commands identifies the request, not an object that must exist.
             (true, "voucher" | "wallet") => continue,
-            (true, _) => noun,
+            (true, _) => command_name,
         };
-        named.extend(given(id).map(|value| format!("{kind} {value:?}")));
+        objects.extend(value_of(id).map(|value| format!("{kind} {value:?}")));
     }
-    let namespace = format!("namespace {:?}", given("namespace")?);
-    Some(if named.is_empty() { namespace } else { format!("{} in {namespace}", named.join(", ")) })
+    let namespace = format!("namespace {:?}", value_of("namespace")?);
+    Some(if objects.is_empty() { namespace } else { format!("{} in {namespace}", objects.join(", ")) })
 }
 
 #[cfg(test)]
@@ -215,7 +218,7 @@ mod tests {
     use client::FieldViolation;
 
     use super::*;
-    use crate::common::options::Options;
+    use crate::common::options::InvokedCommand;
 
     #[test]
     fn an_invalid_field_is_named_by_its_option() {
@@ -241,7 +244,7 @@ mod tests {
             let matches = command.try_get_matches_from_mut(format!("bosingak {line}").split(' ')).expect(line);
             let (field, description) = violation.split_once(": ").expect("a violation");
             let violation = FieldViolation { field: field.into(), description: description.into() };
-            assert_eq!(Options::of(&command, &matches).describe(&violation), expected);
+            assert_eq!(InvokedCommand::new(&command, &matches).describe(&violation), expected);
         }
     }
 }

@@ -16,7 +16,7 @@ fn text(input: &[u8]) -> Option<&str> {
 
 fn check_duration(input: &[u8]) -> bool {
     let Some(Ok(length)) = text(input).map(duration::parse) else { return false };
-    assert_eq!(duration::of_proto(Some(duration::proto(length))), Some(length), "the protocol says the same");
+    assert_eq!(duration::from_proto(Some(duration::to_proto(length))), Some(length), "the protocol says the same");
     let shown = duration::parse(&duration::show(length)).expect("a formatted duration can be parsed");
     assert!(shown <= length, "formatting never rounds up");
     true
@@ -24,13 +24,13 @@ fn check_duration(input: &[u8]) -> bool {
 
 fn check_time(input: &[u8]) -> bool {
     // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
-    let gift = text(input).is_some_and(|text| due::moment_or_local("--at", text).is_ok());
-    assert!(gift || text(input).is_none_or(|text| due::at(text).is_err()), "what is a time is one for gifts too");
-    let Some(Ok(when)) = text(input).map(due::at) else { return false };
+    let gift = text(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
+    assert!(gift || text(input).is_none_or(|text| due::parse_at(text).is_err()), "what is a time is one for gifts too");
+    let Some(Ok(when)) = text(input).map(due::parse_at) else { return false };
     match when {
         when::When::At(at) => {
             let shown = timestamp::show(Some(at));
-            assert_eq!(due::moment(&shown), Some(at), "{shown} is the same moment");
+            assert_eq!(due::parse_timestamp(&shown), Some(at), "{shown} is the same moment");
         }
         when::When::Local(local) => assert!(!local.time_zone.is_empty(), "a local time has a zone"),
         when::When::After(_) => panic!("--at is no length of time"),

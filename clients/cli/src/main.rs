@@ -17,6 +17,8 @@
 //! - [`operations`]: `cluster`, `top`, `alert`, `audit`, `setup`, `api-key` and `clock`.
 //! - [`import`]: `import`, which creates triggers or gifts from a spreadsheet.
 //! - [`help`]: the groups and examples of the help, and the generator of docs/reference/cli.md.
+//!
+//! Each command's `run` returns the exit code, or a [`Failure`] that has one. [`failure`] lists the codes.
 
 mod args;
 mod commerce;
@@ -35,18 +37,17 @@ use clap::FromArgMatches;
 
 use args::{Args, Command};
 use commerce::{gift, notification, payment, product, sale, shop, user, wallet};
-use common::context::Context;
 use common::failure::{self, Failure};
-use common::options::Options;
+use common::options::InvokedCommand;
 use common::output::{self, Output};
-use common::timestamp;
+use common::{Context, timestamp};
 use operations::{alert, api_key, audit, clock, cluster, setup, top};
 use scheduling::{bulk, calendar, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 fn main() -> ExitCode {
     let mut command = help::command();
     let parsed = command.try_get_matches_from_mut(std::env::args_os());
-    let (args, matches) = match parsed.and_then(|found| Ok((Args::from_arg_matches(&found)?, found))) {
+    let (args, matches) = match parsed.and_then(|matches| Ok((Args::from_arg_matches(&matches)?, matches))) {
         Ok(parsed) => parsed,
         Err(error) => {
             // Help and version go to stdout. A closed pipe is not an error.
@@ -54,11 +55,11 @@ fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { failure::USAGE } else { 0 });
         }
     };
-    let live = matches!(args.command, Command::Top(_)) && output::is_live(args.global.output);
+    let is_live_view = matches!(args.command, Command::Top(_)) && output::is_live(args.global.output);
     // Log lines would corrupt the live view.
-    log(if live { "off" } else { args.global.log_filter() });
+    init_logging(if is_live_view { "off" } else { args.global.log_filter() });
     let format = args.global.output;
-    if let Some(warning) = args::unused_namespace(&matches) {
+    if let Some(warning) = args::unused_namespace_warning(&matches) {
         output::warn(format, &warning);
     }
     let outcome = tokio::runtime::Builder::new_multi_thread()
@@ -74,23 +75,27 @@ fn main() -> ExitCode {
     match outcome {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
-            let options = Options::of(&command, &matches);
-            let failure = failure.describing_fields(|field| options.describe(field));
-            let failure = match args::subject(&matches) {
-                // Some messages of the server name the object and its namespace already.
-                Some(subject)
-                    if failure.code() == failure::NOT_FOUND && !failure.message().contains(" in namespace ") =>
-                {
-                    failure.about(&subject)
-                }
-                _ => failure,
-            };
+            let failure = reword_for_command(failure, &command, &matches);
             failure.print(format, &mut std::io::stderr());
             ExitCode::from(failure.code())
         }
     }
 }
 
+/// Words a failure in the terms of the command line: options instead of API fields, and the object that is missing.
+fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap::ArgMatches) -> Failure {
+    let invoked = InvokedCommand::new(command, matches);
+    let failure = failure.reword_fields(|field| invoked.describe(field));
+    match args::describe_target(matches) {
+        // Some messages of the server name the object and its namespace already.
+        Some(subject) if failure.code() == failure::NOT_FOUND && !failure.message().contains(" in namespace ") => {
+            failure.with_subject(&subject)
+        }
+        _ => failure,
+    }
+}
+
+/// Runs a command, and returns its exit code.
 async fn run(args: Args) -> Result<u8, Failure> {
     let mut out = Output::new(args.global.output);
     timestamp::read_zone(out.is_json())?;
@@ -100,7 +105,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
             clap_complete::generate(shell, &mut help::command(), "bosingak", &mut script);
             out.bytes(&script)?;
         }
-        Command::ApiKey(verb) => api_key::run(&mut out, verb)?,
+        Command::ApiKey(subcommand) => api_key::run(&mut out, subcommand)?,
         Command::Setup(options) => setup::run(&mut out, options)?,
         Command::Version => match out.is_json() {
             true => out.json(&serde_json::json!({ "version": env!("CARGO_PKG_VERSION") }))?,
@@ -112,10 +117,10 @@ async fn run(args: Args) -> Result<u8, Failure> {
         }
         command => {
             let mut context = Context::new(&args.global, out)?;
-            let finders = command.finders();
-            let code = call(&mut context, command).await;
-            let code = code.map_err(|failure| match finders {
-                Some((list, get)) => failure.hinting(list, get),
+            let lookup_hints = command.lookup_hints();
+            let code = run_with_server(&mut context, command).await;
+            let code = code.map_err(|failure| match lookup_hints {
+                Some((list, get)) => failure.with_lookup_hints(list, get),
                 None => failure,
             })?;
             context.out.flush()?;
@@ -127,33 +132,33 @@ async fn run(args: Args) -> Result<u8, Failure> {
 }
 
 /// Runs a command that calls a server.
-async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
+async fn run_with_server(context: &mut Context, command: Command) -> Result<u8, Failure> {
     match command {
-        Command::Trigger(verb) => trigger::run(context, verb).await,
-        Command::Series(verb) => series::run(context, verb).await,
-        Command::Calendar(verb) => calendar::run(context, verb).await,
-        Command::DeadLetter(verb) => dead_letter::run(context, verb).await,
-        Command::Topic(verb) => topic::run(context, verb).await,
-        Command::Namespace(verb) => namespace::run(context, verb).await,
-        Command::Bulk(verb) => bulk::run(context, verb).await,
+        Command::Trigger(subcommand) => trigger::run(context, subcommand).await,
+        Command::Series(subcommand) => series::run(context, subcommand).await,
+        Command::Calendar(subcommand) => calendar::run(context, subcommand).await,
+        Command::DeadLetter(subcommand) => dead_letter::run(context, subcommand).await,
+        Command::Topic(subcommand) => topic::run(context, subcommand).await,
+        Command::Namespace(subcommand) => namespace::run(context, subcommand).await,
+        Command::Bulk(subcommand) => bulk::run(context, subcommand).await,
         Command::Import(options) => import::run(context, *options).await,
-        Command::Alert(verb) => alert::run(context, verb).await,
+        Command::Alert(subcommand) => alert::run(context, subcommand).await,
         Command::Forecast(options) => forecast::run(context, options).await,
-        Command::Cluster(verb) => cluster::run(context, verb).await,
-        Command::Executor(verb) => executor::run(context, *verb).await,
-        Command::Product(verb) => product::run(context, verb).await,
-        Command::Gift(verb) => gift::run(context, *verb).await,
-        Command::Payment(verb) => payment::run(context, verb).await,
-        Command::Notification(verb) => notification::run(context, verb).await,
-        Command::Shop(verb) => shop::run(context, verb).await,
-        Command::Sale(verb) => sale::run(context, verb).await,
-        Command::Order(verb) => sale::order::run(context, verb).await,
-        Command::Voucher(verb) => sale::voucher::run(context, verb).await,
-        Command::Line(verb) => sale::line::run(context, verb).await,
-        Command::User(verb) => user::run(context, verb).await,
-        Command::Audit(verb) => audit::run(context, verb).await,
-        Command::Wallet(verb) => wallet::run(context, verb).await,
-        Command::Clock(verb) => clock::run(context, verb).await,
+        Command::Cluster(subcommand) => cluster::run(context, subcommand).await,
+        Command::Executor(subcommand) => executor::run(context, *subcommand).await,
+        Command::Product(subcommand) => product::run(context, subcommand).await,
+        Command::Gift(subcommand) => gift::run(context, *subcommand).await,
+        Command::Payment(subcommand) => payment::run(context, subcommand).await,
+        Command::Notification(subcommand) => notification::run(context, subcommand).await,
+        Command::Shop(subcommand) => shop::run(context, subcommand).await,
+        Command::Sale(subcommand) => sale::run(context, subcommand).await,
+        Command::Order(subcommand) => sale::order::run(context, subcommand).await,
+        Command::Voucher(subcommand) => sale::voucher::run(context, subcommand).await,
+        Command::Line(subcommand) => sale::line::run(context, subcommand).await,
+        Command::User(subcommand) => user::run(context, subcommand).await,
+        Command::Audit(subcommand) => audit::run(context, subcommand).await,
+        Command::Wallet(subcommand) => wallet::run(context, subcommand).await,
+        Command::Clock(subcommand) => clock::run(context, subcommand).await,
         Command::ApiKey(_) | Command::Setup(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => {
             Ok(0)
         }
@@ -161,7 +166,7 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
 }
 
 /// Sends the logs of the client and the executor to stderr. `BOSINGAK_LOG` overrides the default filter.
-fn log(default: &str) {
+fn init_logging(default_filter: &str) {
     let filter = tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG");
     let colour = output::wants_colour() && std::io::stderr().is_terminal();
     tracing_subscriber::fmt()
@@ -169,7 +174,7 @@ fn log(default: &str) {
         .with_ansi(colour)
         // Reporting a failed write to standard error would panic.
         .log_internal_errors(false)
-        .with_env_filter(filter.unwrap_or_else(|_| default.into()))
+        .with_env_filter(filter.unwrap_or_else(|_| default_filter.into()))
         .init();
     let _ = std::io::stderr().flush();
 }

@@ -18,14 +18,16 @@ pub fn korean(stored: &str) -> String {
     translate(stored, |[_, _, korean]| korean)
 }
 
+/// Finds the first pattern that matches a stored text, and fills in its translation. `language` picks the translation
+/// from a row of [`TEXTS`] or [`CHANNELS`].
 fn translate(stored: &str, language: fn([&'static str; 3]) -> &'static str) -> String {
-    let found = TEXTS.iter().find_map(|row| Some((language(*row), parameters(row[0], stored)?)));
-    let Some((mut rest, parameters)) = found else { return stored.to_owned() };
-    let mut shown = String::new();
+    let matched = TEXTS.iter().find_map(|row| Some((language(*row), match_pattern(row[0], stored)?)));
+    let Some((mut rest, parameters)) = matched else { return stored.to_owned() };
+    let mut translated = String::new();
     while let Some((before, name, after)) = next_placeholder(rest) {
-        let value = parameters.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value);
-        shown += before;
-        shown += &match name {
+        let value = parameters.iter().find(|(parameter, _)| *parameter == name).map_or("", |(_, value)| value);
+        translated += before;
+        translated += &match name {
             "cause" => translate(value, language),
             "channel" => CHANNELS
                 .iter()
@@ -40,22 +42,22 @@ fn translate(stored: &str, language: fn([&'static str; 3]) -> &'static str) -> S
         };
         rest = after;
     }
-    shown + rest
+    translated + rest
 }
 
 /// Returns the name and the value of each placeholder, if a text matches a pattern.
-fn parameters<'a>(pattern: &'a str, text: &'a str) -> Option<Vec<(&'a str, &'a str)>> {
+fn match_pattern<'a>(pattern: &'a str, text: &'a str) -> Option<Vec<(&'a str, &'a str)>> {
     let Some((before, name, after)) = next_placeholder(pattern) else { return (pattern == text).then(Vec::new) };
     let text = text.strip_prefix(before)?;
     (0..=text.len()).find_map(|end| {
         let (value, rest) = text.split_at_checked(end)?;
-        let mut found = parameters(after, rest)?;
-        found.push((name, value));
-        Some(found)
+        let mut captures = match_pattern(after, rest)?;
+        captures.push((name, value));
+        Some(captures)
     })
 }
 
-/// Splits a pattern at its first `{name}`.
+/// Splits a pattern at its first `{name}`. Returns the text before it, the name, and the text after it.
 fn next_placeholder(pattern: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = pattern.split_once('{')?;
     rest.split_once('}').map(|(name, after)| (before, name, after))

@@ -65,7 +65,7 @@ fn the_table_has_every_text_that_the_domain_writes() {
     let mut texts: Vec<_> = ["gift", "sale", "payment"].iter().flat_map(|name| written(&domain.join(name))).collect();
     assert!(texts.len() > 80, "only {} texts were found: update WRITERS", texts.len());
     texts.retain(|text| !FRAGMENTS.contains(&text.as_str()));
-    texts.retain(|text| !TEXTS.iter().any(|row| parameters(text, row[0]).is_some()));
+    texts.retain(|text| !TEXTS.iter().any(|row| match_pattern(text, row[0]).is_some()));
     assert!(texts.is_empty(), "add these to texts.rs: {texts:#?}");
 }
 

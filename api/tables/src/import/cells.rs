@@ -5,53 +5,56 @@ use input::text::{line, plain};
 use super::columns::{Column, Columns, Field};
 use super::settings::Settings;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::cell::{self, expanded, is_rounded};
+use crate::spreadsheet::cell::{self, expand_scientific, is_rounded};
 use crate::spreadsheet::{Field as _, Row};
-use crate::text::cut;
+use crate::text::truncate;
 
 // Every row keeps its errors until the import ends, so they are limited.
-const MISTAKES_MAX: usize = 5;
+const ERRORS_MAX: usize = 5;
 const HEADER_CHARS_MAX: usize = 60;
 const DETAIL_CHARS_MAX: usize = 400;
 
+/// The cells of one row, and the errors that were found in them so far.
 pub struct Cells<'a> {
     pub columns: &'a Columns,
     pub(super) row: &'a Row,
     settings: &'a Settings,
-    /// The first error in each column.
-    mistakes: Vec<(String, String)>,
+    /// The header and the first error of each column that has one.
+    errors: Vec<(String, String)>,
 }
 
 impl<'a> Cells<'a> {
     pub fn new(columns: &'a Columns, row: &'a Row, settings: &'a Settings) -> Self {
-        Cells { columns, row, settings, mistakes: Vec::new() }
+        Cells { columns, row, settings, errors: Vec::new() }
     }
 
     /// Returns all recorded errors as one text, or `None` if there are none.
-    pub fn mistakes(self) -> Option<String> {
-        let all: Vec<String> = self.mistakes.iter().map(|(column, what)| format!("{column}: {what}")).collect();
+    pub fn into_error_text(self) -> Option<String> {
+        let descriptions: Vec<String> =
+            self.errors.iter().map(|(column, error)| format!("{column}: {error}")).collect();
         let separator = if self.settings.audience == Audience::Korean { " / " } else { "; " };
-        (!all.is_empty()).then(|| input::text::cut(&all.join(separator), DETAIL_CHARS_MAX).to_owned())
+        (!descriptions.is_empty()).then(|| input::text::cut(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
     }
 
     /// Records an error in a column, unless it has one already.
-    pub fn note(&mut self, column: &str, what: &Message) {
+    pub fn record_error(&mut self, column: &str, error: &Message) {
         let column = input::text::cut(column, HEADER_CHARS_MAX);
-        if self.mistakes.len() < MISTAKES_MAX && !self.mistakes.iter().any(|(other, _)| other == column) {
-            self.mistakes.push((column.to_owned(), what.text(self.settings.audience).to_owned()));
+        if self.errors.len() < ERRORS_MAX && !self.errors.iter().any(|(other, _)| other == column) {
+            self.errors.push((column.to_owned(), error.text(self.settings.audience).to_owned()));
         }
     }
 
     /// Records that a field does not hold the expected value. In English, `expected` continues the word "expected".
-    pub fn wrong(&mut self, field: Field, expected: Message) {
+    pub fn reject(&mut self, field: Field, expected: Message) {
         let text = self.text(field);
-        let name = self.columns.of(field).map_or(field.name(), |column| &column.header);
-        self.note(name, &unexpected(&expected, text));
+        let name = self.columns.for_field(field).map_or(field.name(), |column| &column.header);
+        self.record_error(name, &unexpected_value(&expected, text));
     }
 
-    pub fn require(&mut self, holds: bool, field: Field, expected: Message) {
-        if !holds {
-            self.wrong(field, expected);
+    /// Rejects the field, unless `is_valid`.
+    pub fn require(&mut self, is_valid: bool, field: Field, expected: Message) {
+        if !is_valid {
+            self.reject(field, expected);
         }
     }
 
@@ -59,53 +62,54 @@ impl<'a> Cells<'a> {
     pub fn cell(&mut self, column: &Column) -> &'a str {
         let text = self.row.cell(column.index);
         if let Some(defect) = cell::defect(text) {
-            self.note(&column.header, &defect);
+            self.record_error(&column.header, &defect);
         } else if is_rounded(text) {
-            self.note(&column.header, &unexpected(&cell::all_digits(), text));
+            self.record_error(&column.header, &unexpected_value(&cell::expected_all_digits(), text));
         }
         text
     }
 
     /// Returns the text of a field, or else its default from the settings.
     pub fn text(&mut self, field: Field) -> &'a str {
-        let found = self.columns.of(field).map(|column| self.cell(column)).filter(|text| !text.is_empty());
-        found.or_else(|| self.settings.defaults.get(&field).map(String::as_str)).unwrap_or_default()
+        let cell_text = self.columns.for_field(field).map(|column| self.cell(column)).filter(|text| !text.is_empty());
+        cell_text.or_else(|| self.settings.defaults.get(&field).map(String::as_str)).unwrap_or_default()
     }
 
     /// Reads an id or key of 1 to `length_max` printable ASCII characters.
-    pub fn code(&mut self, field: Field, length_max: usize) -> String {
-        let code = expanded(&plain(self.text(field))).into_owned();
+    pub fn identifier(&mut self, field: Field, length_max: usize) -> String {
+        let code = expand_scientific(&plain(self.text(field))).into_owned();
         if !(1..=length_max).contains(&code.len()) || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = message!(
                 "1 to {length_max} ASCII characters without blanks",
                 "공백 없이 영문, 숫자, 기호로 1~{length_max}자를 입력하세요.",
             );
-            self.wrong(field, expected);
+            self.reject(field, expected);
         }
         input::text::cut(&code, length_max + 1).to_owned()
     }
 
-    /// Reads a text of at most `chars_max` characters, normalized by `read`.
-    pub fn words(&mut self, field: Field, chars_max: usize, read: fn(&str) -> String) -> String {
-        let text = read(self.text(field));
+    /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
+    pub fn limited_text(&mut self, field: Field, chars_max: usize, normalize: fn(&str) -> String) -> String {
+        let text = normalize(self.text(field));
         if input::text::count(&text) > chars_max {
-            self.wrong(field, message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."));
+            self.reject(field, message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."));
         }
         text
     }
 
+    /// Reads a person's name as a single line.
     pub fn name(&mut self, field: Field) -> String {
-        self.words(field, 60, line)
+        self.limited_text(field, 60, line)
     }
 
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn phone(&mut self, field: Field) -> String {
-        let text = expanded(self.text(field));
-        let is_whole = |phone: &String| match phone.strip_prefix("+8210") {
+        let text = expand_scientific(self.text(field));
+        let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
             Some(rest) => rest.len() == 8,
             None => phone.is_empty() || (9..=16).contains(&phone.len()) && !phone.starts_with("+0"),
         };
-        let phone = input::contact::phone_in_cell(&text).filter(is_whole);
+        let phone = input::contact::phone_in_cell(&text).filter(is_complete_number);
         let expected = message!(
             "a phone number such as 010-1234-5678 or +821012345678",
             "010-1234-5678 또는 +821012345678 형식의 전화번호를 입력하세요.",
@@ -114,6 +118,7 @@ impl<'a> Cells<'a> {
         phone.unwrap_or_default()
     }
 
+    /// Reads an e-mail address. An empty cell gives an empty text.
     pub fn email(&mut self, field: Field) -> String {
         let is_address = |email: &String| {
             let has_host = email.split_once('@').is_some_and(|(_, host)| host.contains('.') && !host.contains('@'));
@@ -128,8 +133,8 @@ impl<'a> Cells<'a> {
     }
 }
 
-fn unexpected(expected: &Message, text: &str) -> Message {
-    match cut(text, 40).as_str() {
+fn unexpected_value(expected: &Message, text: &str) -> Message {
+    match truncate(text, 40).as_str() {
         "" => message!([expected] "expected {expected}, got an empty cell", "값이 비어 있습니다. {expected}"),
         got => message!([expected] "expected {expected}, got {got:?}", "{expected} (입력값: {got:?})"),
     }

@@ -1,7 +1,7 @@
 //! The fields of an import, and the headers that name them.
 
 use crate::message::Message;
-use crate::spreadsheet::{self, key};
+use crate::spreadsheet::{self, normalize_header};
 
 pub type Column = spreadsheet::Column<Field>;
 pub type Columns = spreadsheet::Columns<Field>;
@@ -34,7 +34,7 @@ pub enum Field {
     Other,
 }
 
-/// The accepted headers of each field, starting with the field's name. They are compared by [`key`].
+/// The accepted headers of each field, starting with the field's name. They are compared by [`normalize_header`].
 #[rustfmt::skip]
 const HEADERS: &[(Field, &[&str])] = &[
     (Field::Id, &["id", "trigger id", "gift id", "order id", "아이디", "주문번호", "관리번호", "예약번호"]),
@@ -58,7 +58,7 @@ const HEADERS: &[(Field, &[&str])] = &[
 ];
 
 /// The fields that only `--column` can name. Several columns can have one.
-pub(super) const DECLARED: [(Field, &str); 2] = [(Field::Lunar, "lunar"), (Field::Other, "other")];
+pub(super) const DECLARABLE_FIELDS: [(Field, &str); 2] = [(Field::Lunar, "lunar"), (Field::Other, "other")];
 
 impl spreadsheet::Field for Field {
     const HEADERS: &'static [(Field, &'static [&'static str])] = HEADERS;
@@ -66,24 +66,24 @@ impl spreadsheet::Field for Field {
 }
 
 /// Returns the columns that have no field.
-pub(super) fn unknown(table: &Table) -> impl Iterator<Item = &Column> {
+pub(super) fn unmapped_columns(table: &Table) -> impl Iterator<Item = &Column> {
     table.columns.all().iter().filter(|column| column.field.is_none())
 }
 
-/// Parses `--column`.
-pub fn choice(text: &str) -> Result<(Field, String), Message> {
-    let form =
+/// Parses `FIELD=HEADER`, the value of `--column`.
+pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
+    let malformed =
         message!("expected FIELD=HEADER, such as due=행사일", "due=행사일처럼 ‘항목=머리글’ 형식으로 입력하세요.");
-    let (name, header) = text.split_once('=').ok_or(form)?;
-    let fields = || HEADERS.iter().map(|(field, headers)| (*field, headers[0])).chain(DECLARED);
-    let found = fields().find(|(_, known)| key(known) == key(name));
+    let (name, header) = text.split_once('=').ok_or(malformed)?;
+    let fields = || HEADERS.iter().map(|(field, headers)| (*field, headers[0])).chain(DECLARABLE_FIELDS);
+    let named_field = fields().find(|(_, field_name)| normalize_header(field_name) == normalize_header(name));
     let names = fields().map(|(_, name)| name).collect::<Vec<_>>().join(", ");
-    let unknown = message!("expected one of the fields {names}", "등호 앞에 쓸 수 있는 항목은 {names}입니다.");
-    Ok((found.ok_or(unknown)?.0, header.to_owned()))
+    let unknown_field = message!("expected one of the fields {names}", "등호 앞에 쓸 수 있는 항목은 {names}입니다.");
+    Ok((named_field.ok_or(unknown_field)?.0, header.to_owned()))
 }
 
 /// Returns the advice for a column that only seems to change the due date. It continues a sentence after "or".
-pub(super) fn declare_other(header: &str) -> Message {
+pub(super) fn advice_to_declare_other(header: &str) -> Message {
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",
         "enter other={header} in ‘Map columns’ if it does not concern the due date",

@@ -4,63 +4,72 @@
 use input::text::plain;
 use input::time::HOME;
 
-use super::columns::{Column, Field, Table, declare_other, unknown};
+use super::columns::{Column, Field, Table, advice_to_declare_other, unmapped_columns};
 use super::due;
 use super::settings::Settings;
 use crate::message::Message;
-use crate::spreadsheet::{Row, key};
-use crate::text::cut;
+use crate::spreadsheet::{Row, normalize_header};
+use crate::text::truncate;
 
-const ZONES: [&str; 9] =
+const ZONE_HEADERS: [&str; 9] =
     ["tz", "tzid", "utcoffset", "gmtoffset", "표준시", "표준시간대", "기준시간대", "현지시간대", "시차"];
 /// The beginnings of the names of time zones.
-const AREAS: [&str; 10] =
+const ZONE_AREAS: [&str; 10] =
     ["Africa", "America", "Asia", "Atlantic", "Australia", "Europe", "Indian", "Pacific", "Etc", "US"];
-const MONTHS: [&str; 3] = ["월", "month", "mm"];
-const DAYS: [&str; 3] = ["일", "day", "dd"];
-/// The parts of headers that ask for a distance from the date, or for its repetition.
-const OFFSETS: [&str; 9] = ["dday", "디데이", "며칠전", "일전", "일후", "daysbefore", "daysafter", "반복", "repeat"];
+const MONTH_HEADERS: [&str; 3] = ["월", "month", "mm"];
+const DAY_HEADERS: [&str; 3] = ["일", "day", "dd"];
+/// Words in a header that suggest an offset from the date, such as "days before", or a repetition.
+const OFFSET_HEADER_WORDS: [&str; 9] =
+    ["dday", "디데이", "며칠전", "일전", "일후", "daysbefore", "daysafter", "반복", "repeat"];
 
-/// Fails if a column names another time zone than the one in which a row would be read. `date` has the dates.
-pub fn check_zones(table: &Table, rows: &[&Row], date: Field, settings: &Settings) -> Result<(), Message> {
-    if table.columns.of(Field::Zone).is_some() {
+/// Fails if an unmapped column names another time zone than the one in which its row would be read. `date_field` is the
+/// field that holds the dates.
+pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &Settings) -> Result<(), Message> {
+    if table.columns.for_field(Field::Zone).is_some() {
         return Ok(());
     }
-    let name_of = |text: &str| Some(due::zone(text)?.iana_name()?.to_owned());
-    let usual = settings.defaults.get(&Field::Zone).and_then(|zone| name_of(zone)).unwrap_or_default();
+    let iana_name = |text: &str| Some(due::zone(text)?.iana_name()?.to_owned());
+    let used_zone = settings.defaults.get(&Field::Zone).and_then(|zone| iana_name(zone)).unwrap_or_default();
     let has_own_zone = |row: &Row| {
-        let own = table.columns.of(date).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
-        let text = plain(own.or(settings.at()).unwrap_or_default());
+        let date_cell =
+            table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
+        let text = plain(date_cell.or(settings.default_due()).unwrap_or_default());
         input::time::typed_moment(&text).is_some() || due::split_zone(&text).is_some()
     };
-    for column in unknown(table) {
-        let name = key(&column.header);
-        let is_named = ZONES.contains(&name.as_str()) || name.contains("timezone") || name.contains("타임존");
-        let differs = |text: &str| {
-            let has_area = || text.split_once('/').is_some_and(|(area, _)| AREAS.contains(&area));
-            if text.is_empty() || !is_named && !has_area() {
+    for column in unmapped_columns(table) {
+        let header_key = normalize_header(&column.header);
+        let has_zone_header = ZONE_HEADERS.contains(&header_key.as_str())
+            || header_key.contains("timezone")
+            || header_key.contains("타임존");
+        let names_other_zone = |text: &str| {
+            let has_area = || text.split_once('/').is_some_and(|(area, _)| ZONE_AREAS.contains(&area));
+            if text.is_empty() || !has_zone_header && !has_area() {
                 return false;
             }
-            let is_korean = || matches!(text.trim_start_matches(char::is_alphabetic), "9" | "+9" | "+09:00" | "+0900");
-            let is_usual = || text == "-" || name == "시차" && text == "0" || usual == HOME && is_korean();
-            name_of(text).map_or_else(|| is_named && !is_usual(), |zone| zone != usual)
+            let is_korean_offset =
+                || matches!(text.trim_start_matches(char::is_alphabetic), "9" | "+9" | "+09:00" | "+0900");
+            let means_default =
+                || text == "-" || header_key == "시차" && text == "0" || used_zone == HOME && is_korean_offset();
+            iana_name(text).map_or_else(|| has_zone_header && !means_default(), |zone| zone != used_zone)
         };
-        let is_misread = |row: &&Row| differs(row.cell(column.index)) && !has_own_zone(row);
+        let is_misread = |row: &&Row| names_other_zone(row.cell(column.index)) && !has_own_zone(row);
         if let Some(row) = rows.iter().copied().filter(is_misread).find(|row| table.defect(row).is_none()) {
-            let (number, header, text) = (row.number, &column.header, cut(row.cell(column.index), 40));
-            let first = match name_of(&text) {
+            let number = row.number;
+            let header = &column.header;
+            let text = truncate(row.cell(column.index), 40);
+            let fix = match iana_name(&text) {
                 None => message!("write names such as America/New_York and ", "America/New_York 같은 이름으로 고치고 "),
                 Some(_) => Message::verbatim(""),
             };
-            let other = declare_other(header);
+            let alternative = advice_to_declare_other(header);
             return Err(message!(
-                [first, other]
-                cli: "the time in row {number} would be read in {usual}, but {header:?} holds {text:?}: {first}use \
-                      that column with --column \"zone={header}\", or {other}",
-                "the time in row {number} would be read in {usual}, but {header:?} holds {text:?}: {first}use that \
-                 column by entering zone={header} in ‘Map columns’, or {other}",
-                "{number}행의 시각은 {usual} 기준으로 읽는데 {header:?} 열에 다른 시간대({text:?})가 있습니다. 이 시간대를 \
-                 쓰려면 {first}‘열 지정’ 칸에 다음을 입력하세요: zone={header}. {other}",
+                [fix, alternative]
+                cli: "the time in row {number} would be read in {used_zone}, but {header:?} holds {text:?}: {fix}use \
+                      that column with --column \"zone={header}\", or {alternative}",
+                "the time in row {number} would be read in {used_zone}, but {header:?} holds {text:?}: {fix}use that \
+                 column by entering zone={header} in ‘Map columns’, or {alternative}",
+                "{number}행의 시각은 {used_zone} 기준으로 읽는데 {header:?} 열에 다른 시간대({text:?})가 있습니다. 이 시간대를 \
+                 쓰려면 {fix}‘열 지정’ 칸에 다음을 입력하세요: zone={header}. {alternative}",
             ));
         }
     }
@@ -68,18 +77,20 @@ pub fn check_zones(table: &Table, rows: &[&Row], date: Field, settings: &Setting
 }
 
 /// Returns the columns of the month and the day, if the file has those instead of a column of dates.
-pub fn split_date(table: &Table) -> Option<[&Column; 2]> {
-    let named = |names: [&str; 3]| unknown(table).find(|column| names.contains(&key(&column.header).as_str()));
-    let has_dates = table.columns.of(Field::Due).is_some();
-    if has_dates { None } else { Some([named(MONTHS)?, named(DAYS)?]) }
+pub fn month_and_day_columns(table: &Table) -> Option<[&Column; 2]> {
+    let find_column = |names: [&str; 3]| {
+        unmapped_columns(table).find(|column| names.contains(&normalize_header(&column.header).as_str()))
+    };
+    let has_dates = table.columns.for_field(Field::Due).is_some();
+    if has_dates { None } else { Some([find_column(MONTH_HEADERS)?, find_column(DAY_HEADERS)?]) }
 }
 
 /// Returns the columns whose author may expect them to move or repeat the due date, which an import cannot do.
-pub fn without_effect(table: &Table) -> Vec<&Column> {
+pub fn ineffective_date_columns(table: &Table) -> Vec<&Column> {
     let is_offset = |column: &&Column| {
-        let name = key(&column.header);
-        OFFSETS.iter().any(|word| name.starts_with(word) || name.ends_with(word))
+        let name = normalize_header(&column.header);
+        OFFSET_HEADER_WORDS.iter().any(|word| name.starts_with(word) || name.ends_with(word))
             && table.rows.iter().any(|row| !row.cell(column.index).is_empty())
     };
-    split_date(table).into_iter().flatten().chain(unknown(table).filter(is_offset)).collect()
+    month_and_day_columns(table).into_iter().flatten().chain(unmapped_columns(table).filter(is_offset)).collect()
 }

@@ -10,58 +10,61 @@ use proto::v1::LocalTime;
 use super::cells::Cells;
 use super::columns::Field;
 use super::settings::Settings;
-use crate::message::{Message, listed};
+use crate::message::{Message, warning_with_list};
 use crate::spreadsheet::{LunarColumns, cell};
 
+/// The due time of a row.
 #[derive(Clone, Debug)]
 pub struct Due {
     /// Resolved with this program's time zone data. The server resolves a local time again.
     pub moment: Zoned,
     /// `None` if the row has a timestamp with an offset.
     pub local: Option<LocalTime>,
-    guess: Option<Guess>,
+    ambiguity: Option<Ambiguity>,
 }
 
-/// The reason why a row does not determine its due time.
+/// The reason why a row's due time had to be guessed. The user gets a warning for each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Guess {
+enum Ambiguity {
     /// The date has no time of day.
     Midnight,
     /// A clock change skips the local time.
     Skipped,
     /// A clock change repeats the local time.
     Repeated,
-    /// Its offset may be the end of a range over midnight, as in `22:00-06:00`.
+    /// The time was read with an offset from UTC, but may be a range over midnight, as in `22:00-06:00`.
     Offset,
 }
 
 impl Due {
+    /// Reads the due time of a row. Errors are recorded in `cells`.
     pub(super) fn read(cells: &mut Cells<'_>, markers: &LunarColumns, settings: &Settings) -> Option<Due> {
         let zone = zone(cells.text(Field::Zone));
         let expected = message!("a time zone such as Asia/Seoul", "Asia/Seoul 같은 시간대 이름을 입력하세요.");
         cells.require(zone.is_some(), Field::Zone, expected);
         // A "time" column may hold the date as well.
-        let field = if cells.text(Field::Due).is_empty() && cells.columns.of(Field::Due).is_none() {
+        let field = if cells.text(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
             Field::Time
         } else {
             Field::Due
         };
         let text = super::lunar::to_solar(cells, markers, field)?;
         if let Some(moment) = input::time::typed_moment(&text) {
-            let is_alone = field == Field::Time || cells.text(Field::Time).is_empty();
-            cells.require(is_alone, Field::Time, one_time());
-            let times = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
-            let guess = times.filter(|(start, end)| start.len() == end.len()).map(|_| Guess::Offset);
-            return Some(Due { moment: moment.to_zoned(zone?), local: None, guess });
+            let has_single_time = field == Field::Time || cells.text(Field::Time).is_empty();
+            cells.require(has_single_time, Field::Time, expected_single_time());
+            let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
+            let ambiguity = range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::Offset);
+            return Some(Due { moment: moment.to_zoned(zone?), local: None, ambiguity });
         }
         let (text, zone) = split_zone(&text).map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
-        let ((day, time), zone) = (local(cells, field, text, settings.date_order, settings.time)?, zone?);
+        let (day, time) = read_day_and_time(cells, field, text, settings.date_order, settings.time)?;
+        let zone = zone?;
         let local = DateTime::from(day).saturating_add(time.unwrap_or_default());
         let candidates = zone.to_ambiguous_zoned(local);
-        let guess = match candidates.offset() {
-            _ if time.is_none() => Some(Guess::Midnight),
-            AmbiguousOffset::Gap { .. } => Some(Guess::Skipped),
-            AmbiguousOffset::Fold { .. } => Some(Guess::Repeated),
+        let ambiguity = match candidates.offset() {
+            _ if time.is_none() => Some(Ambiguity::Midnight),
+            AmbiguousOffset::Gap { .. } => Some(Ambiguity::Skipped),
+            AmbiguousOffset::Fold { .. } => Some(Ambiguity::Repeated),
             AmbiguousOffset::Unambiguous { .. } => None,
         };
         let moment = candidates.compatible().ok();
@@ -74,21 +77,25 @@ impl Due {
         Some(Due {
             moment: moment?,
             local: Some(LocalTime { date_time: local.to_string(), time_zone, ..LocalTime::default() }),
-            guess,
+            ambiguity,
         })
     }
 
-    pub fn at(&self) -> prost_types::Timestamp {
-        let up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
+    /// Returns the due time for a request, rounded up to a millisecond.
+    pub fn to_proto(&self) -> prost_types::Timestamp {
+        let round_up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
         let moment = self.moment.timestamp();
-        std::time::SystemTime::from(moment.round(up).unwrap_or(moment)).into()
+        std::time::SystemTime::from(moment.round(round_up).unwrap_or(moment)).into()
     }
 
     /// Returns whether a stored item has this due time. Equal local times count too, because the server may have
     /// different time zone data.
-    pub fn is(&self, at: Option<prost_types::Timestamp>, local: Option<&LocalTime>) -> bool {
-        let both = self.local.as_ref().zip(local);
-        at == Some(self.at()) || both.is_some_and(|(a, b)| (&a.date_time, &a.time_zone) == (&b.date_time, &b.time_zone))
+    pub fn matches_stored(&self, at: Option<prost_types::Timestamp>, local: Option<&LocalTime>) -> bool {
+        let local_times = self.local.as_ref().zip(local);
+        at == Some(self.to_proto())
+            || local_times.is_some_and(|(requested, stored)| {
+                (&requested.date_time, &requested.time_zone) == (&stored.date_time, &stored.time_zone)
+            })
     }
 
     pub fn timestamp(&self) -> Timestamp {
@@ -98,48 +105,52 @@ impl Due {
 
 impl std::fmt::Display for Due {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let form = if self.moment.second() == 0 { "%Y-%m-%d %H:%M %Q" } else { "%Y-%m-%d %H:%M:%S %Q" };
-        write!(f, "{}", self.moment.strftime(form))
+        let format = if self.moment.second() == 0 { "%Y-%m-%d %H:%M %Q" } else { "%Y-%m-%d %H:%M:%S %Q" };
+        write!(f, "{}", self.moment.strftime(format))
     }
 }
 
 /// Returns the warnings about due times that the file does not determine. Each due time comes with its row number.
 pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a Due)> + Clone) -> Vec<Message> {
-    let warning = |guess| {
-        let text = match guess {
-            Guess::Midnight => message!(
+    let warning = |ambiguity| {
+        let text = match ambiguity {
+            Ambiguity::Midnight => message!(
                 cli: "rows that have no time of day, and are due at the start of the day (--time sets another)",
                 "rows that have no time of day, and are due at midnight unless you enter a ‘Default time of day’",
                 "날짜에 시각이 없으면 자정(00:00)에 발동합니다. 바꾸려면 ‘기본 발송 시각’을 입력하세요. 해당하는 행",
             ),
-            Guess::Skipped => message!(
+            Ambiguity::Skipped => message!(
                 "rows whose time does not exist because the clocks go forward, and which are due that much later",
                 "서머타임 등으로 시계가 건너뛰어 없는 시각은 그만큼 늦춰서 발동합니다. 해당하는 행",
             ),
-            Guess::Repeated => message!(
+            Ambiguity::Repeated => message!(
                 "rows whose time occurs twice because the clocks go back, and which are due the first time",
                 "서머타임 종료 등으로 두 번 있는 시각은 첫 번째에 발동합니다. 해당하는 행",
             ),
-            Guess::Offset => message!(
+            Ambiguity::Offset => message!(
                 "rows whose time looks like a range, but is read as a time with an offset from UTC",
                 "시간 범위처럼 보이는 값은 UTC 오프셋이 붙은 시각으로 읽습니다. 해당하는 행",
             ),
         };
-        let shown = |(row, due): (u32, &Due)| match guess {
-            Guess::Midnight => row.to_string(),
+        let describe_row = |(row, due): (u32, &Due)| match ambiguity {
+            Ambiguity::Midnight => row.to_string(),
             _ => format!("{row} ({})", due.moment.strftime("%F %R %Z")),
         };
-        listed(text, rows.clone().filter(|(_, due)| due.guess == Some(guess)).map(shown))
+        warning_with_list(text, rows.clone().filter(|(_, due)| due.ambiguity == Some(ambiguity)).map(describe_row))
     };
-    [Guess::Midnight, Guess::Skipped, Guess::Repeated, Guess::Offset].into_iter().filter_map(warning).collect()
+    [Ambiguity::Midnight, Ambiguity::Skipped, Ambiguity::Repeated, Ambiguity::Offset]
+        .into_iter()
+        .filter_map(warning)
+        .collect()
 }
 
-pub fn zone(given: &str) -> Option<TimeZone> {
-    let name = plain(given);
-    let is_home = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
+/// Parses the name of a time zone. Common names for Korean time, such as KST, are accepted too.
+pub fn zone(text: &str) -> Option<TimeZone> {
+    let name = plain(text);
+    let is_korean = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
     // Most words are not zone names. This check avoids a file lookup for them.
     let may_be_name = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.len() > 2;
-    if is_home { input::time::zone(input::time::HOME) } else { may_be_name.then(|| input::time::zone(&name))? }
+    if is_korean { input::time::zone(input::time::HOME) } else { may_be_name.then(|| input::time::zone(&name))? }
 }
 
 /// Splits off the zone at the end of a date, as in "2027-02-14 09:00 Asia/Seoul".
@@ -147,17 +158,17 @@ pub(super) fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
     text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, zone(name.trim_end_matches(']'))?)))
 }
 
-fn one_time() -> Message {
+fn expected_single_time() -> Message {
     message!("no second time beside the one in the date", "날짜에 이미 시각이 있습니다. 시각은 한 곳에만 적으세요.")
 }
 
-/// Returns the day, and the time of day if there is one. `usual` is the time of day for a row that has none.
-fn local(
+/// Returns the day, and the time of day if there is one. `default_time` is the time of day for a row that has none.
+fn read_day_and_time(
     cells: &mut Cells<'_>,
     field: Field,
     text: &str,
     order: Option<Order>,
-    usual: Option<SignedDuration>,
+    default_time: Option<SignedDuration>,
 ) -> Option<(Date, Option<SignedDuration>)> {
     let expected = |error| match error {
         Error::Unreadable => message!(
@@ -171,21 +182,21 @@ fn local(
         ),
         Error::Weekday => message!("the weekday that this day is", "날짜와 요일이 맞지 않습니다."),
     };
-    let (day, mut time) = cell::day_and_time(text, order).map_err(|error| cells.wrong(field, expected(error))).ok()?;
-    if field != Field::Time && cells.columns.of(Field::Time).is_some() {
+    let (day, mut time) = cell::day_and_time(text, order).map_err(|error| cells.reject(field, expected(error))).ok()?;
+    if field != Field::Time && cells.columns.for_field(Field::Time).is_some() {
         let text = cells.text(Field::Time);
         // A missing time must not become midnight.
-        if !text.is_empty() || time.or(usual).is_none() {
-            let beside = cell::time_of_day(text);
+        if !text.is_empty() || time.or(default_time).is_none() {
+            let time_from_column = cell::time_of_day(text);
             cells.require(
-                beside.is_some(),
+                time_from_column.is_some(),
                 Field::Time,
                 message!("a time such as 09:30", "09:30 형식의 시각을 입력하세요."),
             );
-            let agrees = time.is_none_or(|time| time.is_zero() || Some(time) == beside);
-            cells.require(agrees, Field::Time, one_time());
-            time = Some(beside?);
+            let agrees = time.is_none_or(|time| time.is_zero() || Some(time) == time_from_column);
+            cells.require(agrees, Field::Time, expected_single_time());
+            time = Some(time_from_column?);
         }
     }
-    Some((day, time.or(usual)))
+    Some((day, time.or(default_time)))
 }

@@ -7,16 +7,21 @@ use crate::message::Message;
 /// The result of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
+    /// The row is valid, and has not been sent yet.
     Ready,
     Scheduled,
     Reserved,
+    /// The cluster already has this item.
     Exists,
     Cancelled,
     Aborted,
     Pending,
     Failed,
+    /// The row failed a check before it was sent.
     Wrong,
+    /// The cluster rejected the request.
     Refused,
+    /// The request may or may not have taken effect.
     Unknown,
     NotSent,
 }
@@ -47,18 +52,21 @@ impl Outcome {
 /// An outcome, with its reason or the state of the existing item.
 pub type Verdict = (Outcome, String);
 
+/// A row of the file, with its outcome so far.
 #[derive(Clone)]
 pub struct Entry {
     pub row: u32,
     pub id: String,
     pub due: Option<Due>,
     pub outcome: Outcome,
+    /// The reason for the outcome, or the state of the existing item.
     pub detail: String,
 }
 
 impl Entry {
     pub fn set(&mut self, (outcome, detail): Verdict) {
-        (self.outcome, self.detail) = (outcome, detail);
+        self.outcome = outcome;
+        self.detail = detail;
     }
 }
 
@@ -77,12 +85,12 @@ pub fn result_file(entries: &[Entry]) -> std::io::Result<Vec<u8>> {
 pub fn translated_result_file(
     entries: &[Entry],
     header: [&str; 5],
-    word: impl Fn(Outcome) -> &'static str,
+    outcome_name: impl Fn(Outcome) -> &'static str,
 ) -> std::io::Result<Vec<u8>> {
     let header = header.map(str::to_owned);
     let cells = |entry: &Entry| {
         let due = entry.due.as_ref().map(ToString::to_string).unwrap_or_default();
-        [entry.row.to_string(), text(&entry.id), word(entry.outcome).to_owned(), due, text(&entry.detail)]
+        [entry.row.to_string(), text(&entry.id), outcome_name(entry.outcome).to_owned(), due, text(&entry.detail)]
     };
     Ok([csv_file::START, &csv_file::lines([header].into_iter().chain(entries.iter().map(cells)))?].concat())
 }

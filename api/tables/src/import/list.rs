@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::cells::Cells;
-use super::columns::{Column, Columns, DECLARED, Field, Table, unknown};
+use super::columns::{Column, Columns, DECLARABLE_FIELDS, Field, Table, unmapped_columns};
 use super::due::Due;
 use super::entry::{Entry, Outcome};
 use super::settings::Settings;
 use super::{date_parts, lunar, time_column};
-use crate::message::{Message, listed};
-use crate::spreadsheet::{Choices, Field as _, LunarColumns, Row, key};
+use crate::message::{Message, warning_with_list};
+use crate::spreadsheet::{Choices, Field as _, LunarColumns, Row, normalize_header};
 
 /// The kind of item that the rows describe: triggers or gifts.
 pub trait Rows {
@@ -21,7 +21,7 @@ pub trait Rows {
     fn reads(column: &Column) -> bool;
 
     /// Returns whether the remaining columns form the payload.
-    fn has_payload_of_others(_: &Columns) -> bool {
+    fn builds_payload_from_columns(_: &Columns) -> bool {
         false
     }
 
@@ -34,28 +34,50 @@ pub trait Rows {
     fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
 }
 
+/// The table of a file to import, after its columns have been mapped and checked.
 pub struct List {
     pub table: Table,
     /// The header of a column that was recognized as the time of day by its values.
-    pub found_time: Option<String>,
+    pub detected_time_header: Option<String>,
     lunar: LunarColumns,
     /// The warnings about columns that contradict a due time.
-    conflicts: Vec<Message>,
+    conflict_warnings: Vec<Message>,
 }
 
 impl List {
+    /// Reads a file, and finds the columns that make up the due time. The rows are checked later.
     pub fn read(bytes: &[u8], settings: &Settings) -> Result<List, Message> {
         let Choices { sheet, columns, ignored } = &settings.choices;
-        let is_declared = |(field, _): &(Field, String)| DECLARED.iter().any(|(other, _)| other == field);
+        let is_declared = |(field, _): &(Field, String)| DECLARABLE_FIELDS.iter().any(|(other, _)| other == field);
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
         let choices = Choices { sheet: sheet.clone(), columns, ignored: ignored.clone() };
         let table = Table::from_bytes(bytes, &choices)?;
-        let mut list = List { table, found_time: None, lunar: LunarColumns::default(), conflicts: Vec::new() };
-        let markers = list.declare(&declared)?;
-        let columns = &list.table.columns;
-        // The note may name a time zone, as in "(UTC)", so it must not be ignored silently.
+        let mut list =
+            List { table, detected_time_header: None, lunar: LunarColumns::default(), conflict_warnings: Vec::new() };
+        let lunar_indexes = list.apply_declarations(&declared)?;
+        list.check_layout(&choices)?;
+        list.detected_time_header = time_column::find(&mut list.table, settings)?;
+        // A lone "time" column holds the date as well.
+        let has_due = list.table.columns.for_field(Field::Due).is_some() || settings.default_due().is_some();
+        let date_field = if has_due { Field::Due } else { Field::Time };
+        if !lunar_indexes.is_empty() && list.table.columns.for_field(date_field).is_none() {
+            return Err(list.missing(message!(
+                cli: "a column due, whose dates --column lunar= marks",
+                "a column due, to which the lunar column applies",
+                "음력 표시를 적용할 due(발송일시) 열이 필요합니다.",
+            )));
+        }
+        list.lunar = lunar::find(&list.table, date_field, &lunar_indexes)?;
+        list.conflict_warnings = time_column::check_conflicts(&list.table, date_field, settings)?;
+        Ok(list)
+    }
+
+    /// Fails if a header is ambiguous, a chosen column or the id is missing, or there are no rows.
+    fn check_layout(&self, choices: &Choices<Field>) -> Result<(), Message> {
+        let columns = &self.table.columns;
+        // A note in a header may name a time zone, as in "due (UTC)", so it must not be ignored silently.
         for field in [Field::Due, Field::Time] {
-            if let Some(Column { header, has_note: true, .. }) = columns.of(field) {
+            if let Some(Column { header, has_note: true, .. }) = columns.for_field(field) {
                 let name = field.name();
                 return Err(message!(
                     cli: "the remark in the header {header:?} is not read: confirm it with --column \
@@ -67,54 +89,41 @@ impl List {
                 ));
             }
         }
-        if let Some((_, chosen)) = choices.columns.iter().find(|(field, _)| columns.of(*field).is_none()) {
-            return Err(list.missing(message!("a column {chosen:?}", "{chosen:?} 열이 없습니다.")));
+        if let Some((_, chosen)) = choices.columns.iter().find(|(field, _)| columns.for_field(*field).is_none()) {
+            return Err(self.missing(message!("a column {chosen:?}", "{chosen:?} 열이 없습니다.")));
         }
-        if columns.of(Field::Id).is_none() {
-            return Err(list.missing(message!(
+        if columns.for_field(Field::Id).is_none() {
+            return Err(self.missing(message!(
                 "a column id, which makes it safe to import again",
                 "중복 발송을 막으려면 id(주문번호) 열이 필요합니다.",
             )));
         }
-        if list.table.rows.is_empty() {
-            let row = list.table.header_row();
+        if self.table.rows.is_empty() {
+            let row = self.table.header_row();
             return Err(message!(
                 "expected rows below the header in row {row}, got none",
                 "머리글({row}행) 아래에 가져올 행이 없습니다.",
             ));
         }
-        list.found_time = time_column::find(&mut list.table, settings)?;
-        // A lone "time" column holds the date as well.
-        let has_due = list.table.columns.of(Field::Due).is_some() || settings.at().is_some();
-        let date = if has_due { Field::Due } else { Field::Time };
-        if !markers.is_empty() && list.table.columns.of(date).is_none() {
-            return Err(list.missing(message!(
-                cli: "a column due, whose dates --column lunar= marks",
-                "a column due, to which the lunar column applies",
-                "음력 표시를 적용할 due(발송일시) 열이 필요합니다.",
-            )));
-        }
-        list.lunar = lunar::find(&list.table, date, &markers)?;
-        list.conflicts = time_column::check_conflicts(&list.table, date, settings)?;
-        Ok(list)
+        Ok(())
     }
 
     /// Applies `--column other=HEADER`, and returns the indexes of the columns of `--column lunar=HEADER`.
-    fn declare(&mut self, declared: &[(Field, String)]) -> Result<Vec<usize>, Message> {
-        let mut by_name = BTreeMap::<String, Vec<usize>>::new();
+    fn apply_declarations(&mut self, declared: &[(Field, String)]) -> Result<Vec<usize>, Message> {
+        let mut indexes_by_header = BTreeMap::<String, Vec<usize>>::new();
         for column in self.table.columns.all().iter().filter(|_| !declared.is_empty()) {
-            by_name.entry(key(&column.header)).or_default().push(column.index);
+            indexes_by_header.entry(normalize_header(&column.header)).or_default().push(column.index);
         }
-        let mut markers = Vec::new();
+        let mut lunar_indexes = Vec::new();
         for (field, header) in declared {
             // A column is declared only once.
-            let indexes = by_name.remove(&key(header)).unwrap_or_default();
-            let is_free = || unknown(&self.table).any(|column| indexes.first() == Some(&column.index));
+            let indexes = indexes_by_header.remove(&normalize_header(header)).unwrap_or_default();
+            let is_unmapped = || unmapped_columns(&self.table).any(|column| indexes.first() == Some(&column.index));
             match field {
                 Field::Other if !indexes.is_empty() => {
                     indexes.into_iter().for_each(|index| self.table.columns.assign(index, Field::Other));
                 }
-                Field::Lunar if is_free() => markers.extend(indexes),
+                Field::Lunar if is_unmapped() => lunar_indexes.extend(indexes),
                 _ => {
                     return Err(self.missing(message!(
                         "a column {header:?} that has no other field",
@@ -123,7 +132,7 @@ impl List {
                 }
             }
         }
-        Ok(markers)
+        Ok(lunar_indexes)
     }
 
     /// Returns the headers of the columns that mark the due dates as lunar or solar.
@@ -143,34 +152,37 @@ impl List {
 
     /// Returns the warnings about rows and columns that may not be read as intended.
     pub fn warnings<K: Rows>(&self) -> Vec<Message> {
-        let has_payload = K::has_payload_of_others(&self.table.columns);
+        let has_payload = K::builds_payload_from_columns(&self.table.columns);
         let mut warnings =
             self.table.warning_messages(|column| has_payload || K::reads(column) || self.lunar.uses(column));
         warnings.extend(self.lunar.warning());
-        warnings.extend_from_slice(&self.conflicts);
+        warnings.extend_from_slice(&self.conflict_warnings);
         warnings.extend(K::check_table(self).ok().flatten());
-        // Without such a payload, the warning about unused columns has them.
-        let passed_on = date_parts::without_effect(&self.table).into_iter().filter(|_| has_payload);
+        // If these columns do not go into the payload, the warning about unused columns already lists them.
+        let ineffective_columns = date_parts::ineffective_date_columns(&self.table).into_iter().filter(|_| has_payload);
         let text = message!(
             "columns that go into the payload, and do not change the due date",
             "페이로드에만 들어가고 발송일시는 바꾸지 않는 열",
         );
-        warnings.extend(listed(text, passed_on.map(|column| &column.header)));
-        let is_link =
-            |column: &&Column| ["depends on", "parent", "concurrency key"].map(key).contains(&key(&column.header));
-        let links = unknown(&self.table).filter(is_link).filter(|_| has_payload);
+        warnings.extend(warning_with_list(text, ineffective_columns.map(|column| &column.header)));
+        let is_link = |column: &&Column| {
+            ["depends on", "parent", "concurrency key"]
+                .map(normalize_header)
+                .contains(&normalize_header(&column.header))
+        };
+        let links = unmapped_columns(&self.table).filter(is_link).filter(|_| has_payload);
         let text = message!(
             cli: "columns that go into the payload, and link no triggers (`trigger schedule --batch` can)",
             "columns that go into the payload, and link no triggers",
             "페이로드에만 들어가고 트리거를 서로 연결하지는 않는 열",
         );
-        warnings.extend(listed(text, links.map(|column| &column.header)));
+        warnings.extend(warning_with_list(text, links.map(|column| &column.header)));
         warnings
     }
 
     /// Returns the headers of the columns that make up the payload.
     pub fn payload_columns<K: Rows>(&self) -> Vec<&str> {
-        let has_payload = K::has_payload_of_others(&self.table.columns);
+        let has_payload = K::builds_payload_from_columns(&self.table.columns);
         let others = self.table.columns.all().iter().filter(|column| column.has_header && !K::reads(column));
         others.filter(|_| has_payload).map(|column| column.header.as_str()).collect()
     }
@@ -190,20 +202,17 @@ impl List {
     }
 
     /// Builds the request for the entry at this index of [`check`](Self::check).
-    pub fn request<K: Rows>(&self, kind: &mut K, settings: &Settings, at: usize, entry: &Entry) -> K::Request {
-        let mut cells = Cells::new(&self.table.columns, &self.table.rows[at], settings);
+    pub fn request<K: Rows>(&self, kind: &mut K, settings: &Settings, index: usize, entry: &Entry) -> K::Request {
+        let mut cells = Cells::new(&self.table.columns, &self.table.rows[index], settings);
         kind.request(&mut cells, &entry.id, entry.due.as_ref())
     }
 
-    fn read_rows<K: Rows>(
-        &self,
-        kind: &mut K,
-        settings: &Settings,
-    ) -> Result<impl Iterator<Item = (Entry, K::Request)>, Message> {
+    /// Fails unless the due time and each required field have a column or a default.
+    fn check_required_fields<K: Rows>(&self, settings: &Settings) -> Result<(), Message> {
         let defaults = &settings.defaults;
-        let is_given = |field: Field| self.table.columns.of(field).is_some() || defaults.contains_key(&field);
+        let is_given = |field: Field| self.table.columns.for_field(field).is_some() || defaults.contains_key(&field);
         if !is_given(Field::Due) && !is_given(Field::Time) {
-            return Err(match date_parts::split_date(&self.table) {
+            return Err(match date_parts::month_and_day_columns(&self.table) {
                 Some([Column { header: month, .. }, Column { header: day, .. }]) => message!(
                     "the date is split into columns such as {month:?} and {day:?}: join them in a column due, as in \
                      2027-02-14",
@@ -228,24 +237,33 @@ impl List {
                 _ => message!(cli: "a column {name}, or --{name}", "a column {name}", "{name} 열이 필요합니다."),
             }));
         }
+        Ok(())
+    }
+
+    fn read_rows<K: Rows>(
+        &self,
+        kind: &mut K,
+        settings: &Settings,
+    ) -> Result<impl Iterator<Item = (Entry, K::Request)>, Message> {
+        self.check_required_fields::<K>(settings)?;
         K::check_table(self)?;
         let mut rows_by_id = BTreeMap::new();
-        let read = move |row: &Row| {
+        let read_row = move |row: &Row| {
             let mut cells = Cells::new(&self.table.columns, row, settings);
-            let id = format!("{}{}", settings.id_prefix, cells.code(Field::Id, 128));
-            let first = *rows_by_id.entry(id.clone()).or_insert(row.number);
-            if first != row.number {
+            let id = format!("{}{}", settings.id_prefix, cells.identifier(Field::Id, 128));
+            let first_row = *rows_by_id.entry(id.clone()).or_insert(row.number);
+            if first_row != row.number {
                 let expected =
-                    message!("another id than that of row {first}", "{first}행과 겹치지 않는 ID를 입력하세요.");
-                cells.wrong(Field::Id, expected);
+                    message!("another id than that of row {first_row}", "{first_row}행과 겹치지 않는 ID를 입력하세요.");
+                cells.reject(Field::Id, expected);
             }
             let due = Due::read(&mut cells, &self.lunar, settings);
             let request = kind.request(&mut cells, &id, due.as_ref());
             let defect = self.table.defect(row).map(|defect| defect.text(settings.audience).to_owned());
-            let mistakes = defect.or(cells.mistakes());
-            let outcome = if mistakes.is_some() { Outcome::Wrong } else { Outcome::Ready };
-            (Entry { row: row.number, id, due, outcome, detail: mistakes.unwrap_or_default() }, request)
+            let errors = defect.or(cells.into_error_text());
+            let outcome = if errors.is_some() { Outcome::Wrong } else { Outcome::Ready };
+            (Entry { row: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
         };
-        Ok(self.table.rows.iter().map(read))
+        Ok(self.table.rows.iter().map(read_row))
     }
 }

@@ -4,15 +4,17 @@ use input::lunar_formats::{self, Error};
 use input::text::plain;
 
 use super::cells::Cells;
-use super::columns::{Field, Table, declare_other};
+use super::columns::{Field, Table, advice_to_declare_other};
 use crate::message::Message;
 use crate::spreadsheet::LunarColumns;
 
 /// Finds the columns that mark the dates in `field` as lunar. `chosen` has the indexes of `--column lunar=HEADER`.
 pub fn find(table: &Table, field: Field, chosen: &[usize]) -> Result<LunarColumns, Message> {
-    LunarColumns::find(table, field, chosen).map_err(|mistake| {
-        let (header, other, cause) = (&mistake.header, declare_other(&mistake.header), mistake.message());
-        if mistake.is_unclear {
+    LunarColumns::find(table, field, chosen).map_err(|error| {
+        let header = &error.header;
+let advice = advice_to_declare_other(&error.header);
+let cause = error.message();
+        if error.is_unclear {
             message!(
                 cli: "the column {header:?} marks lunar dates: pass --column \"lunar={header}\" to apply it, or \
                       --column \"other={header}\" if it does not concern the due date",
@@ -22,7 +24,7 @@ pub fn find(table: &Table, field: Field, chosen: &[usize]) -> Result<LunarColumn
                  lunar={header}, 관계없는 열이라면 other={header} 형식으로 입력하세요.",
             )
         } else {
-            message!([cause, other] "{cause}. Correct the file, or {other}", "{cause} 파일을 고치세요. {other}")
+            message!([cause, advice] "{cause}. Correct the file, or {advice}", "{cause} 파일을 고치세요. {advice}")
         }
     })
 }
@@ -30,17 +32,18 @@ pub fn find(table: &Table, field: Field, chosen: &[usize]) -> Result<LunarColumn
 /// Returns the text of a date cell, with a lunar date replaced by its solar date. A date is lunar if its cell, the
 /// header of its column or a marker says so. Records an error and returns `None` if that date is invalid.
 pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> Option<String> {
-    let given = cells.text(field);
-    let (prefix, text) = match cells.columns.of(field).map(|column| (column, markers.read_cell(cells.row, column))) {
-        Some((_, Err(mistake))) => {
-            cells.note(&mistake.header, &mistake.text);
-            return None;
-        }
-        Some((_, Ok((prefix, text)))) if !text.is_empty() => (prefix, text),
-        // The header also applies to the date of `--at`.
-        Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", given),
-        _ => ("", given),
-    };
+    let date_text = cells.text(field);
+    let (prefix, text) =
+        match cells.columns.for_field(field).map(|column| (column, markers.read_cell(cells.row, column))) {
+            Some((_, Err(error))) => {
+                cells.record_error(&error.header, &error.text);
+                return None;
+            }
+            Some((_, Ok((prefix, text)))) if !text.is_empty() => (prefix, text),
+            // The header also applies to the date of `--at`.
+            Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
+            _ => ("", date_text),
+        };
     let text = format!("{prefix}{}", plain(text));
     let expected = match lunar_formats::to_solar(&text) {
         Ok(solar) => return Some(solar.unwrap_or(text)),
@@ -53,6 +56,6 @@ pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> 
             "달력에 없는 음력 날짜입니다. 그해에 그 윤달이 있는지, 그달이 29일로 끝나지는 않는지 확인하세요.",
         ),
     };
-    cells.wrong(field, expected);
+    cells.reject(field, expected);
     None
 }

@@ -17,13 +17,13 @@ pub struct Settings {
     pub date_order: Option<Order>,
     /// The time of day for dates that have none.
     pub time: Option<SignedDuration>,
-    /// The reader of the errors of rows.
+    /// The audience for which the errors of rows are worded.
     pub audience: Audience,
 }
 
 impl Settings {
     /// Returns the due time of rows that have none.
-    pub(super) fn at(&self) -> Option<&str> {
+    pub(super) fn default_due(&self) -> Option<&str> {
         self.defaults.get(&Field::Due).map(String::as_str)
     }
 }

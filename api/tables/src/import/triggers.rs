@@ -11,16 +11,17 @@ use super::columns::{Column, Columns, Field};
 use super::due::Due;
 use super::list::{List, Rows};
 use crate::message::Message;
-use crate::spreadsheet::{Field as _, key};
+use crate::spreadsheet::{Field as _, normalize_header};
 
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 /// More topics than this in one file suggest a wrong column.
-const TOPICS_USUAL: usize = 128;
+const TOPICS_WITHOUT_WARNING_MAX: usize = 128;
 /// The server's limit on the topics of a namespace.
 const TOPICS_MAX: usize = 1_024;
 /// The fields of the trigger itself. They are never collected into a JSON payload.
-const OWN: [Field; 6] = [Field::Id, Field::Due, Field::Time, Field::Zone, Field::Topic, Field::Payload];
+const TRIGGER_FIELDS: [Field; 6] = [Field::Id, Field::Due, Field::Time, Field::Zone, Field::Topic, Field::Payload];
 
+/// The options of an import of triggers.
 pub struct Triggers {
     pub labels: BTreeMap<String, String>,
     pub allow_past: bool,
@@ -31,51 +32,54 @@ impl Rows for Triggers {
     const REQUIRED: &'static [Field] = &[Field::Topic];
 
     fn reads(column: &Column) -> bool {
-        column.field.is_some_and(|field| OWN.contains(&field))
+        column.field.is_some_and(|field| TRIGGER_FIELDS.contains(&field))
     }
 
-    fn has_payload_of_others(columns: &Columns) -> bool {
-        columns.of(Field::Payload).is_none()
+    fn builds_payload_from_columns(columns: &Columns) -> bool {
+        columns.for_field(Field::Payload).is_none()
     }
 
     /// Each new name creates a topic, so a wrong column could use up all topics of the namespace.
     fn check_table(List { table, .. }: &List) -> Result<Option<Message>, Message> {
-        let Some(column) = table.columns.of(Field::Topic) else { return Ok(None) };
-        let mut counts = BTreeMap::<&str, usize>::new();
+        let Some(column) = table.columns.for_field(Field::Topic) else { return Ok(None) };
+        let mut rows_by_topic = BTreeMap::<&str, usize>::new();
         for topic in table.rows.iter().map(|row| row.cell(column.index)).filter(|topic| !topic.is_empty()) {
-            *counts.entry(topic).or_default() += 1;
+            *rows_by_topic.entry(topic).or_default() += 1;
         }
-        let (topics, rows, header) = (counts.len(), table.rows.len(), &column.header);
-        let found = message!(
-            "the column {header:?} has {topics} different topics in {rows} rows",
-            "{header:?} 열의 {rows}개 행에 서로 다른 토픽이 {topics}개 있습니다.",
+        let topic_count = rows_by_topic.len();
+        let row_count = table.rows.len();
+        let header = &column.header;
+        let finding = message!(
+            "the column {header:?} has {topic_count} different topics in {row_count} rows",
+            "{header:?} 열의 {row_count}개 행에 서로 다른 토픽이 {topic_count}개 있습니다.",
         );
-        // Naming another header is how a wrong column is chosen, so that alone confirms nothing.
-        let is_confirmed = ["topic", "토픽"].contains(&key(&column.header).as_str());
+        // Only the header "topic" shows that the topics are intended. A mapping with `--column` may itself be the
+        // error.
+        let has_topic_header = ["topic", "토픽"].contains(&normalize_header(&column.header).as_str());
         let advice = message!(
             cli: "use --topic with --column \"other={header}\"",
             "fill in ‘Topic’, and enter other={header} in ‘Map columns’",
             "‘토픽’ 칸을 채우고 ‘열 지정’ 칸에 다음을 입력하세요: other={header}",
         );
-        if topics <= TOPICS_USUAL {
+        if topic_count <= TOPICS_WITHOUT_WARNING_MAX {
             Ok(None)
-        } else if topics > TOPICS_MAX {
+        } else if topic_count > TOPICS_MAX {
             Err(message!(
-                [found, advice] "{found}, but a namespace holds at most {TOPICS_MAX}: {advice}",
-                "{found} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다. {advice}",
+                [finding, advice] "{finding}, but a namespace holds at most {TOPICS_MAX}: {advice}",
+                "{finding} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다. {advice}",
             ))
-        } else if !is_confirmed && counts.values().filter(|count| **count == 1).count() > rows / 2 {
+        } else if !has_topic_header && rows_by_topic.values().filter(|count| **count == 1).count() > row_count / 2 {
             Err(message!(
-                [found, advice]
-                "{found}, but a topic names a kind of work, not a recipient: {advice}. If these topics are intended, \
+                [finding, advice]
+                "{finding}, but a topic names a kind of work, not a recipient: {advice}. If these topics are intended, \
                  give the column the header topic",
-                "{found} 토픽은 받는 사람이 아니라 작업의 종류입니다. {advice}. 의도한 토픽이 맞다면 머리글을 topic으로 \
+                "{finding} 토픽은 받는 사람이 아니라 작업의 종류입니다. {advice}. 의도한 토픽이 맞다면 머리글을 topic으로 \
                  바꾸세요.",
             ))
         } else {
             Ok(Some(message!(
-                [found] "{found}; a namespace holds at most {TOPICS_MAX}",
-                "{found} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다.",
+                [finding] "{finding}; a namespace holds at most {TOPICS_MAX}",
+                "{finding} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다.",
             )))
         }
     }
@@ -90,51 +94,52 @@ impl Rows for Triggers {
             ),
         );
         let topic = plain(cells.text(Field::Topic));
-        let is_name = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        let has_valid_characters = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         let expected = message!(
             cli: "1 to 64 characters of [A-Za-z0-9._-]",
             "1 to 64 letters, digits, dots, hyphens or underscores",
             "토픽은 영문, 숫자, 마침표, 하이픈, 밑줄로 1~64자를 입력하세요.",
         );
-        cells.require(is_name && (1..=64).contains(&topic.len()), Field::Topic, expected);
-        let payload = match cells.columns.of(Field::Payload) {
+        cells.require(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
+        let payload = match cells.columns.for_field(Field::Payload) {
             Some(_) => lines(cells.text(Field::Payload)),
-            None => other_columns(cells),
+            None => json_payload(cells),
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
         cells.require(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
-        let when = due.map(|due| due.local.clone().map_or_else(|| when::When::At(due.at()), when::When::Local));
-        let (id, payload, labels) = (id.to_owned(), payload.into(), self.labels.clone());
+        let when = due.map(|due| due.local.clone().map_or_else(|| when::When::At(due.to_proto()), when::When::Local));
+        let id = id.to_owned();
+        let payload = payload.into();
+        let labels = self.labels.clone();
         ScheduleRequest { id, topic, when: Some(When { when }), payload, labels, ..ScheduleRequest::default() }
     }
 }
 
 impl Triggers {
     /// Names the first difference between a request and the trigger that has its id.
-    pub fn difference(found: &Trigger, request: &ScheduleRequest, due: &Due) -> Option<Message> {
+    pub fn difference(stored: &Trigger, request: &ScheduleRequest, due: &Due) -> Option<Message> {
         // A trigger that has ended keeps neither its payload nor its requested due time.
         let has_ended =
-            matches!(found.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
+            matches!(stored.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
         let fired_at_once = has_ended
-            && found
-                .due
-                .zip(found.created)
-                .is_some_and(|(at, created)| at == created && due.at().seconds <= at.seconds);
-        let may_be_dropped = found.state() == TriggerState::DeadLettered && found.payload.is_empty();
-        let same = [
-            (found.topic == request.topic, message!("topic", "토픽")),
+            && stored.due.zip(stored.created).is_some_and(|(stored_due, created)| {
+                stored_due == created && due.to_proto().seconds <= stored_due.seconds
+            });
+        let payload_may_be_dropped = stored.state() == TriggerState::DeadLettered && stored.payload.is_empty();
+        let comparisons = [
+            (stored.topic == request.topic, message!("topic", "토픽")),
             (
-                fired_at_once || due.is(found.requested_due.or(found.due), found.local_time.as_ref()),
+                fired_at_once || due.matches_stored(stored.requested_due.or(stored.due), stored.local_time.as_ref()),
                 message!("time", "발송일시"),
             ),
-            (has_ended || may_be_dropped || found.payload == request.payload, message!("payload", "내용")),
+            (has_ended || payload_may_be_dropped || stored.payload == request.payload, message!("payload", "내용")),
         ];
-        same.into_iter().find_map(|(is_same, what)| (!is_same).then_some(what))
+        comparisons.into_iter().find_map(|(is_same, field_name)| (!is_same).then_some(field_name))
     }
 
-    /// Returns the reason why a new trigger cannot be due so far ahead.
-    pub fn check_due(&self, ahead: SignedDuration) -> Option<Message> {
-        if ahead.is_negative() && !self.allow_past {
+    /// Returns an error if a new trigger cannot be due at this distance from now. It is negative for the past.
+    pub fn check_due(&self, until_due: SignedDuration) -> Option<Message> {
+        if until_due.is_negative() && !self.allow_past {
             Some(message!(
                 cli: "the time has passed; with --allow-past it fires at once",
                 "the time has passed: correct it, or choose ‘Fire past times at once’",
@@ -142,14 +147,14 @@ impl Triggers {
             ))
         } else {
             let too_far = message!("the time is more than ten years ahead", "10년보다 먼 시각은 예약할 수 없습니다.");
-            (ahead.as_hours() >= 3_653 * 24).then_some(too_far)
+            (until_due.as_hours() >= 3_653 * 24).then_some(too_far)
         }
     }
 }
 
 /// Builds a JSON object from the remaining non-empty cells. Known fields get their English name, whatever the header
 /// is.
-fn other_columns(cells: &mut Cells<'_>) -> String {
+fn json_payload(cells: &mut Cells<'_>) -> String {
     let mut object = BTreeMap::new();
     for column in cells.columns.all().iter().filter(|column| !Triggers::reads(column)) {
         let value = match column.field {
@@ -163,20 +168,21 @@ fn other_columns(cells: &mut Cells<'_>) -> String {
         if value.is_empty() {
             continue;
         }
-        let (header, name) = (&column.header, name.to_lowercase().replace(' ', "_"));
+        let header = &column.header;
+        let name = name.to_lowercase().replace(' ', "_");
         if !column.has_header && column.field.is_none() {
-            let mistake = message!(
+            let error = message!(
                 cli: "it has a value but no header: add one, or pass --ignore-column {header:?}",
                 "it has a value but no header: add one, or enter {header} in ‘Leave out columns’",
                 "머리글이 없는 열에 값이 있습니다. 머리글을 적거나 ‘제외할 열’ 칸에 다음을 입력하세요: {header}",
             );
-            cells.note(header, &mistake);
+            cells.record_error(header, &error);
         } else if object.insert(name.clone(), value.clone()).is_some_and(|earlier| earlier != value) {
-            let mistake = message!(
+            let error = message!(
                 "an earlier column is also named {name} in the payload: rename one",
                 "앞의 열과 페이로드에서 쓰는 이름({name})이 같습니다. 한쪽 머리글을 바꾸세요.",
             );
-            cells.note(header, &mistake);
+            cells.record_error(header, &error);
         }
     }
     if object.is_empty() { String::new() } else { serde_json::json!(object).to_string() }

@@ -1,4 +1,8 @@
-//! The memory and the work that reading one file may take. Work is counted, so the result does not depend on the clock.
+//! Limits the memory and the work for reading one file.
+//!
+//! A small workbook can unpack to gigabytes, or repeat one cell a million times. So the readers charge a [`Budget`] for
+//! what they keep, unpack and repeat. Work is counted instead of timed, so a file gives the same result on every
+//! machine.
 
 use std::cell::Cell;
 
@@ -11,7 +15,7 @@ pub const PIECE_BYTES_MAX: usize = 8 << 20;
 /// The memory for each `FILE_MIB_MAX` of a file.
 const MEMORY_MIB: usize = 256;
 
-/// Each method counts, and fails with a message for the user once its limit is exceeded.
+/// The resources that a file has used so far. Each method fails with a message for the user once its limit is exceeded.
 pub struct Budget {
     /// The limit on memory. The other limits are multiples of it.
     mib: usize,
@@ -22,17 +26,17 @@ pub struct Budget {
 
 impl Budget {
     pub fn for_file(bytes: &[u8]) -> Budget {
-        Budget::of_mib(MEMORY_MIB * bytes.len().div_ceil((FILE_MIB_MAX as usize) << 20).max(1))
+        Budget::with_memory_mib(MEMORY_MIB * bytes.len().div_ceil((FILE_MIB_MAX as usize) << 20).max(1))
     }
 
-    pub fn of_mib(mib: usize) -> Budget {
+    pub fn with_memory_mib(mib: usize) -> Budget {
         Budget { mib, held_bytes: Cell::new(0), unpacked_bytes: Cell::new(0), work: Cell::new(0) }
     }
 
     /// Counts memory that stays in use until it is released, or until the file has been read.
-    pub fn hold(&self, bytes: usize) -> Result<(), Message> {
+    pub fn charge_memory(&self, bytes: usize) -> Result<(), Message> {
         let mib = self.mib;
-        add(&self.held_bytes, bytes, mib).ok_or_else(|| {
+        add_within_limit(&self.held_bytes, bytes, mib).ok_or_else(|| {
             message!(
                 "expected at most {mib} MiB of cells, texts and styles: copy the table to a new file, or split it",
                 "셀과 서식의 크기가 {mib} MiB를 넘습니다. 표만 새 파일에 복사하거나 파일을 나누세요.",
@@ -40,13 +44,13 @@ impl Budget {
         })
     }
 
-    pub fn release(&self, bytes: usize) {
+    pub fn release_memory(&self, bytes: usize) {
         self.held_bytes.set(self.held_bytes.get() - bytes);
     }
 
     /// Counts the bytes that are parsed. A part that is read twice counts twice.
-    pub fn unpack(&self, bytes: usize) -> Result<(), Message> {
-        add(&self.unpacked_bytes, bytes, 2 * self.mib).ok_or_else(|| self.too_large_unpacked())
+    pub fn charge_unpacked(&self, bytes: usize) -> Result<(), Message> {
+        add_within_limit(&self.unpacked_bytes, bytes, 2 * self.mib).ok_or_else(|| self.too_large_unpacked())
     }
 
     /// Fails if an archive declares more bytes than may be unpacked.
@@ -55,9 +59,9 @@ impl Budget {
     }
 
     /// Counts work that the unpacked size does not limit, such as repeating a cell. The unit is one byte of a cell.
-    pub fn spend(&self, work: usize) -> Result<(), Message> {
+    pub fn charge_work(&self, work: usize) -> Result<(), Message> {
         let mib = 3 * self.mib;
-        add(&self.work, work, mib).ok_or_else(|| {
+        add_within_limit(&self.work, work, mib).ok_or_else(|| {
             message!(
                 "expected at most {mib} MiB of work on repeated, merged and labelled cells in all sheets: copy the \
                  table to a new file, or split it",
@@ -66,7 +70,7 @@ impl Budget {
         })
     }
 
-    /// Fails if the cells of a sheet are too large. A shared text counts for each cell, as the command handles it.
+    /// Fails if the cells of a sheet are too large. A shared text counts once for each cell that uses it.
     pub fn check_sheet(&self, bytes: usize) -> Result<(), Message> {
         let mib = self.mib;
         if bytes > mib << 20 {
@@ -90,9 +94,9 @@ impl Budget {
         Ok(())
     }
 
-    /// Fails if the time is used up. Unlike memory, it does not come back when a sheet is dropped.
-    pub fn check_time(&self) -> Result<(), Message> {
-        self.unpack(0).and_then(|()| self.spend(0))
+    /// Fails if the limit on unpacking or on work is exceeded. Unlike memory, neither is released with a sheet.
+    pub fn check_work_left(&self) -> Result<(), Message> {
+        self.charge_unpacked(0).and_then(|()| self.charge_work(0))
     }
 
     fn too_large_unpacked(&self) -> Message {
@@ -104,13 +108,14 @@ impl Budget {
     }
 }
 
-fn add(counter: &Cell<usize>, amount: usize, mib_max: usize) -> Option<()> {
+/// Adds to a counter. Returns `None` if it then exceeds the limit.
+fn add_within_limit(counter: &Cell<usize>, amount: usize, mib_max: usize) -> Option<()> {
     counter.set(counter.get().saturating_add(amount));
     (counter.get() <= mib_max << 20).then_some(())
 }
 
 /// Fails if `what`, such as "a row", is larger than [`PIECE_BYTES_MAX`].
-pub fn check_piece(bytes: usize, what: &str) -> Result<(), Message> {
+pub fn check_piece_size(bytes: usize, what: &str) -> Result<(), Message> {
     if bytes > PIECE_BYTES_MAX {
         let mib = PIECE_BYTES_MAX >> 20;
         return Err(message!(

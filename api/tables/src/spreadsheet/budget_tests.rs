@@ -22,8 +22,9 @@ impl Field for Id {
 fn check(files: &[Costly], formats: &[&str]) {
     let mut chosen = files.iter().filter(|file| formats.contains(&file.name.split(' ').next().expect("a format")));
     let read = |Costly { name, build, error }: &Costly| {
-        let (bytes, budget) = (build(MIB), Budget::of_mib(MIB));
-        let (table, peak) = allocations::peak_during(|| Table::<Id>::within(&bytes, &Choices::sheet(None), &budget));
+        let (bytes, budget) = (build(MIB), Budget::with_memory_mib(MIB));
+        let (table, peak) =
+            allocations::peak_during(|| Table::<Id>::from_bytes_within(&bytes, &Choices::sheet(None), &budget));
         match (table.map_err(String::from), error) {
             (Ok(table), None) => assert!(table.require(&[Id]).is_ok() && !table.rows.is_empty(), "{name}"),
             (Err(found), Some(expected)) => assert!(found.contains(expected), "{name}: {found}"),
@@ -69,6 +70,10 @@ fn a_dropped_sheet_returns_its_memory() {
 
     // The first sheet could be the only one, so it is read until it exceeds the budget.
     let (other, table) = (ods::repeated("x", 100_000, 200), ods::row(&["id"]) + &ods::repeated("a", 300, 200));
-    let table = Table::<Id>::within(&ods::build(&[&other, &table]), &Choices::sheet(None), &Budget::of_mib(1));
+    let table = Table::<Id>::from_bytes_within(
+        &ods::build(&[&other, &table]),
+        &Choices::sheet(None),
+        &Budget::with_memory_mib(1),
+    );
     assert_eq!(table.map(|table| table.rows.len()), Ok(300));
 }

@@ -20,6 +20,7 @@ const ERRORS: &[&str] = &[
     "#BLOCKED!", "#UNKNOWN!", "#FIELD!", "#CONNECT!", "#BUSY!", "#PYTHON!", "#ERROR!",
 ];
 
+/// Returns whether a cell has no visible character. The first two tests avoid normalizing most cells.
 pub(super) fn is_blank(cell: &str) -> bool {
     !cell.bytes().any(|byte| byte.is_ascii_graphic())
         && !cell.contains(|c| ('가'..='힣').contains(&c))
@@ -56,7 +57,7 @@ pub fn defect(text: &str) -> Option<Message> {
 }
 
 /// Returns the expectation for a number that [`is_rounded`].
-pub(crate) fn all_digits() -> Message {
+pub(crate) fn expected_all_digits() -> Message {
     message!(
         "all digits (the spreadsheet rounded them: format the column as text)",
         "스프레드시트가 숫자를 반올림해 뒷자리가 사라졌습니다. 열 서식을 텍스트로 바꾸고 다시 입력하세요.",
@@ -64,28 +65,29 @@ pub(crate) fn all_digits() -> Message {
 }
 
 /// Splits a number such as `4.500E+03` into its digits, and the number of digits before the decimal point.
-fn scientific(text: &str) -> Option<(String, usize)> {
+fn parse_scientific(text: &str) -> Option<(String, usize)> {
     let (mantissa, exponent) = text.split_once(['E', 'e'])?;
     let (whole, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, ""));
     // Without a sign or a point, as in 12E345, it is more likely a code. No spreadsheet writes 1.5e10 either.
     let may_lack_sign = !fraction.is_empty() && text.contains('E');
     let exponent = exponent.strip_prefix('+').or(may_lack_sign.then_some(exponent))?;
     let digits = format!("{whole}{fraction}");
-    let length = whole.len() + usize::from(exponent.parse::<u16>().ok()?);
-    (is_digits(&digits) && is_digits(exponent)).then_some((digits, length))
+    let integer_digits = whole.len() + usize::from(exponent.parse::<u16>().ok()?);
+    (is_digits(&digits) && is_digits(exponent)).then_some((digits, integer_digits))
 }
 
 /// Returns whether a number in scientific notation lacks digits, as `8.80123E+15` does.
 pub fn is_rounded(text: &str) -> bool {
-    scientific(text.trim_start_matches('-')).is_some_and(|(digits, length)| length > digits.len().min(DIGITS_KEPT))
+    parse_scientific(text.trim_start_matches('-'))
+        .is_some_and(|(digits, integer_digits)| integer_digits > digits.len().min(DIGITS_KEPT))
 }
 
 /// Converts a whole number in scientific notation that has all its digits: `4.500E+03` becomes `4500`. Returns any
 /// other text unchanged.
-pub fn expanded(text: &str) -> Cow<'_, str> {
-    match scientific(text).filter(|_| !is_rounded(text)) {
-        Some((digits, length)) if digits.bytes().skip(length).all(|byte| byte == b'0') => {
-            digits[..length].to_owned().into()
+pub fn expand_scientific(text: &str) -> Cow<'_, str> {
+    match parse_scientific(text).filter(|_| !is_rounded(text)) {
+        Some((digits, integer_digits)) if digits.bytes().skip(integer_digits).all(|byte| byte == b'0') => {
+            digits[..integer_digits].to_owned().into()
         }
         _ => text.into(),
     }
@@ -95,9 +97,9 @@ pub fn expanded(text: &str) -> Cow<'_, str> {
 /// programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
 pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = plain(given);
-    let text = expanded(&text);
-    let glued = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
-    let compact = text.rsplit_once([' ', 'T', '_']).or_else(glued);
+    let text = expand_scientific(&text);
+    let split_after_date = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
+    let compact = text.rsplit_once([' ', 'T', '_']).or_else(split_after_date);
     match (date_formats::day_and_time(&text, order), compact.and_then(|(day, time)| Some((day, with_colons(time)?)))) {
         (Err(Error::Unreadable), Some((day, time))) => date_formats::day_and_time(&format!("{day} {time}"), order),
         (result, _) => result,
@@ -110,6 +112,7 @@ pub fn time_of_day(given: &str) -> Option<SignedDuration> {
     date_formats::time_of_day(&with_colons(&text).unwrap_or(text))
 }
 
+/// Converts `0930` to `09:30`, and `093000` to `09:30:00`.
 fn with_colons(time: &str) -> Option<String> {
     match time.len() {
         4 if is_digits(time) => Some(format!("{}:{}", &time[..2], &time[2..])),
@@ -137,7 +140,7 @@ mod tests {
             ("-8.80123E15", true, "-8.80123E15"),
             ("8.801234567890123E+15", true, "8.801234567890123E+15"),
         ] {
-            assert_eq!((is_rounded(text), &*expanded(text)), (rounded, digits), "{text}");
+            assert_eq!((is_rounded(text), &*expand_scientific(text)), (rounded, digits), "{text}");
         }
     }
 

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::row::Row;
-use super::sheet::{HEAD_ROWS, letters};
+use super::sheet::{HEADER_SEARCH_ROWS, column_letters};
 use crate::message::Message;
 
 /// The meaning of a column. Each kind of table has an enum of its fields.
 pub trait Field: Copy + Ord + 'static {
-    /// The accepted headers of each field, starting with the field's name. They are compared by [`key`]. The first
-    /// field is the one that identifies a row.
+    /// The accepted headers of each field, starting with the field's name. They are compared by [`normalize_header`].
+    /// The first field is the one that identifies a row.
     const HEADERS: &'static [(Self, &'static [&'static str])];
     /// The fields that hold dates.
     const DATES: &'static [Self] = &[];
@@ -38,18 +38,18 @@ impl<F> Choices<F> {
 }
 
 /// Normalizes a header: lower case, without spaces and punctuation.
-pub fn key(header: &str) -> String {
+pub fn normalize_header(header: &str) -> String {
     input::text::plain(&input::text::composed(header)).to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }
 
 /// A map from normalized headers to fields, including the user's choices.
-pub(super) struct Names<F>(BTreeMap<String, F>);
+pub(super) struct FieldsByHeader<F>(BTreeMap<String, F>);
 
-impl<F: Field> Names<F> {
+impl<F: Field> FieldsByHeader<F> {
     pub fn new(chosen: &[(F, String)]) -> Self {
         let known = F::HEADERS.iter().filter(|(field, _)| !chosen.iter().any(|(other, _)| other == field));
-        let known = known.flat_map(|(field, headers)| headers.iter().map(|header| (key(header), *field)));
-        Names(known.chain(chosen.iter().map(|(field, header)| (key(header), *field))).collect())
+        let known = known.flat_map(|(field, headers)| headers.iter().map(|header| (normalize_header(header), *field)));
+        FieldsByHeader(known.chain(chosen.iter().map(|(field, header)| (normalize_header(header), *field))).collect())
     }
 
     /// Returns the field of a header. A note in brackets is ignored, as in `금액(원)`.
@@ -58,14 +58,21 @@ impl<F: Field> Names<F> {
         if header.len() > 1_000 {
             return None;
         }
-        let bare = || self.0.get(&key(header.split(['(', '[']).next()?));
-        self.0.get(&key(header)).or_else(bare).copied()
+        let without_note = || self.0.get(&normalize_header(header.split(['(', '[']).next()?));
+        self.0.get(&normalize_header(header)).or_else(without_note).copied()
     }
 
     /// Returns the index of the first row with the most known fields, and the number of those fields.
-    pub fn header(&self, rows: &[Row]) -> (usize, usize) {
-        let count = |row: &Row| row.filled().filter_map(|cell| self.field(cell)).collect::<BTreeSet<_>>().len();
-        rows.iter().take(HEAD_ROWS).map(count).enumerate().rev().max_by_key(|(_, count)| *count).unwrap_or_default()
+    pub fn find_header(&self, rows: &[Row]) -> (usize, usize) {
+        let count_fields =
+            |row: &Row| row.filled_cells().filter_map(|cell| self.field(cell)).collect::<BTreeSet<_>>().len();
+        rows.iter()
+            .take(HEADER_SEARCH_ROWS)
+            .map(count_fields)
+            .enumerate()
+            .rev()
+            .max_by_key(|(_, count_fields)| *count_fields)
+            .unwrap_or_default()
     }
 }
 
@@ -85,25 +92,28 @@ pub struct Column<F> {
 impl<F: Field> Columns<F> {
     /// Reads the first `width` columns.
     pub(super) fn new(header: &Row, rows: &[Row], width: usize, choices: &Choices<F>) -> Result<Self, Message> {
-        let names = Names::new(&choices.columns);
-        let with_values: BTreeSet<usize> =
-            rows.iter().flat_map(Row::filled_columns).fold(BTreeSet::new(), |mut all, at| {
-                all.extend(header.cell(at).is_empty().then_some(at));
-                all
+        let fields_by_header = FieldsByHeader::new(&choices.columns);
+        let headerless_columns: BTreeSet<usize> =
+            rows.iter().flat_map(Row::filled_columns).fold(BTreeSet::new(), |mut indexes, index| {
+                indexes.extend(header.cell(index).is_empty().then_some(index));
+                indexes
             });
         let mut columns: Vec<Column<F>> = Vec::new();
-        for index in (0..width).filter(|at| !header.cell(*at).is_empty() || with_values.contains(at)) {
-            let has_header = !with_values.contains(&index);
-            let header =
-                if has_header { input::text::line(header.cell(index)) } else { format!("column {}", letters(index)) };
-            let field = names.field(&header);
-            let has_note = field.is_some() && !names.0.contains_key(&key(&header));
+        for index in (0..width).filter(|index| !header.cell(*index).is_empty() || headerless_columns.contains(index)) {
+            let has_header = !headerless_columns.contains(&index);
+            let header = if has_header {
+                input::text::line(header.cell(index))
+            } else {
+                format!("column {}", column_letters(index))
+            };
+            let field = fields_by_header.field(&header);
+            let has_note = field.is_some() && !fields_by_header.0.contains_key(&normalize_header(&header));
             // Exports often start with a running number that has no header.
             if has_header || field.is_some() || index > 0 || !is_running_number(rows) {
                 columns.push(Column { index, header, has_header, has_note, field });
             }
         }
-        let is_named = |column: &Column<F>, name: &String| key(name) == key(&column.header);
+        let is_named = |column: &Column<F>, name: &String| normalize_header(name) == normalize_header(&column.header);
         if let Some(name) = choices.ignored.iter().find(|name| !columns.iter().any(|column| is_named(column, name))) {
             let row = header.number;
             return Err(message!(
@@ -119,20 +129,25 @@ impl<F: Field> Columns<F> {
 
     /// Leaves each field with one column. Fails if two columns are equally good and differ.
     fn resolve_duplicates(&mut self, rows: &[Row]) -> Result<(), Message> {
-        let exact: BTreeSet<F> = self.0.iter().filter(|column| !column.has_note).filter_map(|one| one.field).collect();
+        let exactly_named: BTreeSet<F> =
+            self.0.iter().filter(|column| !column.has_note).filter_map(|other| other.field).collect();
         let mut kept: Vec<Column<F>> = Vec::new();
         for mut column in std::mem::take(&mut self.0) {
-            column.field = column.field.filter(|field| !column.has_note || !exact.contains(field));
-            let first = column.field.and_then(|field| Some((field, kept.iter().find(|one| one.field == Some(field))?)));
+            column.field = column.field.filter(|field| !column.has_note || !exactly_named.contains(field));
+            let first =
+                column.field.and_then(|field| Some((field, kept.iter().find(|other| other.field == Some(field))?)));
             let Some((field, first)) = first else {
                 kept.push(column);
                 continue;
             };
             if let Some(row) = rows.iter().find(|row| row.cell(first.index) != row.cell(column.index)) {
-                let (one, other, name, row) = (&first.header, &column.header, field.name(), row.number);
+                let left = &first.header;
+                let right = &column.header;
+                let name = field.name();
+                let row = row.number;
                 return Err(message!(
-                    "the columns {one:?} and {other:?} both mean {name}, and differ in row {row}: rename one",
-                    "{one:?} 열과 {other:?} 열은 같은 항목({name})인데 {row}행의 값이 서로 다릅니다. 한쪽 머리글을 바꾸세요.",
+                    "the columns {left:?} and {right:?} both mean {name}, and differ in row {row}: rename one",
+                    "{left:?} 열과 {right:?} 열은 같은 항목({name})인데 {row}행의 값이 서로 다릅니다. 한쪽 머리글을 바꾸세요.",
                 ));
             }
         }
@@ -140,7 +155,7 @@ impl<F: Field> Columns<F> {
         Ok(())
     }
 
-    pub fn of(&self, field: F) -> Option<&Column<F>> {
+    pub fn for_field(&self, field: F) -> Option<&Column<F>> {
         self.0.iter().find(|column| column.field == Some(field))
     }
 

@@ -42,18 +42,19 @@ fn file(input: &[u8]) -> Vec<u8> {
 }
 
 fn read(input: &[u8]) -> bool {
-    let table = match Table::<Column>::within(&file(input), &Choices::sheet(None), &Budget::of_mib(1)) {
-        Ok(table) => table,
-        Err(error) => {
-            assert!(!String::from(error).is_empty());
-            return false;
-        }
-    };
+    let table =
+        match Table::<Column>::from_bytes_within(&file(input), &Choices::sheet(None), &Budget::with_memory_mib(1)) {
+            Ok(table) => table,
+            Err(error) => {
+                assert!(!String::from(error).is_empty());
+                return false;
+            }
+        };
     assert!(table.rows.len() <= Column::ROWS_MAX);
     for row in &table.rows {
         let cells = (0..row.width()).map(|index| row.cell(index));
-        assert!(cells.filter(|cell| !cell.is_empty()).eq(row.filled()), "{row:?}");
-        assert!(row.filled().all(|cell| cell == cell.trim()), "{row:?}");
+        assert!(cells.filter(|cell| !cell.is_empty()).eq(row.filled_cells()), "{row:?}");
+        assert!(row.filled_cells().all(|cell| cell == cell.trim()), "{row:?}");
     }
     assert!(table.warnings(|_| false).iter().all(|warning| !warning.contains(char::is_control)));
     let _ = table.parse(|row| row.text(Column::Id).and(row.text(Column::Due)).map(drop));

@@ -26,7 +26,7 @@ pub struct Row {
     text: String,
     shared: Option<Arc<SharedTexts>>,
     /// The bytes of all texts that were set, including the shared ones.
-    size: usize,
+    text_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,18 +38,18 @@ struct Cell {
     length: u32,
 }
 
-/// The content of a cell: a text as [`visible`] returns it, or the number of a shared text.
+/// The content of a cell: a text as [`trim_visible`] returns it, or the number of a shared text.
 #[derive(Clone, Copy)]
-pub enum Content<'a> {
-    Own(&'a str),
+pub enum CellContent<'a> {
+    Inline(&'a str),
     Shared(&'a Arc<SharedTexts>, u32),
 }
 
-impl<'a> Content<'a> {
+impl<'a> CellContent<'a> {
     pub fn text(self) -> &'a str {
         match self {
-            Content::Own(text) => text,
-            Content::Shared(texts, number) => texts.get(number).unwrap_or_default(),
+            CellContent::Inline(text) => text,
+            CellContent::Shared(texts, number) => texts.get(number).unwrap_or_default(),
         }
     }
 }
@@ -60,12 +60,12 @@ impl Row {
     }
 
     /// Returns the trimmed text in a column, or an empty text if the cell has only invisible characters.
-    pub fn cell(&self, index: usize) -> &str {
-        self.content(index).text()
+    pub fn cell(&self, column_index: usize) -> &str {
+        self.content(column_index).text()
     }
 
     /// Returns the cells that are not empty.
-    pub(super) fn filled(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn filled_cells(&self) -> impl Iterator<Item = &str> {
         self.cells.iter().map(|cell| self.content_of(cell).text())
     }
 
@@ -80,45 +80,46 @@ impl Row {
     }
 
     /// Returns the bytes of its texts, including the shared ones.
-    pub(super) fn size(&self) -> usize {
-        self.size
+    pub(super) fn text_bytes(&self) -> usize {
+        self.text_bytes
     }
 
     /// Returns the bytes that the row has allocated.
-    pub(super) fn memory(&self) -> usize {
+    pub(super) fn allocated_bytes(&self) -> usize {
         self.text.capacity() + self.cells.capacity() * CELL_BYTES + self.merged.capacity() * size_of::<usize>()
     }
 
-    pub(super) fn content(&self, index: usize) -> Content<'_> {
-        self.find(index).map_or(Content::Own(""), |at| self.content_of(&self.cells[at]))
+    pub(super) fn content(&self, column_index: usize) -> CellContent<'_> {
+        self.find(column_index).map_or(CellContent::Inline(""), |position| self.content_of(&self.cells[position]))
     }
 
     /// Replaces a cell. The caller limits the row's size and width.
-    pub(super) fn set(&mut self, column: u16, content: Content<'_>) {
+    pub(super) fn set(&mut self, column: u16, content: CellContent<'_>) {
         let length = content.text().len();
-        (self.width, self.size) = (self.width.max(column + 1), self.size + length);
+        self.width = self.width.max(column + 1);
+        self.text_bytes += length;
         let (is_shared, start) = match content {
-            Content::Own(text) => {
+            CellContent::Inline(text) => {
                 self.text.push_str(text);
                 (false, (self.text.len() - length) as u32)
             }
-            Content::Shared(texts, number) => {
+            CellContent::Shared(texts, number) => {
                 self.shared.get_or_insert_with(|| texts.clone());
                 (true, number)
             }
         };
         let cell = Cell { column, is_shared, start, length: length as u32 };
         match (self.find(usize::from(column)), length) {
-            (Ok(at), 0) => _ = self.cells.remove(at),
-            (Ok(at), _) => self.cells[at] = cell,
+            (Ok(position), 0) => _ = self.cells.remove(position),
+            (Ok(position), _) => self.cells[position] = cell,
             (Err(_), 0) => {}
-            (Err(at), _) => self.cells.insert(at, cell),
+            (Err(position), _) => self.cells.insert(position, cell),
         }
     }
 
     /// Works like [`set`](Self::set) for the value of a merged cell, and leaves no spare capacity.
-    pub(super) fn set_merged(&mut self, column: u16, content: Content<'_>) {
-        if let Content::Own(text) = content {
+    pub(super) fn set_merged(&mut self, column: u16, content: CellContent<'_>) {
+        if let CellContent::Inline(text) = content {
             self.text.reserve_exact(text.len());
         }
         self.cells.reserve_exact(1);
@@ -133,24 +134,25 @@ impl Row {
         self.cells.shrink_to_fit();
     }
 
-    fn find(&self, index: usize) -> Result<usize, usize> {
-        match (self.cells.get(index), self.cells.last()) {
+    /// Returns the position of a column in `cells`, or else the position at which to insert it.
+    fn find(&self, column_index: usize) -> Result<usize, usize> {
+        match (self.cells.get(column_index), self.cells.last()) {
             // Most rows have no gaps, and are filled from left to right.
-            (Some(cell), _) if usize::from(cell.column) == index => Ok(index),
-            (_, Some(last)) if usize::from(last.column) < index => Err(self.cells.len()),
-            _ => self.cells.binary_search_by_key(&index, |cell| usize::from(cell.column)),
+            (Some(cell), _) if usize::from(cell.column) == column_index => Ok(column_index),
+            (_, Some(last)) if usize::from(last.column) < column_index => Err(self.cells.len()),
+            _ => self.cells.binary_search_by_key(&column_index, |cell| usize::from(cell.column)),
         }
     }
 
-    fn content_of(&self, cell: &Cell) -> Content<'_> {
+    fn content_of(&self, cell: &Cell) -> CellContent<'_> {
         match &self.shared {
-            Some(texts) if cell.is_shared => Content::Shared(texts, cell.start),
-            _ => Content::Own(&self.text[cell.start as usize..][..cell.length as usize]),
+            Some(texts) if cell.is_shared => CellContent::Shared(texts, cell.start),
+            _ => CellContent::Inline(&self.text[cell.start as usize..][..cell.length as usize]),
         }
     }
 }
 
 /// Trims a text. Returns an empty one if it has only invisible characters.
-pub fn visible(text: &str) -> &str {
+pub fn trim_visible(text: &str) -> &str {
     if text.is_empty() || is_blank(text) { "" } else { text.trim() }
 }

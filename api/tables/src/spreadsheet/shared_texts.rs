@@ -1,7 +1,7 @@
 //! The texts that the cells of a workbook refer to by number. Each is stored once, however many cells use it.
 
 use super::budget::Budget;
-use super::row::visible;
+use super::row::trim_visible;
 use crate::message::Message;
 
 /// Small blocks keep the memory close to the size of the texts. One buffer would double when it grows.
@@ -18,13 +18,14 @@ struct Block {
     /// The number of its first text.
     first: usize,
     text: String,
+    /// The offset in `text` at which each text ends.
     ends: Vec<u32>,
 }
 
 impl SharedTexts {
     pub fn push(&mut self, text: &str, budget: &Budget) -> Result<(), Message> {
-        let text = visible(text);
-        budget.hold(text.len() + size_of::<u32>())?;
+        let text = trim_visible(text);
+        budget.charge_memory(text.len() + size_of::<u32>())?;
         let has_room = |block: &&mut Block| block.text.len() + size_of_val(&block.ends[..]) + text.len() < BLOCK_BYTES;
         if let Some(block) = self.blocks.last_mut().filter(has_room) {
             block.text.push_str(text);
@@ -43,9 +44,9 @@ impl SharedTexts {
     pub fn get(&self, number: u32) -> Option<&str> {
         let number = number as usize;
         let block = &self.blocks[self.blocks.partition_point(|block| block.first <= number).checked_sub(1)?];
-        let at = number - block.first;
-        let end = *block.ends.get(at)?;
-        let start = at.checked_sub(1).map_or(0, |before| block.ends[before]);
+        let index_in_block = number - block.first;
+        let end = *block.ends.get(index_in_block)?;
+        let start = index_in_block.checked_sub(1).map_or(0, |previous| block.ends[previous]);
         Some(&block.text[start as usize..end as usize])
     }
 }
@@ -57,7 +58,8 @@ mod tests {
     #[test]
     fn texts_are_found_in_every_block() {
         let all: Vec<String> = (0..300).map(|number| "가".repeat(number * number % 1_009 * (number % 31))).collect();
-        let (mut texts, budget) = (SharedTexts::default(), Budget::of_mib(16));
+        let mut texts = SharedTexts::default();
+        let budget = Budget::with_memory_mib(16);
         assert_eq!(texts.get(0), None);
         all.iter().try_for_each(|text| texts.push(text, &budget)).expect("within the budget");
         assert!(texts.blocks.len() > 10);

@@ -2,21 +2,25 @@
 
 use std::sync::Arc;
 
-use super::budget::{Budget, check_piece};
-use super::row::{CELL_BYTES, Content, Row, visible};
+use super::budget::{Budget, check_piece_size};
+use super::row::{CELL_BYTES, CellContent, Row, trim_visible};
 use super::shared_texts::SharedTexts;
 use crate::message::Message;
 
 /// The number of non-empty rows that are searched for the header.
-pub const HEAD_ROWS: usize = 50;
+pub const HEADER_SEARCH_ROWS: usize = 50;
 pub const COLUMNS_MAX: u32 = 256;
 /// The memory of a merged area, in a list that grows by doubling.
-const AREA_BYTES: usize = 4 * size_of::<Area>();
+const AREA_BYTES: usize = 4 * size_of::<MergedArea>();
 
 /// A function that returns the number of known columns in the best header among these rows.
-pub type Score<'a> = &'a dyn Fn(&[Row]) -> usize;
-/// The row and the column of a merged cell, and its last row.
-type Area = ((u32, u32), u32);
+pub type HeaderScorer<'a> = &'a dyn Fn(&[Row]) -> usize;
+/// A cell that is merged with the cells below it.
+struct MergedArea {
+    row: u32,
+    column: u32,
+    last_row: u32,
+}
 
 /// A sheet of a workbook, a table of a web page, or a whole CSV file. Positions count from 0.
 ///
@@ -34,10 +38,10 @@ pub struct Sheet<'a> {
     /// The reason why only a part of the sheet was read. It matters only if this sheet is the chosen one.
     pub error: Option<Message>,
     pub budget: &'a Budget,
-    /// The rows after the head are read only if this is above 0 for the head.
-    interest: Score<'a>,
+    /// Scores the first [`HEADER_SEARCH_ROWS`] rows. If the score is 0, the rest of the sheet is not read.
+    header_score: HeaderScorer<'a>,
     rows_max: usize,
-    areas: Vec<Area>,
+    merged_areas: Vec<MergedArea>,
     /// The bytes of all cells, counting a shared text each time.
     size: usize,
     /// The memory that returns to the budget when the sheet is dropped.
@@ -46,7 +50,7 @@ pub struct Sheet<'a> {
 
 impl<'a> Sheet<'a> {
     /// `rows_max` is the limit on the rows below the header.
-    pub fn new(name: &str, rows_max: usize, interest: Score<'a>, budget: &'a Budget) -> Self {
+    pub fn new(name: &str, rows_max: usize, header_score: HeaderScorer<'a>, budget: &'a Budget) -> Self {
         Sheet {
             name: name.to_owned(),
             is_hidden: false,
@@ -57,9 +61,9 @@ impl<'a> Sheet<'a> {
             warnings: Vec::new(),
             error: None,
             budget,
-            interest,
+            header_score,
             rows_max,
-            areas: Vec::new(),
+            merged_areas: Vec::new(),
             size: 0,
             held_bytes: 0,
         }
@@ -67,25 +71,25 @@ impl<'a> Sheet<'a> {
 
     /// Adds a cell. Rows must arrive in order.
     pub fn put(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
-        self.put_content(row, column, Content::Own(visible(text)))
+        self.put_content(row, column, CellContent::Inline(trim_visible(text)))
     }
 
     pub fn put_shared(&mut self, row: u32, column: u32, texts: &Arc<SharedTexts>, number: u32) -> Result<(), Message> {
-        self.put_content(row, column, Content::Shared(texts, number))
+        self.put_content(row, column, CellContent::Shared(texts, number))
     }
 
     /// Adds a whole row.
     pub fn push(&mut self, row: Row) -> Result<(), Message> {
-        if self.rows.len() == HEAD_ROWS && (self.interest)(&self.rows) == 0 {
+        if self.rows.len() == HEADER_SEARCH_ROWS && (self.header_score)(&self.rows) == 0 {
             return Err(message!("only the first rows of this sheet were read", "이 시트는 앞부분만 읽었습니다."));
         }
-        if self.rows.len() >= HEAD_ROWS + self.rows_max {
+        if self.rows.len() >= HEADER_SEARCH_ROWS + self.rows_max {
             return Err(too_many_rows(self.rows_max));
         }
-        self.count(row.size() + row.filled_columns().count() * CELL_BYTES)?;
-        self.hold(row.memory())?;
+        self.charge_cell_bytes(row.text_bytes() + row.filled_columns().count() * CELL_BYTES)?;
+        self.charge_memory(row.allocated_bytes())?;
         if let Some(last) = self.rows.len().checked_sub(1) {
-            self.change(last, Row::shrink)?;
+            self.update_row(last, Row::shrink)?;
         }
         self.rows.push(row);
         Ok(())
@@ -105,15 +109,15 @@ impl<'a> Sheet<'a> {
     /// Records a cell that is merged with the rows below it, up to `last_row`.
     pub fn merge(&mut self, (row, column): (u32, u32), last_row: u32) -> Result<(), Message> {
         if last_row > row {
-            self.hold(AREA_BYTES)?;
-            self.areas.push(((row, column), last_row));
+            self.charge_memory(AREA_BYTES)?;
+            self.merged_areas.push(MergedArea { row, column, last_row });
         }
         Ok(())
     }
 
     /// Copies the value of each merged cell to its other rows. Empty rows stay empty.
     pub fn fill_merged(&mut self) -> Result<(), Message> {
-        for ((row, column), last_row) in std::mem::take(&mut self.areas) {
+        for MergedArea { row, column, last_row } in std::mem::take(&mut self.merged_areas) {
             let Ok(first) = self.rows.binary_search_by_key(&row, |row| row.number - 1) else { continue };
             let end = self.rows.partition_point(|row| row.number - 1 <= last_row);
             if column as usize >= self.rows[first].width() {
@@ -121,11 +125,11 @@ impl<'a> Sheet<'a> {
             }
             let source = std::mem::take(&mut self.rows[first]);
             let content = source.content(column as usize);
-            let filled = (first + 1..end).try_for_each(|at| {
+            let filled = (first + 1..end).try_for_each(|row_index| {
                 // The search for the column among those that are merged already is work too.
-                self.budget.spend(self.rows[at].merged.len() / 4)?;
-                self.admit(at, content)?;
-                self.change(at, |row| row.set_merged(column as u16, content))
+                self.budget.charge_work(self.rows[row_index].merged.len() / 4)?;
+                self.charge_cell(row_index, content)?;
+                self.update_row(row_index, |row| row.set_merged(column as u16, content))
             });
             self.rows[first] = source;
             filled?;
@@ -133,13 +137,13 @@ impl<'a> Sheet<'a> {
         Ok(())
     }
 
-    fn put_content(&mut self, row: u32, column: u32, content: Content<'_>) -> Result<(), Message> {
+    fn put_content(&mut self, row: u32, column: u32, content: CellContent<'_>) -> Result<(), Message> {
         if content.text().is_empty() {
             return Ok(());
         }
         let number = row.saturating_add(1);
         if column >= COLUMNS_MAX {
-            let cell = letters(column as usize);
+            let cell = column_letters(column as usize);
             return Err(message!(
                 "expected at most {COLUMNS_MAX} columns, got a value in the cell {cell}{number}",
                 "열은 {COLUMNS_MAX}개까지 읽을 수 있는데 {cell}{number} 셀에 값이 있습니다.",
@@ -150,42 +154,43 @@ impl<'a> Sheet<'a> {
             row.is_hidden = self.hides_rows;
             self.push(row)?;
         }
-        let at = self.rows.len() - 1;
-        self.admit(at, content)?;
-        self.change(at, |row| row.set(column as u16, content))
+        let row_index = self.rows.len() - 1;
+        self.charge_cell(row_index, content)?;
+        self.update_row(row_index, |row| row.set(column as u16, content))
     }
 
     /// Counts a cell that is about to be set in a row.
-    fn admit(&mut self, at: usize, content: Content<'_>) -> Result<(), Message> {
-        let (row, length) = (&self.rows[at], content.text().len());
-        check_piece(row.size() + length, "a row").map_err(|error| error.in_row(row.number))?;
-        self.count(length + CELL_BYTES)
+    fn charge_cell(&mut self, row_index: usize, content: CellContent<'_>) -> Result<(), Message> {
+        let row = &self.rows[row_index];
+        let length = content.text().len();
+        check_piece_size(row.text_bytes() + length, "a row").map_err(|error| error.in_row(row.number))?;
+        self.charge_cell_bytes(length + CELL_BYTES)
     }
 
-    fn count(&mut self, bytes: usize) -> Result<(), Message> {
+    fn charge_cell_bytes(&mut self, bytes: usize) -> Result<(), Message> {
         self.size += bytes;
         self.budget.check_sheet(self.size)?;
-        self.budget.spend(bytes)
+        self.budget.charge_work(bytes)
     }
 
     /// Changes a row, and counts the difference in its memory.
-    fn change(&mut self, at: usize, change: impl FnOnce(&mut Row)) -> Result<(), Message> {
-        let before = self.rows[at].memory();
-        change(&mut self.rows[at]);
+    fn update_row(&mut self, row_index: usize, change: impl FnOnce(&mut Row)) -> Result<(), Message> {
+        let before = self.rows[row_index].allocated_bytes();
+        change(&mut self.rows[row_index]);
         self.held_bytes -= before;
-        self.budget.release(before);
-        self.hold(self.rows[at].memory())
+        self.budget.release_memory(before);
+        self.charge_memory(self.rows[row_index].allocated_bytes())
     }
 
-    fn hold(&mut self, bytes: usize) -> Result<(), Message> {
+    fn charge_memory(&mut self, bytes: usize) -> Result<(), Message> {
         self.held_bytes += bytes;
-        self.budget.hold(bytes)
+        self.budget.charge_memory(bytes)
     }
 }
 
 impl Drop for Sheet<'_> {
     fn drop(&mut self) {
-        self.budget.release(self.held_bytes);
+        self.budget.release_memory(self.held_bytes);
     }
 }
 
@@ -194,7 +199,7 @@ pub fn too_many_rows(rows_max: usize) -> Message {
 }
 
 /// Returns the name that a spreadsheet gives to a column: `A` for 0, and `AA` for 26.
-pub fn letters(index: usize) -> String {
-    let before = if index < 26 { String::new() } else { letters(index / 26 - 1) };
+pub fn column_letters(index: usize) -> String {
+    let before = if index < 26 { String::new() } else { column_letters(index / 26 - 1) };
     format!("{before}{}", char::from(b'A' + (index % 26) as u8))
 }

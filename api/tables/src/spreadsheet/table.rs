@@ -5,19 +5,20 @@ use std::mem::take;
 
 use super::budget::Budget;
 use super::cell::{self, DIGITS_KEPT, is_digits};
-use super::columns::{Choices, Column, Columns, Field, Names, key};
+use super::columns::{Choices, Column, Columns, Field, FieldsByHeader, normalize_header};
 use super::formats;
 use super::row::Row;
 use super::sheet::{COLUMNS_MAX, too_many_rows};
 use super::totals;
-use crate::message::{Audience, Message, listed};
-use crate::text::cut;
+use crate::message::{Audience, Message, warning_with_list};
+use crate::text::truncate;
 
 pub struct Table<F> {
     pub columns: Columns<F>,
     /// The rows below the header, without empty rows and repetitions of the header.
     pub rows: Vec<Row>,
     header: Row,
+    /// The normalized headers, for recognizing a second header among the rows.
     header_keys: BTreeSet<String>,
     /// The number of columns. In CSV, a value to their right is a defect of its row.
     width: usize,
@@ -29,47 +30,43 @@ pub struct Table<F> {
 impl<F: Field> Table<F> {
     /// Reads the content of a file. The format is detected from it.
     pub fn from_bytes(bytes: &[u8], choices: &Choices<F>) -> Result<Self, Message> {
-        Self::within(bytes, choices, &Budget::for_file(bytes))
+        Self::from_bytes_within(bytes, choices, &Budget::for_file(bytes))
     }
 
-    pub(super) fn within(bytes: &[u8], choices: &Choices<F>, budget: &Budget) -> Result<Self, Message> {
-        let names = Names::new(&choices.columns);
-        let score = |rows: &[Row]| names.header(rows).1;
+    pub(super) fn from_bytes_within(bytes: &[u8], choices: &Choices<F>, budget: &Budget) -> Result<Self, Message> {
+        let fields_by_header = FieldsByHeader::new(&choices.columns);
+        let score = |rows: &[Row]| fields_by_header.find_header(rows).1;
         let mut sheet = formats::read(bytes, choices.sheet.as_deref(), F::ROWS_MAX, &score, budget)?;
-        let (mut rows, mut warnings, is_csv) = (take(&mut sheet.rows), take(&mut sheet.warnings), sheet.is_csv);
+        let mut rows = take(&mut sheet.rows);
+        let mut warnings = take(&mut sheet.warnings);
+        let is_csv = sheet.is_csv;
         if rows.is_empty() {
             return Err(message!(cli: "it is empty", "the file is empty", "파일이 비어 있습니다."));
         }
-        let at = names.header(&rows).0;
-        let mut above: Vec<Row> = rows.drain(..=at).collect();
-        let header = above.pop().unwrap_or_default();
+        let (header_index, _) = fields_by_header.find_header(&rows);
+        let mut rows_above: Vec<Row> = rows.drain(..=header_index).collect();
+        let header = rows_above.pop().unwrap_or_default();
         if rows.len() > F::ROWS_MAX {
             return Err(too_many_rows(F::ROWS_MAX));
         }
-        admit(&header, &rows, bytes.len().max(COLUMNS_MAX as usize * F::ROWS_MAX), choices.ignored.len(), budget)?;
+        charge_row_processing(
+            &header,
+            &rows,
+            bytes.len().max(COLUMNS_MAX as usize * F::ROWS_MAX),
+            choices.ignored.len(),
+            budget,
+        )?;
         // Printed lists and concatenated files repeat the header.
-        let keys: Vec<String> = (0..header.width()).map(|index| key(header.cell(index))).collect();
-        rows.retain(|row| row.width() != keys.len() || (0..).zip(&keys).any(|(at, own)| key(row.cell(at)) != *own));
+        let keys: Vec<String> = (0..header.width()).map(|index| normalize_header(header.cell(index))).collect();
+        rows.retain(|row| {
+            row.width() != keys.len()
+                || (0..).zip(&keys).any(|(index, header_key)| normalize_header(row.cell(index)) != *header_key)
+        });
         let widest = rows.iter().filter(|_| !is_csv).map(|row| row.width()).max();
         let width = header.width().max(widest.unwrap_or(0));
         let columns = Columns::new(&header, &rows, width, choices)?;
 
-        // A title has few cells.
-        let title_cells_max = (header.filled().count() / 2).max(2);
-        let unread = above.iter().filter(|row| row.filled().count() > title_cells_max);
-        let text = message!("rows above the header are not read", "머리글보다 위에 있어 읽지 않은 행");
-        warnings.extend(listed(text, unread.map(|row| row.number)));
-        let hidden = rows.iter().filter(|row| row.is_hidden).map(|row| row.number);
-        let text =
-            message!("hidden or filtered rows are read like all others", "숨기거나 필터로 가렸지만 함께 가져오는 행");
-        warnings.extend(listed(text, hidden));
-        let cut_off = columns.all().iter().filter(|column| has_lost_last_digits(column, &rows));
-        let text = message!(
-            "columns whose long numbers all end in 0, probably because a spreadsheet kept only 15 digits",
-            "긴 숫자가 모두 0으로 끝나, 스프레드시트가 15자리까지만 저장한 것으로 보이는 열",
-        );
-        warnings.extend(listed(text, cut_off.map(|column| &column.header)));
-
+        warnings.extend(layout_warnings(&rows_above, &header, &rows, &columns));
         let header_keys = keys.into_iter().filter(|key| !key.is_empty()).collect();
         Ok(Table {
             columns,
@@ -96,18 +93,18 @@ impl<F: Field> Table<F> {
         let has_values = |column: &&Column<F>| self.rows.iter().any(|row| !row.cell(column.index).is_empty());
         let unused = self.columns.all().iter().filter(|column| !is_used(column)).filter(has_values);
         let text = message!("columns that are not used", "사용하지 않는 열");
-        let unused = listed(text, unused.map(|column| &column.header));
+        let unused = warning_with_list(text, unused.map(|column| &column.header));
         let is_labeled = |row: &&Row| totals::has_label(&self.columns, row) && !totals::is_totals(&self.columns, row);
         let labeled = self.rows.iter().filter(is_labeled).map(|row| row.number);
         let text =
             message!("rows with a word for a total are read like all others", "합계처럼 보이지만 함께 가져오는 행");
-        let labeled = listed(text, labeled);
-        self.warnings.iter().cloned().map(Message::clean).chain(unused).chain(labeled).collect()
+        let labeled = warning_with_list(text, labeled);
+        self.warnings.iter().cloned().map(Message::sanitize).chain(unused).chain(labeled).collect()
     }
 
     /// Fails unless each of the fields has a column.
     pub fn require(&self, fields: &[F]) -> Result<(), String> {
-        let Some(field) = fields.iter().find(|field| self.columns.of(**field).is_none()) else { return Ok(()) };
+        let Some(field) = fields.iter().find(|field| self.columns.for_field(**field).is_none()) else { return Ok(()) };
         let name = field.name();
         Err(self.missing(message!("a column {name}", "{name} 열이 필요합니다.")).into())
     }
@@ -115,20 +112,21 @@ impl<F: Field> Table<F> {
     /// Returns an error message that names what is missing, and lists the existing columns.
     pub(crate) fn missing(&self, expected: Message) -> Message {
         let headers: Vec<&str> = self.columns.all().iter().map(|column| column.header.as_str()).collect();
-        let (row, headers) = (self.header.number, cut(&headers.join(", "), 200));
+        let row = self.header.number;
+        let headers = truncate(&headers.join(", "), 200);
         message!([expected] "expected {expected}; row {row} has {headers:?}", "{expected} {row}행의 머리글은 {headers:?}입니다.")
     }
 
     /// Converts each row. Stops at the first row with a defect or an error, and names it.
     pub fn parse<T>(&self, mut read: impl FnMut(Record<'_, F>) -> Result<T, String>) -> Result<Vec<T>, String> {
-        let each = |row: &Row| {
+        let parse_row = |row: &Row| {
             let value = match self.defect(row) {
                 Some(defect) => Err(defect.into()),
                 None => read(Record { table: self, row }),
             };
             value.map_err(|error| format!("row {}: {error}", row.number))
         };
-        self.rows.iter().map(each).collect()
+        self.rows.iter().map(parse_row).collect()
     }
 
     /// Returns the reason if a row is not a record of the table, so that its cells cannot be trusted.
@@ -148,7 +146,9 @@ impl<F: Field> Table<F> {
                 "it holds sums: remove it, or change its word for a total if it is an ordinary row",
                 "합계 행입니다. 이 행을 지우세요. 일반 행이라면 합계를 뜻하는 단어를 바꾸세요.",
             ))
-        } else if row.filled().count() > 1 && row.filled().all(|cell| self.header_keys.contains(&key(cell))) {
+        } else if row.filled_cells().count() > 1
+            && row.filled_cells().all(|cell| self.header_keys.contains(&normalize_header(cell)))
+        {
             Some(message!(
                 "it is a second header with other columns: put its table into a file of its own",
                 "열 구성이 다른 두 번째 머리글입니다. 그 표는 별도 파일로 옮기세요.",
@@ -165,7 +165,7 @@ impl<F: Field> Table<F> {
 
     /// Returns whether a date is a number such as 46432, rather than 20270214 or a fraction of a day.
     fn has_day_number(&self, row: &Row) -> bool {
-        let mut dates = F::DATES.iter().filter_map(|field| self.columns.of(*field));
+        let mut dates = F::DATES.iter().filter_map(|field| self.columns.for_field(*field));
         dates.any(|column| row.cell(column.index).parse::<f64>().is_ok_and(|number| (3e4..8e4).contains(&number)))
     }
 
@@ -185,61 +185,89 @@ pub struct Record<'a, F> {
 impl<'a, F: Field> Record<'a, F> {
     /// Returns the text of a field. It is empty if the table has no such column.
     pub fn text(&self, field: F) -> Result<&'a str, String> {
-        let Some(column) = self.table.columns.of(field) else { return Ok("") };
+        let Some(column) = self.table.columns.for_field(field) else { return Ok("") };
         let text = self.row.cell(column.index);
         match cell::defect(text) {
             Some(defect) => Err(format!("{}: {}", column.header, defect.text(Audience::Cli))),
-            None if cell::is_rounded(text) => Err(self.wrong(field, cell::all_digits().text(Audience::Cli))),
+            None if cell::is_rounded(text) => Err(self.wrong(field, cell::expected_all_digits().text(Audience::Cli))),
             None => Ok(text),
         }
     }
 
     /// Converts the text of a field. A number in scientific notation arrives as plain digits.
     pub fn value<T>(&self, field: F, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, String> {
-        parse(&cell::expanded(self.text(field)?)).ok_or_else(|| self.wrong(field, expected))
+        parse(&cell::expand_scientific(self.text(field)?)).ok_or_else(|| self.wrong(field, expected))
     }
 
     /// Returns the error message for a field that does not hold the expected value.
     pub fn wrong(&self, field: F, expected: &str) -> String {
-        let column = self.table.columns.of(field);
+        let column = self.table.columns.for_field(field);
         let text = column.map_or("", |column| self.row.cell(column.index));
         let name = column.map_or(field.name(), |column| column.header.as_str());
-        format!("{name}: expected {expected}, got {:?}", cut(text, 40))
+        format!("{name}: expected {expected}, got {:?}", truncate(text, 40))
     }
 
-    /// Returns whether the value belongs to a merged cell that an earlier row has had already.
+    /// Returns whether the value was copied from a merged cell that starts in an earlier row.
     pub fn is_merged(&self, field: F) -> bool {
-        self.table.columns.of(field).is_some_and(|column| self.row.merged.contains(&column.index))
+        self.table.columns.for_field(field).is_some_and(|column| self.row.merged.contains(&column.index))
     }
 
     /// Returns whether a line of CSV ends before the column of a field.
     pub fn ends_before(&self, field: F) -> bool {
-        self.table.is_csv && self.table.columns.of(field).is_some_and(|column| column.index >= self.row.width())
+        self.table.is_csv && self.table.columns.for_field(field).is_some_and(|column| column.index >= self.row.width())
     }
 }
 
+/// Warns about data above the header, hidden rows, and numbers that have lost digits.
+fn layout_warnings<F: Field>(rows_above: &[Row], header: &Row, rows: &[Row], columns: &Columns<F>) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    // A row with few cells is a title, which needs no warning.
+    let title_cells_max = (header.filled_cells().count() / 2).max(2);
+    let unread = rows_above.iter().filter(|row| row.filled_cells().count() > title_cells_max);
+    let text = message!("rows above the header are not read", "머리글보다 위에 있어 읽지 않은 행");
+    warnings.extend(warning_with_list(text, unread.map(|row| row.number)));
+    let hidden = rows.iter().filter(|row| row.is_hidden).map(|row| row.number);
+    let text =
+        message!("hidden or filtered rows are read like all others", "숨기거나 필터로 가렸지만 함께 가져오는 행");
+    warnings.extend(warning_with_list(text, hidden));
+    let truncated = columns.all().iter().filter(|column| has_lost_last_digits(column, rows));
+    let text = message!(
+        "columns whose long numbers all end in 0, probably because a spreadsheet kept only 15 digits",
+        "긴 숫자가 모두 0으로 끝나, 스프레드시트가 15자리까지만 저장한 것으로 보이는 열",
+    );
+    warnings.extend(warning_with_list(text, truncated.map(|column| &column.header)));
+
+    warnings
+}
+
 /// Counts the work of a command on the rows: it visits every column of each, and labels values by their header.
-fn admit(header: &Row, rows: &[Row], cells_max: usize, ignored: usize, budget: &Budget) -> Result<(), Message> {
+fn charge_row_processing(
+    header: &Row,
+    rows: &[Row],
+    cells_max: usize,
+    ignored_count: usize,
+    budget: &Budget,
+) -> Result<(), Message> {
     let mut is_used = vec![false; rows.iter().map(Row::width).fold(header.width(), usize::max)];
     header.filled_columns().for_each(|index| is_used[index] = true);
     for index in rows.iter().flat_map(Row::filled_columns) {
         is_used[index] = true;
-        budget.spend(header.cell(index).len())?;
+        budget.charge_work(header.cell(index).len())?;
     }
-    let columns = is_used.iter().filter(|is_used| **is_used).count();
-    if columns * rows.len() > cells_max {
+    let column_count = is_used.iter().filter(|is_used| **is_used).count();
+    if column_count * rows.len() > cells_max {
         return Err(message!(
             "expected at most {cells_max} cells, counted as rows times columns: remove columns",
             "행 수와 열 수를 곱한 값이 {cells_max}개를 넘습니다. 필요 없는 열을 지우세요.",
         ));
     }
     // Each header is compared with each ignored name.
-    budget.spend(ignored * 8 * (header.size() + 64 * columns))
+    budget.charge_work(ignored_count * 8 * (header.text_bytes() + 64 * column_count))
 }
 
 /// Returns whether a column has several numbers of more than 15 digits, and all have only zeros after the 15th.
 fn has_lost_last_digits<F>(column: &Column<F>, rows: &[Row]) -> bool {
-    let long =
+    let long_numbers =
         || rows.iter().map(|row| row.cell(column.index)).filter(|cell| cell.len() > DIGITS_KEPT && is_digits(cell));
-    long().all(|cell| cell.bytes().skip(DIGITS_KEPT).all(|byte| byte == b'0')) && long().count() >= 3
+    long_numbers().all(|cell| cell.bytes().skip(DIGITS_KEPT).all(|byte| byte == b'0')) && long_numbers().count() >= 3
 }

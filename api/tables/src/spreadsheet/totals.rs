@@ -1,9 +1,10 @@
-//! Tells a row of totals from a record that has a word such as "Total" in it.
+//! Recognizes a row of totals, which must not be read as a record. A word such as "Total" is not enough, because a
+//! record may contain it too.
 
-use super::{Columns, Field, Row, cell, key};
+use super::{Columns, Field, Row, cell, normalize_header};
 
 #[rustfmt::skip]
-const LABELS: [&str; 13] = [
+const TOTAL_LABELS: [&str; 13] = [
     "total", "totals", "sum", "subtotal", "grandtotal",
     "합계", "총계", "소계", "계", "총합", "총합계", "누계", "전체합계",
 ];
@@ -14,32 +15,33 @@ const UNITS: [&str; 18] = [
 ];
 
 fn is_label(text: &str) -> bool {
-    LABELS.contains(&key(text).as_str())
+    TOTAL_LABELS.contains(&normalize_header(text).as_str())
 }
 
 /// In the column that identifies a row, the label may have more words, as in "1층 소계" and "Total (3)".
 fn has_label_in_name(name: &str) -> bool {
-    let is_end = |word: &str| ["합계", "총계", "소계", "요약"].iter().any(|end| word.ends_with(end));
-    name.split([' ', '(', '[']).any(|word| is_label(word) || is_end(word))
+    let ends_with_label = |word: &str| ["합계", "총계", "소계", "요약"].iter().any(|end| word.ends_with(end));
+    name.split([' ', '(', '[']).any(|word| is_label(word) || ends_with_label(word))
 }
 
-fn name<'a, F: Field>(columns: &Columns<F>, row: &'a Row) -> &'a str {
-    columns.of(F::HEADERS[0].0).map_or("", |column| row.cell(column.index))
+fn identifying_cell<'a, F: Field>(columns: &Columns<F>, row: &'a Row) -> &'a str {
+    columns.for_field(F::HEADERS[0].0).map_or("", |column| row.cell(column.index))
 }
 
 /// Returns whether a row is labeled like a row of totals.
 pub fn has_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
-    has_label_in_name(name(columns, row)) || row.filled().next().is_some_and(is_label)
+    has_label_in_name(identifying_cell(columns, row)) || row.filled_cells().next().is_some_and(is_label)
 }
 
 /// Returns whether a row has a label, and none of its fields has a value that only a record has, such as a date.
 pub fn is_totals<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
-    let is_of_record = |field: F, text: &str| {
+    let is_record_value = |field: F, text: &str| {
         let is_date = F::DATES.contains(&field) && cell::day_and_time(text, None).is_ok();
         is_date || !is_quantity(text) && !has_label_in_name(text)
     };
     let mut fields = columns.all().iter().filter_map(|column| Some((column.field?, row.cell(column.index))));
-    has_label(columns, row) && (name(columns, row).is_empty() || !fields.any(|(field, text)| is_of_record(field, text)))
+    has_label(columns, row)
+        && (identifying_cell(columns, row).is_empty() || !fields.any(|(field, text)| is_record_value(field, text)))
 }
 
 /// Matches what a row of totals has in its cells: nothing, `-`, `4,500`, `₩4,500` or `총 3건`. A phone number, a date
@@ -48,7 +50,7 @@ fn is_quantity(text: &str) -> bool {
     let text = text.trim_start_matches(['총', ' ', '-', '₩', '\\', '(']).trim_end_matches([')', '%']);
     let (number, unit) = text.split_at(text.find(|c: char| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(text.len()));
     let is_code = number.starts_with('0') && number.len() > 1 && !number.starts_with("0.");
-    let is_scientific = cell::is_rounded(text) || cell::expanded(text) != text;
+    let is_scientific = cell::is_rounded(text) || cell::expand_scientific(text) != text;
     is_scientific
         || !is_code && number.matches('.').count() <= 1 && UNITS.contains(&unit.trim().to_lowercase().as_str())
 }

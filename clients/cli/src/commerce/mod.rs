@@ -11,7 +11,7 @@ pub mod user;
 pub mod wallet;
 
 /// Formats the protocol name of a channel as a lowercase word, which is empty if there is none.
-fn channel(name: &'static str) -> String {
+fn channel_name(name: &'static str) -> String {
     let name = name.trim_start_matches("CHANNEL_");
     if name == "UNSPECIFIED" { String::new() } else { name.to_lowercase() }
 }

@@ -5,14 +5,13 @@ use proto::notification::v1::{
     GetNotificationRequest, ListNotificationsRequest, Notification, RetryNotificationRequest, Way,
 };
 
-use crate::commerce::channel;
-use crate::common::context::Context;
+use crate::commerce::channel_name;
 use crate::common::failure::Failure;
-use crate::common::table::{Table, clean, cut};
-use crate::common::timestamp;
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Context, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum NotificationSubcommand {
     /// Lists the latest 32 notifications about a gift, the oldest first.
     List {
         /// The id of the gift.
@@ -30,66 +29,73 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::List { gift } => {
+pub async fn run(context: &mut Context, subcommand: NotificationSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        NotificationSubcommand::List { gift } => {
             let request = ListNotificationsRequest { gift_id: gift, ..Default::default() };
-            let found = context.client.list_notifications(request).await?;
-            context.out.print_list("notifications", &found, table)?;
+            let notifications = context.client.list_notifications(request).await?;
+            context.out.print_list("notifications", &notifications, table)?;
         }
-        Verb::Get { id } => {
-            let one = context.client.get_notification(GetNotificationRequest { id, ..Default::default() }).await?;
-            context.out.print_fields(&one, &detail(&one))?;
+        NotificationSubcommand::Get { id } => {
+            let notification =
+                context.client.get_notification(GetNotificationRequest { id, ..Default::default() }).await?;
+            context.out.print_fields(&notification, &detail(&notification))?;
         }
-        Verb::Retry { id } => {
-            let one = context.client.retry_notification(RetryNotificationRequest { id, ..Default::default() }).await?;
+        NotificationSubcommand::Retry { id } => {
+            let notification =
+                context.client.retry_notification(RetryNotificationRequest { id, ..Default::default() }).await?;
             // It may already have been delivered.
-            context.out.print(&one, &format!("{} is being retried; its state is {}", clean(&one.id), state(&one)))?;
+            context.out.print(
+                &notification,
+                &format!("{} is being retried; its state is {}", sanitize(&notification.id), state_name(&notification)),
+            )?;
         }
     }
     Ok(0)
 }
 
-fn state(one: &Notification) -> &'static str {
-    one.state().as_str_name().trim_start_matches("NOTIFICATION_STATE_")
+fn state_name(notification: &Notification) -> &'static str {
+    notification.state().as_str_name().trim_start_matches("NOTIFICATION_STATE_")
 }
 
-fn news(one: &Notification) -> &'static str {
-    one.news().as_str_name().trim_start_matches("NEWS_")
+/// Returns the kind of event that a notification reports, which the protocol calls its news.
+fn kind_name(notification: &Notification) -> &'static str {
+    notification.news().as_str_name().trim_start_matches("NEWS_")
 }
 
-fn table(found: &[Notification]) -> Table {
+fn table(notifications: &[Notification]) -> Table {
     let mut table = Table::new(&["ID", "NEWS", "TO", "STATE", "CREATED", "LAST ERROR"]);
-    for one in found {
+    for notification in notifications {
         table.row([
-            one.id.clone(),
-            news(one).to_owned(),
-            one.to.clone(),
-            state(one).to_owned(),
-            timestamp::show(one.created),
-            cut(&clean(&one.last_error), 60),
+            notification.id.clone(),
+            kind_name(notification).to_owned(),
+            notification.to.clone(),
+            state_name(notification).to_owned(),
+            timestamp::show(notification.created),
+            truncate(&sanitize(&notification.last_error), 60),
         ]);
     }
     table
 }
 
-fn detail(one: &Notification) -> Vec<(&'static str, String)> {
-    let way = |way: &Way| format!("{} {}", channel(way.channel().as_str_name()), way.address).trim().to_owned();
-    let ways: Vec<String> = one.ways.iter().map(way).collect();
+fn detail(notification: &Notification) -> Vec<(&'static str, String)> {
+    let describe_route =
+        |route: &Way| format!("{} {}", channel_name(route.channel().as_str_name()), route.address).trim().to_owned();
+    let routes: Vec<String> = notification.ways.iter().map(describe_route).collect();
     vec![
-        ("ID", clean(&one.id)),
-        ("GIFT", clean(&one.gift_id)),
-        ("NEWS", news(one).to_owned()),
-        ("TO", clean(&one.to)),
-        ("WAYS", clean(&ways.join(", "))),
-        ("STATE", state(one).to_owned()),
-        ("CREATED", timestamp::both(one.created)),
-        ("ENDED", timestamp::both(one.ended)),
-        ("CHANNEL", channel(one.channel().as_str_name())),
-        ("PROVIDER ID", clean(&one.provider_id)),
-        ("FAILURES", if one.failures == 0 { String::new() } else { one.failures.to_string() }),
-        ("LAST ERROR", clean(&one.last_error)),
-        ("NEXT ATTEMPT", timestamp::both(one.next_attempt)),
+        ("ID", sanitize(&notification.id)),
+        ("GIFT", sanitize(&notification.gift_id)),
+        ("NEWS", kind_name(notification).to_owned()),
+        ("TO", sanitize(&notification.to)),
+        ("WAYS", sanitize(&routes.join(", "))),
+        ("STATE", state_name(notification).to_owned()),
+        ("CREATED", timestamp::with_relative(notification.created)),
+        ("ENDED", timestamp::with_relative(notification.ended)),
+        ("CHANNEL", channel_name(notification.channel().as_str_name())),
+        ("PROVIDER ID", sanitize(&notification.provider_id)),
+        ("FAILURES", if notification.failures == 0 { String::new() } else { notification.failures.to_string() }),
+        ("LAST ERROR", sanitize(&notification.last_error)),
+        ("NEXT ATTEMPT", timestamp::with_relative(notification.next_attempt)),
     ]
 }
 
@@ -101,20 +107,20 @@ mod tests {
 
     #[test]
     fn a_dead_notification_shows_its_error_and_recipient() {
-        let way = |channel: Channel, address: &str| Way { channel: channel.into(), address: address.into() };
-        let one = Notification {
+        let route = |channel: Channel, address: &str| Way { channel: channel.into(), address: address.into() };
+        let notification = Notification {
             id: "bosingak.gift.{g}.notify.7".into(),
             news: News::Reserved.into(),
             to: "김***".into(),
-            ways: vec![way(Channel::Kakao, "***78"), way(Channel::Operator, "")],
+            ways: vec![route(Channel::Kakao, "***78"), route(Channel::Operator, "")],
             state: NotificationState::Dead.into(),
             last_error: "3104\x1b[2J".into(),
             ..Notification::default()
         };
-        let text = table(std::slice::from_ref(&one)).to_string();
+        let text = table(std::slice::from_ref(&notification)).to_string();
         let line: Vec<&str> = text.lines().nth(1).expect("a line").split_whitespace().collect();
         assert_eq!(line, ["bosingak.gift.{g}.notify.7", "RESERVED", "김***", "DEAD", "-", "3104\\u{1b}[2J"]);
-        let rows = detail(&one);
+        let rows = detail(&notification);
         assert!(rows.contains(&("WAYS", "kakao ***78, operator".to_owned())), "{rows:?}");
         assert!(rows.contains(&("CHANNEL", String::new())), "{rows:?}");
     }

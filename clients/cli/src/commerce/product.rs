@@ -3,22 +3,19 @@
 use clap::{Args, Subcommand, ValueEnum};
 use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Product, PutProductRequest};
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::omissions::{self, Omission, Rules};
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean, cut};
-use crate::common::{money, paging};
+use crate::common::omissions::{self, Omission, OmissionRules};
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Confirm, Context, money, paging, plural};
 
-const RULES: Rules = Rules {
+const OMISSION_RULES: OmissionRules = OmissionRules {
     ignored: &["version"],
     defaults: &[("validDays", "30"), ("codeForm", r#""CODE_FORM_BASE32""#), ("onSale", "true"), ("remindHour", "10")],
     groups: &[],
 };
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ProductSubcommand {
     /// Creates or replaces a product. Gifts that are already reserved keep the previous version.
     ///
     /// An omitted setting is reset to its default. On a terminal, the command asks first.
@@ -56,15 +53,15 @@ pub struct PutOptions {
     #[arg(long, default_value = "", hide_default_value = true, value_name = "URL")]
     image_url: String,
     /// The format of the gift codes.
-    #[arg(long, value_enum, default_value_t = Form::Base32)]
-    code_form: Form,
+    #[arg(long, value_enum, default_value_t = CodeFormat::Base32)]
+    code_form: CodeFormat,
     /// Rejects new gifts of this product.
     #[arg(long)]
     off_sale: bool,
     /// The days before expiry on which the recipient is reminded, in descending order and below --valid-days (default:
     /// 3,1). "" turns reminders off.
-    #[arg(long, value_name = "DAYS", value_parser = days)]
-    remind_days: Vec<Days>,
+    #[arg(long, value_name = "DAYS", value_parser = parse_days)]
+    remind_days: Vec<ReminderDays>,
     /// The hour of the reminders in the recipient's time zone, 0 to 23 (default: 10).
     #[arg(long, value_name = "HOUR")]
     remind_hour: Option<u32>,
@@ -80,72 +77,79 @@ pub struct PutOptions {
 
 /// The format of gift codes.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Form {
+pub enum CodeFormat {
     /// 16 letters and digits.
     Base32,
     /// 20 digits.
     Digits,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Put(options) => {
-            let confirm = options.confirm;
-            let get = GetProductRequest { id: options.id.clone(), ..Default::default() };
-            let mut request = request(*options);
-            let stored = omissions::stored(context.client.get_product(get).await)?;
-            let version = stored.as_ref().map_or(0, |stored| stored.version);
-            let omitted = match stored.zip(request.product.as_ref()) {
-                Some((stored, product)) => omitted(stored, product)?,
-                None => Vec::new(),
-            };
-            let dropped =
-                omissions::ask(confirm, context.out.format, &omitted, "the same with the options of these settings")?;
-            request.expected_version = dropped.expected_version(request.expected_version, version);
-            let product = context.client.put_product(request).await?;
-            dropped.warn(context.out.format);
-            let (id, version) = (clean(&product.id), product.version);
-            let sale = if product.on_sale { "on sale" } else { "not on sale" };
-            let price = money::price(product.price_won);
-            context.out.print(&product, &format!("{id} is {sale} for {price}, version {version}"))?;
-        }
-        Verb::Get { id } => {
+pub async fn run(context: &mut Context, subcommand: ProductSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        ProductSubcommand::Put(options) => put(context, *options).await?,
+        ProductSubcommand::Get { id } => {
             let product = context.client.get_product(GetProductRequest { id, ..Default::default() }).await?;
             context.out.print_fields(&product, &detail(&product))?;
         }
-        Verb::List { limit } => {
+        ProductSubcommand::List { limit } => {
             let request = ListProductsRequest { page_size: paging::page_size(limit), ..Default::default() };
-            let found = context.client.list_all_products(request);
-            paging::print_stream(&mut context.out, "products", found, limit, table).await?;
+            let products = context.client.list_all_products(request);
+            paging::print_stream(&mut context.out, "products", products, limit, table).await?;
         }
     }
     Ok(0)
 }
 
+async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> {
+    let confirm = options.confirm;
+    let get_request = GetProductRequest { id: options.id.clone(), ..Default::default() };
+    let mut request = put_request(options);
+    let stored = omissions::stored_record(context.client.get_product(get_request).await)?;
+    let version = stored.as_ref().map_or(0, |stored| stored.version);
+    let omitted = match stored.zip(request.product.as_ref()) {
+        Some((stored, product)) => omitted_settings(stored, product)?,
+        None => Vec::new(),
+    };
+    let dropped = omissions::confirm_dropping(
+        confirm,
+        context.out.format,
+        &omitted,
+        "the same with the options of these settings",
+    )?;
+    request.expected_version = dropped.expected_version(request.expected_version, version);
+    let product = context.client.put_product(request).await?;
+    dropped.warn(context.out.format);
+    let id = sanitize(&product.id);
+    let version = product.version;
+    let availability = if product.on_sale { "on sale" } else { "not on sale" };
+    let price = money::price(product.price_won);
+    context.out.print(&product, &format!("{id} is {availability} for {price}, version {version}"))
+}
+
 /// Returns the settings of `stored` that `request` resets.
-fn omitted(mut stored: Product, request: &Product) -> Result<Vec<Omission>, Failure> {
+fn omitted_settings(mut stored: Product, request: &Product) -> Result<Vec<Omission>, Failure> {
     // An empty list means no reminders in a response, and the default in a request.
     if [3, 1].iter().filter(|days| **days < stored.valid_days).eq(&stored.remind_days) {
         stored.remind_days.clear();
     } else if stored.remind_days.is_empty() {
         stored.remind_days.push(proto::NONE);
     }
-    omissions::find(&stored, request, &RULES)
+    omissions::find(&stored, request, &OMISSION_RULES)
 }
 
 /// One value of `--remind-days`.
-type Days = Vec<u32>;
+type ReminderDays = Vec<u32>;
 
-fn days(text: &str) -> Result<Days, &'static str> {
+fn parse_days(text: &str) -> Result<ReminderDays, &'static str> {
     let text = input::text::plain(text);
     let days = text.split([',', ' ']).filter(|day| !day.is_empty());
     days.map(|day| day.parse().map_err(|_| "expected numbers of days such as 3,1")).collect()
 }
 
-fn request(options: PutOptions) -> PutProductRequest {
+fn put_request(options: PutOptions) -> PutProductRequest {
     let code_form = match options.code_form {
-        Form::Base32 => CodeForm::Base32,
-        Form::Digits => CodeForm::Digits,
+        CodeFormat::Base32 => CodeForm::Base32,
+        CodeFormat::Digits => CodeForm::Digits,
     };
     let product = Product {
         id: options.id,
@@ -157,7 +161,7 @@ fn request(options: PutOptions) -> PutProductRequest {
         image_url: options.image_url,
         code_form: code_form.into(),
         on_sale: !options.off_sale,
-        remind_days: if options.remind_days == [Days::new()] {
+        remind_days: if options.remind_days == [ReminderDays::new()] {
             vec![proto::NONE]
         } else {
             options.remind_days.concat()
@@ -173,8 +177,8 @@ fn table(products: &[Product]) -> Table {
     for product in products {
         table.row([
             product.id.clone(),
-            cut(&clean(&product.brand), 20),
-            cut(&clean(&product.name), 40),
+            truncate(&sanitize(&product.brand), 20),
+            truncate(&sanitize(&product.name), 40),
             money::price(product.price_won),
             product.valid_days.to_string(),
             if product.on_sale { "yes" } else { "no" }.to_owned(),
@@ -187,17 +191,17 @@ fn table(products: &[Product]) -> Table {
 fn detail(product: &Product) -> Vec<(&'static str, String)> {
     let days: Vec<String> = product.remind_days.iter().map(|day| format!("D-{day}")).collect();
     let hour = product.remind_hour.map(|hour| format!(" at {hour}:00")).unwrap_or_default();
-    let remind = if days.is_empty() { String::new() } else { format!("{}{hour}", days.join(", ")) };
+    let reminders = if days.is_empty() { String::new() } else { format!("{}{hour}", days.join(", ")) };
     vec![
-        ("ID", clean(&product.id)),
-        ("BRAND", clean(&product.brand)),
-        ("NAME", clean(&product.name)),
+        ("ID", sanitize(&product.id)),
+        ("BRAND", sanitize(&product.brand)),
+        ("NAME", sanitize(&product.name)),
         ("PRICE", money::price(product.price_won)),
         ("VALID", plural(product.valid_days, "day")),
-        ("REMINDERS", remind),
+        ("REMINDERS", reminders),
         ("CODES", product.code_form().as_str_name().trim_start_matches("CODE_FORM_").to_lowercase()),
-        ("IMAGE", clean(&product.image_url)),
-        ("TOPIC", clean(&product.topic)),
+        ("IMAGE", sanitize(&product.image_url)),
+        ("TOPIC", sanitize(&product.topic)),
         ("ON SALE", if product.on_sale { "yes" } else { "no" }.to_owned()),
         ("VERSION", product.version.to_string()),
     ]
@@ -212,9 +216,10 @@ mod tests {
         let request = Product { on_sale: true, code_form: CodeForm::Base32.into(), ..Product::default() };
         let plain =
             Product { version: 2, valid_days: 30, remind_days: vec![3, 1], remind_hour: Some(10), ..request.clone() };
-        let lost = |stored| omissions::list(&omitted(stored, &request).expect("compared"));
+        let lost = |stored| omissions::list(&omitted_settings(stored, &request).expect("compared"));
         assert_eq!(lost(plain.clone()), "");
-        let (code_form, remind_days) = (CodeForm::Digits.into(), Vec::new());
+        let code_form = CodeForm::Digits.into();
+        let remind_days = Vec::new();
         let own = Product { on_sale: false, code_form, remind_days, remind_hour: Some(0), topic: "t".into(), ..plain };
         assert_eq!(lost(own), r#"codeForm="CODE_FORM_DIGITS", onSale=false, remindDays, remindHour=0, topic="t""#);
     }

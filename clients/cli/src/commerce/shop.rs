@@ -6,15 +6,13 @@ use proto::shop::v1::{
     Terminal, UnlockTerminalRequest,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
-use crate::common::table::{Table, clean, cut};
-use crate::common::{paging, timestamp};
+use crate::common::output::print_note;
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Confirm, Context, paging, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ShopSubcommand {
     /// Creates or renames a shop.
     Put {
         /// The id of the shop: 1 to 64 characters of `[A-Za-z0-9._-]`.
@@ -42,7 +40,7 @@ pub enum Verb {
     /// Revokes a terminal. Its secret stays invalid even if the terminal is registered again.
     RevokeTerminal {
         #[command(flatten)]
-        at: TerminalKey,
+        key: TerminalKey,
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -63,78 +61,84 @@ pub struct TerminalKey {
 
 impl TerminalKey {
     fn describe(&self) -> String {
-        format!("{} of {}", clean(&self.terminal), clean(&self.shop))
+        format!("{} of {}", sanitize(&self.terminal), sanitize(&self.shop))
     }
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Put { id, name, expected } => {
+pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        ShopSubcommand::Put { id, name, expected } => {
             let shop = Some(Shop { id, name, version: 0 });
             let request = PutShopRequest { shop, expected_version: expected, ..Default::default() };
             let shop = context.client.put_shop(request).await?;
-            let (id, name) = (clean(&shop.id), clean(&shop.name));
+            let id = sanitize(&shop.id);
+            let name = sanitize(&shop.name);
             context.out.print(&shop, &format!("{id} is {name}, version {}", shop.version))?;
         }
-        Verb::Get { id } => {
-            let found = context.client.get_shop(GetShopRequest { id, ..Default::default() }).await?;
-            show(context, &found)?;
+        ShopSubcommand::Get { id } => {
+            let details = context.client.get_shop(GetShopRequest { id, ..Default::default() }).await?;
+            show(context, &details)?;
         }
-        Verb::List { limit } => {
+        ShopSubcommand::List { limit } => {
             let request = ListShopsRequest { page_size: paging::page_size(limit), ..Default::default() };
-            let found = context.client.list_all_shops(request);
-            paging::print_stream(&mut context.out, "shops", found, limit, table).await?;
+            let shops = context.client.list_all_shops(request);
+            paging::print_stream(&mut context.out, "shops", shops, limit, table).await?;
         }
-        Verb::AddTerminal(at) => add(context, at).await?,
-        Verb::RevokeTerminal { at, confirm } => {
-            confirm.ask(&format!("revoking {}", at.describe()))?;
-            let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
+        ShopSubcommand::AddTerminal(key) => add_terminal(context, key).await?,
+        ShopSubcommand::RevokeTerminal { key, confirm } => {
+            confirm.ask(&format!("revoking {}", key.describe()))?;
+            let shop_id = key.shop.clone();
+            let terminal_id = key.terminal.clone();
             let request = RevokeTerminalRequest { shop_id, terminal_id, ..Default::default() };
-            let answer = context.client.revoke_terminal(request).await?;
-            let since = timestamp::show(answer.terminal.as_ref().and_then(|terminal| terminal.revoked));
-            context.out.print(&answer, &format!("{} is revoked since {since}", at.describe()))?;
+            let response = context.client.revoke_terminal(request).await?;
+            let since = timestamp::show(response.terminal.as_ref().and_then(|terminal| terminal.revoked));
+            context.out.print(&response, &format!("{} is revoked since {since}", key.describe()))?;
         }
-        Verb::UnlockTerminal(at) => {
-            let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
+        ShopSubcommand::UnlockTerminal(key) => {
+            let shop_id = key.shop.clone();
+            let terminal_id = key.terminal.clone();
             let request = UnlockTerminalRequest { shop_id, terminal_id, ..Default::default() };
-            let answer = context.client.unlock_terminal(request).await?;
-            let state = if answer.replayed { "was not locked" } else { "is unlocked" };
-            context.out.print(&answer, &format!("{} {state}", at.describe()))?;
+            let response = context.client.unlock_terminal(request).await?;
+            let state = if response.replayed { "was not locked" } else { "is unlocked" };
+            context.out.print(&response, &format!("{} {state}", key.describe()))?;
         }
     }
     Ok(0)
 }
 
 /// Registers a terminal. Only the secret goes to stdout, so that it can be redirected to a file.
-async fn add(context: &mut Context, at: TerminalKey) -> Result<(), Failure> {
-    let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
+async fn add_terminal(context: &mut Context, key: TerminalKey) -> Result<(), Failure> {
+    let shop_id = key.shop.clone();
+    let terminal_id = key.terminal.clone();
     let request = AddTerminalRequest { shop_id, terminal_id, ..Default::default() };
-    let answer = context.client.add_terminal(request).await?;
-    let note = format!("{} is registered. Keep its secret in a private file; it is not shown again:", at.describe());
-    remark(context.out.format, &note);
-    context.out.print(&answer, &clean(&answer.secret))
+    let response = context.client.add_terminal(request).await?;
+    let note = format!("{} is registered. Keep its secret in a private file; it is not shown again:", key.describe());
+    print_note(context.out.format, &note);
+    context.out.print(&response, &sanitize(&response.secret))
 }
 
 fn table(shops: &[Shop]) -> Table {
     let mut table = Table::new(&["ID", "NAME", "VERSION"]);
     for shop in shops {
-        table.row([shop.id.clone(), cut(&clean(&shop.name), 60), shop.version.to_string()]);
+        table.row([shop.id.clone(), truncate(&sanitize(&shop.name), 60), shop.version.to_string()]);
     }
     table
 }
 
-fn show(context: &mut Context, found: &GetShopResponse) -> Result<(), Failure> {
+fn show(context: &mut Context, details: &GetShopResponse) -> Result<(), Failure> {
     if context.out.is_json() {
-        return context.out.message(found);
+        return context.out.message(details);
     }
-    let shop = found.shop.clone().unwrap_or_default();
-    for (name, text) in [("ID", clean(&shop.id)), ("NAME", clean(&shop.name)), ("VERSION", shop.version.to_string())] {
+    let shop = details.shop.clone().unwrap_or_default();
+    for (name, text) in
+        [("ID", sanitize(&shop.id)), ("NAME", sanitize(&shop.name)), ("VERSION", shop.version.to_string())]
+    {
         context.out.line(&format!("{name:<12} {text}"))?;
     }
-    context.out.section(&terminals(&found.terminals))
+    context.out.section(&terminal_table(&details.terminals))
 }
 
-fn terminals(terminals: &[Terminal]) -> Table {
+fn terminal_table(terminals: &[Terminal]) -> Table {
     let mut table = Table::new(&["TERMINAL", "STATE", "WRONG", "ADDED"]);
     for terminal in terminals {
         let state = match (terminal.revoked, terminal.locked_until) {
@@ -153,17 +157,17 @@ mod tests {
 
     #[test]
     fn locked_and_revoked_terminals_are_marked() {
-        let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
-        let till = |id: &str| Terminal { id: id.into(), added: at(1_802_487_600), ..Terminal::default() };
+        let key = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
+        let till = |id: &str| Terminal { id: id.into(), added: key(1_802_487_600), ..Terminal::default() };
         let all = [
             till("till-1"),
-            Terminal { failures: 10, locked_until: at(1_802_530_800), ..till("till-2") },
-            Terminal { revoked: at(1_802_530_800), ..till("till-3") },
+            Terminal { failures: 10, locked_until: key(1_802_530_800), ..till("till-2") },
+            Terminal { revoked: key(1_802_530_800), ..till("till-3") },
         ];
         let expected = "TERMINAL  STATE                              WRONG  ADDED\n\
                         till-1    in use                             0      2027-02-13T03:00:00Z\n\
                         till-2    locked until 2027-02-13T15:00:00Z  10     2027-02-13T03:00:00Z\n\
                         till-3    revoked 2027-02-13T15:00:00Z       0      2027-02-13T03:00:00Z\n";
-        assert_eq!(terminals(&all).to_string(), expected);
+        assert_eq!(terminal_table(&all).to_string(), expected);
     }
 }

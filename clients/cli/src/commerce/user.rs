@@ -6,14 +6,12 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use proto::user::v1;
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::table::clean;
-use crate::common::{text_file, timestamp};
+use crate::common::table::sanitize;
+use crate::common::{Confirm, Context, text_file, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum UserSubcommand {
     /// Creates a user and prints a session token, which --api-key-file takes.
     SignUp(Credentials),
     /// Opens a session and prints its token.
@@ -73,35 +71,39 @@ pub struct Credentials {
     without_password: bool,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let (client, namespace) = (context.client.clone(), String::new());
-    let password = |file: Option<PathBuf>| file.map_or(Ok(String::new()), |file| secret("--password-file", &file));
-    match verb {
-        Verb::SignUp(Credentials { login, password_file, without_password }) => {
-            let request = v1::SignUpRequest { namespace, login, password: password(password_file)?, without_password };
+pub async fn run(context: &mut Context, subcommand: UserSubcommand) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    let namespace = String::new();
+    let read_password =
+        |file: Option<PathBuf>| file.map_or(Ok(String::new()), |file| read_secret("--password-file", &file));
+    match subcommand {
+        UserSubcommand::SignUp(Credentials { login, password_file, without_password }) => {
+            let request =
+                v1::SignUpRequest { namespace, login, password: read_password(password_file)?, without_password };
             let session = client.send(request).await?.session.unwrap_or_default();
             print(context, &session, &session.token)
         }
-        Verb::LogIn(Credentials { login, password_file, without_password }) => {
-            let request = v1::LogInRequest { namespace, login, password: password(password_file)?, without_password };
-            let answer = client.send(request).await.map_err(|error| Failure::from(error).of_login())?;
-            let session = answer.session.unwrap_or_default();
+        UserSubcommand::LogIn(Credentials { login, password_file, without_password }) => {
+            let request =
+                v1::LogInRequest { namespace, login, password: read_password(password_file)?, without_password };
+            let response = client.send(request).await.map_err(|error| Failure::from(error).with_login_hint())?;
+            let session = response.session.unwrap_or_default();
             print(context, &session, &session.token)
         }
-        Verb::LogOut { token_file } => {
-            let request = v1::LogOutRequest { namespace, token: secret("TOKEN_FILE", &token_file)? };
+        UserSubcommand::LogOut { token_file } => {
+            let request = v1::LogOutRequest { namespace, token: read_secret("TOKEN_FILE", &token_file)? };
             print(context, &client.send(request).await?, "the session has ended")
         }
-        Verb::Get { user } => show(context, client.send(v1::GetUserRequest { namespace, user }).await?.user),
-        Verb::SetPassword { user, password_file } => {
-            let request = v1::SetPasswordRequest { namespace, user, password: password(Some(password_file))? };
+        UserSubcommand::Get { user } => show(context, client.send(v1::GetUserRequest { namespace, user }).await?.user),
+        UserSubcommand::SetPassword { user, password_file } => {
+            let request = v1::SetPasswordRequest { namespace, user, password: read_password(Some(password_file))? };
             show(context, client.send(request).await?.user)
         }
-        Verb::Block { user, reason, undo } => {
+        UserSubcommand::Block { user, reason, undo } => {
             let request = v1::BlockUserRequest { namespace, user, reason: reason.unwrap_or_default(), undo };
             show(context, client.send(request).await?.user)
         }
-        Verb::Erase { user, reason, confirm } => {
+        UserSubcommand::Erase { user, reason, confirm } => {
             confirm.ask("erasing a user")?;
             let erased =
                 client.send(v1::EraseUserRequest { namespace, user, reason: reason.unwrap_or_default() }).await?;
@@ -115,7 +117,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 }
 
 /// Reads a password or token from a file. Only the line ending is removed: spaces may be part of a password.
-fn secret(argument: &str, file: &Path) -> Result<String, Failure> {
+fn read_secret(argument: &str, file: &Path) -> Result<String, Failure> {
     let text = text_file::read(file)
         .map_err(|error| Failure::usage(argument, error, "a file with one line, or - for standard input"))?;
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
@@ -128,14 +130,14 @@ fn show(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
         (true, reason) => format!("blocked: {reason}"),
         (false, _) => format!("open sessions: {}", user.sessions),
     };
-    let password = if user.has_password { "with" } else { "without" };
+    let with_or_without = if user.has_password { "with" } else { "without" };
     print(
         context,
         &user,
-        &format!("{}, signed up {}, {password} a password, {state}", user.id, timestamp::show(user.created)),
+        &format!("{}, signed up {}, {with_or_without} a password, {state}", user.id, timestamp::show(user.created)),
     )
 }
 
 fn print(context: &mut Context, message: &impl prost::Name, text: &str) -> Result<u8, Failure> {
-    context.out.print(message, &clean(text)).map(|()| 0)
+    context.out.print(message, &sanitize(text)).map(|()| 0)
 }

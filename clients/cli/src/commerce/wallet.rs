@@ -5,15 +5,13 @@ use proto::wallet::v1::{
     ChargeWalletRequest, DebitWalletRequest, GetWalletRequest, ListMovementsRequest, Movement, Wallet,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::operation_id::{OperationId, warn_of_repeat};
-use crate::common::table::{Table, clean};
-use crate::common::{money, paging, timestamp};
+use crate::common::operation_id::{OperationId, warn_of_reused_id};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, money, paging, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum WalletSubcommand {
     /// Adds money that the user has paid to you to a wallet.
     Charge {
         /// The user id.
@@ -39,14 +37,14 @@ pub enum Verb {
         limit: usize,
     },
     /// Takes money out of a wallet to undo a mistaken top-up.
-    Debit(Debit),
+    Debit(DebitOptions),
     /// Records a payout to the user and reduces the balance. You transfer the real money yourself.
-    Payout(Debit),
+    Payout(DebitOptions),
 }
 
 /// The options of `wallet debit` and `wallet payout`.
 #[derive(Args, Debug)]
-pub struct Debit {
+pub struct DebitOptions {
     /// The user id.
     user: String,
     /// The amount in won, at most the balance.
@@ -64,11 +62,11 @@ pub struct Debit {
     confirm: Confirm,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let wallet = match verb {
-        Verb::Charge { user, amount, id } => {
+pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<u8, Failure> {
+    let wallet = match subcommand {
+        WalletSubcommand::Charge { user, amount, id } => {
             let charge_id = id.unwrap_or_else(client::new_id);
-            let about = format!("charge {charge_id}");
+            let charge_label = format!("charge {charge_id}");
             let request = ChargeWalletRequest {
                 user_id: user,
                 charge_id: charge_id.clone(),
@@ -76,62 +74,71 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 ..Default::default()
             };
             // The caller needs the id to retry safely.
-            let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
-            if answer.replayed {
-                warn_of_repeat(context.out.format, &charge_id, "added");
+            let response =
+                context.client.send(request).await.map_err(|error| Failure::from(error).with_subject(&charge_label))?;
+            if response.replayed {
+                warn_of_reused_id(context.out.format, &charge_id, "added");
             }
-            answer.wallet
+            response.wallet
         }
-        Verb::Get { user } => {
+        WalletSubcommand::Get { user } => {
             context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
         }
-        Verb::Movements { user, limit } => return movements(context, user, limit).await,
-        Verb::Debit(options) => debit(context, options, false).await?,
-        Verb::Payout(options) => debit(context, options, true).await?,
+        WalletSubcommand::Movements { user, limit } => return movements(context, user, limit).await,
+        WalletSubcommand::Debit(options) => debit(context, options, false).await?,
+        WalletSubcommand::Payout(options) => debit(context, options, true).await?,
     };
     let wallet = wallet.unwrap_or_default();
-    context.out.print(&wallet, &format!("{} has {}", clean(&wallet.user_id), money::price(wallet.balance_won)))?;
+    context.out.print(&wallet, &format!("{} has {}", sanitize(&wallet.user_id), money::price(wallet.balance_won)))?;
     if !context.out.is_json() {
         context.out.section(&table(&wallet.movements))?;
     }
     Ok(0)
 }
 
-async fn debit(context: &mut Context, options: Debit, payout: bool) -> Result<Option<Wallet>, Failure> {
-    let Debit { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
-    confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), clean(&user_id)))?;
-    let (request_id, operator) = (id.request_id.clone(), operator.unwrap_or_default());
-    let request =
-        DebitWalletRequest { user_id, amount_won, payout, reason, operator, request_id, ..Default::default() };
-    let answer = context.client.send(request).await?;
-    if answer.replayed {
-        warn_of_repeat(context.out.format, &id.request_id, "debited");
+async fn debit(context: &mut Context, options: DebitOptions, is_payout: bool) -> Result<Option<Wallet>, Failure> {
+    let DebitOptions { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
+    confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), sanitize(&user_id)))?;
+    let request_id = id.request_id.clone();
+    let operator = operator.unwrap_or_default();
+    let request = DebitWalletRequest {
+        user_id,
+        amount_won,
+        payout: is_payout,
+        reason,
+        operator,
+        request_id,
+        ..Default::default()
+    };
+    let response = context.client.send(request).await?;
+    if response.replayed {
+        warn_of_reused_id(context.out.format, &id.request_id, "debited");
     }
-    Ok(answer.wallet)
+    Ok(response.wallet)
 }
 
 async fn movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
     let request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
-    let found = paging::pages(limit, async |_, page_token| {
+    let listing = paging::collect_pages(limit, async |_, page_token| {
         let page = context.client.send(ListMovementsRequest { page_token, ..request.clone() }).await?;
         Ok((page.movements, page.next_page_token))
     });
-    let (movements, is_cut_off) = found.await?;
+    let (movements, is_truncated) = listing.await?;
     context.out.print_list("movements", &movements, table)?;
-    paging::remark_cut_off(&context.out, is_cut_off);
+    paging::note_if_truncated(&context.out, is_truncated);
     Ok(0)
 }
 
 fn table(movements: &[Movement]) -> Table {
     let mut table = Table::new(&["AT", "WHAT", "FOR", "AMOUNT", "BALANCE"]);
-    for one in movements {
-        let what = one.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
+    for movement in movements {
+        let kind = movement.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
         table.row([
-            timestamp::show(one.at),
-            what,
-            one.reference.clone(),
-            money::price(one.amount_won),
-            money::price(one.balance_won),
+            timestamp::show(movement.at),
+            kind,
+            movement.reference.clone(),
+            money::price(movement.amount_won),
+            money::price(movement.balance_won),
         ]);
     }
     table

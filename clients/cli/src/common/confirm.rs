@@ -18,13 +18,14 @@ impl Confirm {
         Confirm { yes }
     }
 
-    /// Returns whether to ask an optional question: a person must be able to see and answer it. A script that was
-    /// started from a terminal inherits it, but shows itself by JSON output, a redirected stream, or by running in the
-    /// background, as under `timeout`.
+    /// Returns whether a person can see and answer an optional question.
+    ///
+    /// A terminal alone does not prove that, because a script inherits the terminal that started it. JSON output, a
+    /// redirected stream, or running in the background (as under `timeout`) indicates a script.
     pub fn is_interactive(self, format: Format) -> bool {
         let is_in_background = rustix::termios::tcgetpgrp(std::io::stdin())
             .is_ok_and(|foreground| foreground != rustix::process::getpgrp());
-        !self.is_given()
+        !self.is_preapproved()
             && !is_in_background
             && format == Format::Table
             && std::io::stdin().is_terminal()
@@ -32,29 +33,29 @@ impl Confirm {
             && std::io::stderr().is_terminal()
     }
 
-    fn is_given(self) -> bool {
+    fn is_preapproved(self) -> bool {
         self.yes || std::env::var_os("CI").is_some()
     }
 
-    /// Asks for confirmation on a terminal, and fails if there is no terminal. `what` names the action, as in "removing
-    /// node 3".
-    pub fn ask(self, what: &str) -> Result<(), Failure> {
-        if self.is_given() {
+    /// Asks for confirmation on a terminal, and fails if there is no terminal. `action` names the action, as in
+    /// "removing node 3".
+    pub fn ask(self, action: &str) -> Result<(), Failure> {
+        if self.is_preapproved() {
             return Ok(());
         }
-        let refuse = |message: &str| Err(Failure::usage("--yes", message, "the same with --yes"));
+        let usage_error = |message: &str| Err(Failure::usage("--yes", message, "the same with --yes"));
         if !std::io::stdin().is_terminal() {
-            return refuse(&format!("{what} cannot be undone, and there is no terminal to confirm it"));
+            return usage_error(&format!("{action} cannot be undone, and there is no terminal to confirm it"));
         }
-        match is_confirmed(&format!("{what} cannot be undone. "))? {
+        match prompt_yes_or_no(&format!("{action} cannot be undone. "))? {
             true => Ok(()),
-            false => refuse("not confirmed, nothing was done"),
+            false => usage_error("not confirmed, nothing was done"),
         }
     }
 }
 
 /// Prints `text`, and reads the answer from standard input.
-pub fn is_confirmed(text: &str) -> std::io::Result<bool> {
+pub fn prompt_yes_or_no(text: &str) -> std::io::Result<bool> {
     let question = format!("{text}Continue? [y/N] ");
     // A redirection must not hide the question, so it goes to the terminal that answers it, unless that is read-only.
     if std::io::stderr().is_terminal() || rustix::io::write(std::io::stdin(), question.as_bytes()).is_err() {

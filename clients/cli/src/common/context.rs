@@ -8,13 +8,13 @@ use client::retry::Policy;
 use proto::admin::v1::StatusResponse;
 
 use crate::common::failure::Failure;
-use crate::common::global::Global;
+use crate::common::global::GlobalOptions;
 use crate::common::output::Output;
 
 /// The default of `--timeout`.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default timeout of calls that wait for a long operation.
-const PATIENCE: Duration = Duration::from_secs(3_600);
+const LONG_OPERATION_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The connection to the cluster, and the output.
 pub struct Context {
@@ -26,20 +26,20 @@ pub struct Context {
     pub namespace: String,
     pub out: Output,
     /// The time limit of a long operation.
-    patience: Duration,
+    long_timeout: Duration,
 }
 
 impl Context {
-    pub fn new(global: &Global, out: Output) -> Result<Self, Failure> {
-        let timeout = global.timeout.unwrap_or(TIMEOUT);
+    pub fn new(global: &GlobalOptions, out: Output) -> Result<Self, Failure> {
+        let timeout = global.timeout.unwrap_or(DEFAULT_TIMEOUT);
         // Limit each attempt, so that a mistyped address does not use up the whole timeout.
-        let attempt = (timeout / 3).max(Duration::from_millis(200));
+        let attempt_timeout = (timeout / 3).max(Duration::from_millis(200));
         let mut builder = match &global.access {
             Some(path) => {
-                let wrong = |error: client::AccessError| {
+                let usage_error = |error: client::AccessError| {
                     Failure::usage("--access", error.to_string(), "--access shop/operator.access")
                 };
-                Client::builder().access(client::Access::read(path).map_err(wrong)?).endpoints(&global.address)
+                Client::builder().access(client::Access::read(path).map_err(usage_error)?).endpoints(&global.address)
             }
             None => Client::builder().endpoints([global.address.as_deref().unwrap_or("http://127.0.0.1:7300")]),
         };
@@ -53,18 +53,18 @@ impl Context {
         let client = builder
             .namespace(&global.namespace)
             .timeout(timeout)
-            .attempt_timeout(attempt.min(timeout))
+            .attempt_timeout(attempt_timeout.min(timeout))
             .connect_lazy()
             .map_err(|error| Failure::from(error).or_hint(hint))?;
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
-        let patience = global.timeout.unwrap_or(PATIENCE);
+        let long_timeout = global.timeout.unwrap_or(LONG_OPERATION_TIMEOUT);
         Ok(Context {
             client,
             addresses,
             access: global.access.clone(),
             namespace: global.namespace.clone(),
             out,
-            patience,
+            long_timeout,
         })
     }
 
@@ -75,9 +75,9 @@ impl Context {
     }
 
     /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may
-    /// use the whole timeout, and the default timeout is replaced by [`PATIENCE`].
-    pub fn patient(&self) -> Client {
-        self.client.with_policy(Policy { total: self.patience, attempt: self.patience, ..self.client.policy() })
+    /// use the whole timeout, and the default timeout is replaced by [`LONG_OPERATION_TIMEOUT`].
+    pub fn long_running_client(&self) -> Client {
+        self.client.with_policy(Policy { total: self.long_timeout, attempt: self.long_timeout, ..self.client.policy() })
     }
 }
 
@@ -95,10 +95,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_operation_obeys_a_timeout_that_equals_the_default() {
-        for (words, expected) in [(&["bosingak"][..], PATIENCE), (&["bosingak", "--timeout", "10s"], TIMEOUT)] {
-            let global = crate::common::options::parse::<Global>(words);
+        for (words, expected) in
+            [(&["bosingak"][..], LONG_OPERATION_TIMEOUT), (&["bosingak", "--timeout", "10s"], DEFAULT_TIMEOUT)]
+        {
+            let global = crate::common::options::parse::<GlobalOptions>(words);
             let Ok(context) = Context::new(&global, Output::new(global.output)) else { panic!("{words:?}") };
-            assert_eq!(context.patient().policy().total, expected);
+            assert_eq!(context.long_running_client().policy().total, expected);
         }
     }
 }

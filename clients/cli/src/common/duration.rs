@@ -11,20 +11,21 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 pub fn show(duration: Duration) -> String {
     let ms = duration.as_millis();
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-    let Some(first) = units.iter().position(|(_, size)| ms >= *size) else {
+    let Some(major_index) = units.iter().position(|(_, unit_ms)| ms >= *unit_ms) else {
         return format!("{ms}ms");
     };
-    let (name, size) = units[first];
-    let (whole, rest) = (ms / size, ms % size);
-    let second = units.get(first + 1).copied().unwrap_or(("ms", 1));
-    match rest / second.1 {
-        0 => format!("{whole}{name}"),
-        more => format!("{whole}{name} {more}{}", second.0),
+    let (name, unit_ms) = units[major_index];
+    let major_count = ms / unit_ms;
+    let rest = ms % unit_ms;
+    let (minor_name, minor_ms) = units.get(major_index + 1).copied().unwrap_or(("ms", 1));
+    match rest / minor_ms {
+        0 => format!("{major_count}{name}"),
+        minor_count => format!("{major_count}{name} {minor_count}{minor_name}"),
     }
 }
 
 /// Converts a duration for the protocol. Every parsed duration fits.
-pub fn proto(duration: Duration) -> prost_types::Duration {
+pub fn to_proto(duration: Duration) -> prost_types::Duration {
     prost_types::Duration {
         seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
         nanos: i32::try_from(duration.subsec_nanos()).unwrap_or(0),
@@ -32,7 +33,7 @@ pub fn proto(duration: Duration) -> prost_types::Duration {
 }
 
 /// Converts a duration from the protocol. A negative one, which no server sends, gives `None`.
-pub fn of_proto(duration: Option<prost_types::Duration>) -> Option<Duration> {
+pub fn from_proto(duration: Option<prost_types::Duration>) -> Option<Duration> {
     duration.and_then(|duration| duration.try_into().ok())
 }
 

@@ -25,7 +25,7 @@ pub const UNAVAILABLE: u8 = 6;
 pub const DENIED: u8 = 7;
 
 /// The hint for a server that lacks a feature.
-pub const UPGRADE: &str = "upgrade the server, which is older than this program";
+pub const UPGRADE_HINT: &str = "upgrade the server, which is older than this program";
 
 /// The reason why a command stops early.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Failure {
     }
 
     /// Replaces the hints about triggers. `list` is a command that lists the right kind of object, and `get` shows one.
-    pub fn hinting(mut self, list: &str, get: &str) -> Self {
+    pub fn with_lookup_hints(mut self, list: &str, get: &str) -> Self {
         match self.reason {
             Some(Reason::NotFound) => self.hint = Some(format!("{list}, with the right -n NAMESPACE")),
             Some(Reason::AlreadyExists) => self.hint = Some(format!("another id, or {get} to see the existing one")),
@@ -85,7 +85,7 @@ impl Failure {
     }
 
     /// Replaces the hint about API keys, for a rejected login of a user.
-    pub fn of_login(mut self) -> Self {
+    pub fn with_login_hint(mut self) -> Self {
         if matches!(self.reason, Some(Reason::Unauthenticated | Reason::PermissionDenied)) {
             self.hint = Some("`bosingak user get LOGIN`".to_owned());
         }
@@ -93,15 +93,19 @@ impl Failure {
     }
 
     /// Prefixes the message with its subject.
-    pub fn about(mut self, what: &str) -> Self {
-        self.message = format!("{what}: {}", self.message);
+    pub fn with_subject(mut self, subject: &str) -> Self {
+        self.message = format!("{subject}: {}", self.message);
         self
     }
 
-    /// Words the invalid fields in the message anew. The JSON list of fields keeps the names of the API.
-    pub fn describing_fields(mut self, describe: impl Fn(&FieldViolation) -> String) -> Self {
-        for one in &self.fields {
-            self.message = self.message.replacen(&format!("{}: {}", one.field, one.description), &describe(one), 1);
+    /// Replaces the description of each invalid field in the message. The JSON list of fields keeps the API's names.
+    pub fn reword_fields(mut self, describe: impl Fn(&FieldViolation) -> String) -> Self {
+        for violation in &self.fields {
+            self.message = self.message.replacen(
+                &format!("{}: {}", violation.field, violation.description),
+                &describe(violation),
+                1,
+            );
         }
         self
     }
@@ -122,9 +126,11 @@ impl Failure {
             error["reason"] = json!(reason.as_str());
         }
         if !self.fields.is_empty() {
-            error["fields"] = fields.map(|v| json!({ "field": v.field, "description": v.description })).collect();
+            error["fields"] = fields
+                .map(|violation| json!({ "field": violation.field, "description": violation.description }))
+                .collect();
         }
-        if let Some(receipt) = self.receipt.as_deref().and_then(|r| protojson::value(r).ok()) {
+        if let Some(receipt) = self.receipt.as_deref().and_then(|receipt| protojson::value(receipt).ok()) {
             error["receipt"] = receipt;
         }
         if let Some(hint) = &self.hint {
@@ -150,7 +156,8 @@ impl Failure {
                     format!("\n  {outcome} at log index {} of partition {}", receipt.log_index, receipt.partition)
                 });
                 let hint = self.hint.as_deref().map(|hint| format!("\n  try: {hint}"));
-                let (receipt, hint) = (receipt.unwrap_or_default(), hint.unwrap_or_default());
+                let receipt = receipt.unwrap_or_default();
+                let hint = hint.unwrap_or_default();
                 writeln!(stderr, "error: {}{receipt}{hint}", self.message)
             }
         };
@@ -175,7 +182,7 @@ impl From<tls::Error> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code = match &error {
-            Error::Refused(refusal) => code_of(refusal.code),
+            Error::Refused(refusal) => exit_code_for(refusal.code),
             Error::Disconnected { .. } | Error::TimedOut { .. } => UNAVAILABLE,
             Error::Invalid { .. } => USAGE,
             Error::Closed => ERROR,
@@ -190,12 +197,20 @@ impl From<Error> for Failure {
             reason: error.reason().cloned(),
             fields: error.field_violations().to_vec(),
             receipt: error.receipt().cloned().map(Box::new),
-            hint: hint(&error).map(str::to_owned),
+            hint: hint_for(&error).map(str::to_owned),
         }
     }
 }
 
-fn code_of(code: Code) -> u8 {
+/// Turns the error NOT_FOUND of a lookup into `None`.
+pub fn none_if_not_found<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.reason() == Some(&Reason::NotFound) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn exit_code_for(code: Code) -> u8 {
     match code {
         Code::InvalidArgument => USAGE,
         Code::NotFound => NOT_FOUND,
@@ -207,7 +222,7 @@ fn code_of(code: Code) -> u8 {
 }
 
 /// Returns the next step to suggest for an error.
-fn hint(error: &Error) -> Option<&'static str> {
+fn hint_for(error: &Error) -> Option<&'static str> {
     let reason = match error {
         Error::Disconnected { message, .. } if message.starts_with("TLS") => {
             return Some("--access FILE or BOSINGAK_ACCESS, with an access file of this cluster");
@@ -224,7 +239,7 @@ fn hint(error: &Error) -> Option<&'static str> {
             return Some("a longer --timeout, or `bosingak cluster status`; a change may have taken effect");
         }
         Error::Invalid { .. } | Error::Closed => return None,
-        Error::Refused(refusal) if refusal.code == Code::Unimplemented => return Some(UPGRADE),
+        Error::Refused(refusal) if refusal.code == Code::Unimplemented => return Some(UPGRADE_HINT),
         Error::Refused(refusal) => &refusal.reason,
     };
     match reason {

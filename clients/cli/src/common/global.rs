@@ -8,7 +8,7 @@ use crate::common::format::Format;
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Global {
+pub struct GlobalOptions {
     /// The nodes of the cluster, separated by commas (default: those of --access, or `http://127.0.0.1:7300`).
     #[arg(long, global = true, env = "BOSINGAK_ADDRESS")]
     pub address: Option<String>,
@@ -32,11 +32,11 @@ pub struct Global {
     pub verbose: bool,
 }
 
-impl Global {
+impl GlobalOptions {
     /// Returns the log filter that applies if `BOSINGAK_LOG` is not set.
     pub fn log_filter(&self) -> &'static str {
-        // An executor logs its recovery at the level info. The TLS verifier would repeat the command's error on every
-        // attempt.
+        // `executor::runtime` stays at info, the level at which an executor reports that it has recovered. The TLS
+        // verifier is silenced, because it would repeat the command's error on every attempt.
         if self.verbose {
             "info,client=debug,executor=debug"
         } else {

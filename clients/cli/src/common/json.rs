@@ -11,8 +11,8 @@ use crate::common::failure::Failure;
 /// payload or output is also given as `payloadText` or `outputText`.
 pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     let value = protojson::value(message);
-    let mut value = value.map_err(|wrong| Failure::error(format!("{} as JSON: {wrong}", M::full_name())))?;
-    add_texts(&mut value);
+    let mut value = value.map_err(|error| Failure::error(format!("{} as JSON: {error}", M::full_name())))?;
+    add_decoded_texts(&mut value);
     Ok(value)
 }
 
@@ -25,17 +25,17 @@ pub fn values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
 #[cfg(test)]
 pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
     match value {
-        Value::Object(object) => protojson::message(object).map_err(|wrong| wrong.to_string()),
+        Value::Object(object) => protojson::message(object).map_err(|error| error.to_string()),
         other => Err(format!("expected an object, got {other}")),
     }
 }
 
 /// Adds the text next to every base64 `payload` and `output` that is valid UTF-8.
-fn add_texts(value: &mut Value) {
+fn add_decoded_texts(value: &mut Value) {
     match value {
         Value::Object(object) => {
             // A label may have the name of such a field.
-            object.iter_mut().filter(|(name, _)| *name != "labels").for_each(|(_, value)| add_texts(value));
+            object.iter_mut().filter(|(name, _)| *name != "labels").for_each(|(_, value)| add_decoded_texts(value));
             for name in ["payload", "output"] {
                 let bytes = object.get(name).and_then(Value::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
                 if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) {
@@ -43,7 +43,7 @@ fn add_texts(value: &mut Value) {
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(add_texts),
+        Value::Array(items) => items.iter_mut().for_each(add_decoded_texts),
         _ => {}
     }
 }

@@ -1,7 +1,7 @@
 //! Code that all commands share: the connection, failures, output, and the parsing of arguments. It imports no command.
 
-pub mod confirm;
-pub mod context;
+mod confirm;
+mod context;
 pub mod duration;
 pub mod failure;
 pub mod fit;
@@ -14,8 +14,12 @@ pub mod operation_id;
 pub mod options;
 pub mod output;
 pub mod paging;
-pub mod plural;
+mod plural;
 pub mod table;
 pub mod text_file;
 pub mod timestamp;
 pub mod when;
+
+pub use confirm::Confirm;
+pub use context::Context;
+pub use plural::plural;

@@ -1,5 +1,8 @@
-//! Finds the settings that a `put` would remove or reset. It walks the fields of the message, so a new setting needs no
-//! code here.
+//! Finds the settings that a `put` would remove or reset.
+//!
+//! A put replaces a whole record, so a user who only wants to change the price can lose every setting that the command
+//! leaves out. This module compares the stored record with the request, and asks or warns. It walks the fields of the
+//! protocol message, so a new setting needs no code here.
 
 use std::fmt;
 
@@ -7,13 +10,13 @@ use prost::Name;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage};
 use serde_json::Value;
 
-use crate::common::confirm::{Confirm, is_confirmed};
+use crate::common::confirm::{Confirm, prompt_yes_or_no};
 use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
-use crate::common::table::{clean, cut};
+use crate::common::table::{sanitize, truncate};
 
 /// The facts about a record that its message does not declare. Fields have their JSON names.
-pub struct Rules {
+pub struct OmissionRules {
     /// The fields that only responses have.
     pub ignored: &'static [&'static str],
     /// The values that an omitted field gets, in JSON, unless they are zero or empty.
@@ -33,49 +36,54 @@ pub struct Omission {
 }
 
 /// Returns the settings of `stored` that `request` leaves out.
-pub fn find<M: Name>(stored: &M, request: &M, rules: &Rules) -> Result<Vec<Omission>, Failure> {
-    let dynamic = |message: &M| {
-        let descriptor = protojson::describe(&M::full_name()).map_err(failure)?;
-        DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice()).map_err(failure)
+pub fn find<M: Name>(stored: &M, request: &M, rules: &OmissionRules) -> Result<Vec<Omission>, Failure> {
+    let to_dynamic = |message: &M| {
+        let descriptor = protojson::describe(&M::full_name()).map_err(comparison_failure)?;
+        DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice()).map_err(comparison_failure)
     };
-    rules.compare(&dynamic(stored)?, &dynamic(request)?, None, "")
+    rules.compare(&to_dynamic(stored)?, &to_dynamic(request)?, None, "")
 }
 
 /// Returns the record that a put replaces. A rejected read is no error, because the put may still be accepted.
-pub fn stored<M>(read: Result<M, client::Error>) -> Result<Option<M>, Failure> {
-    match read {
+pub fn stored_record<M>(result: Result<M, client::Error>) -> Result<Option<M>, Failure> {
+    match result {
         Err(client::Error::Refused(_)) => Ok(None),
-        read => Ok(Some(read?)),
+        result => Ok(Some(result?)),
     }
 }
 
 /// The settings that a put drops.
 #[must_use = "call `warn` after the put"]
-pub struct Dropped {
+pub struct DroppedSettings {
     warning: Option<String>,
     pub is_confirmed: bool,
 }
 
 /// Asks before a put drops these settings, if a person can answer. `hint` names the way to keep them.
-pub fn ask(confirm: Confirm, format: Format, omitted: &[impl fmt::Display], hint: &str) -> Result<Dropped, Failure> {
+pub fn confirm_dropping(
+    confirm: Confirm,
+    format: Format,
+    omitted: &[impl fmt::Display],
+    hint: &str,
+) -> Result<DroppedSettings, Failure> {
     if omitted.is_empty() {
-        return Ok(Dropped { warning: None, is_confirmed: false });
+        return Ok(DroppedSettings { warning: None, is_confirmed: false });
     }
     if !confirm.is_interactive(format) {
         let warning = format!("left out, and so removed or reset: {}", list(omitted));
-        return Ok(Dropped { warning: Some(warning), is_confirmed: false });
+        return Ok(DroppedSettings { warning: Some(warning), is_confirmed: false });
     }
-    let lines: String = omitted.iter().map(|one| format!("  {one}\n")).collect();
-    match is_confirmed(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
-        true => Ok(Dropped { warning: None, is_confirmed: true }),
+    let lines: String = omitted.iter().map(|setting| format!("  {setting}\n")).collect();
+    match prompt_yes_or_no(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
+        true => Ok(DroppedSettings { warning: None, is_confirmed: true }),
         false => Err(Failure::usage("put", "not confirmed, nothing was done", hint)),
     }
 }
 
-impl Dropped {
+impl DroppedSettings {
     /// Returns the version that the put must expect. A confirmation holds only for the version that was shown.
-    pub fn expected_version(&self, given: u64, shown: u64) -> u64 {
-        if self.is_confirmed && given == 0 { shown } else { given }
+    pub fn expected_version(&self, requested: u64, shown: u64) -> u64 {
+        if self.is_confirmed && requested == 0 { shown } else { requested }
     }
 
     /// Prints the settings, unless the user has confirmed them.
@@ -90,7 +98,7 @@ pub fn list(omitted: &[impl ToString]) -> String {
     omitted.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-impl Rules {
+impl OmissionRules {
     fn compare(
         &self,
         old: &DynamicMessage,
@@ -98,43 +106,45 @@ impl Rules {
         item: Option<&str>,
         prefix: &str,
     ) -> Result<Vec<Omission>, Failure> {
-        let (old_json, new_json) =
-            (protojson::dynamic_value(old).map_err(failure)?, protojson::dynamic_value(new).map_err(failure)?);
-        let mut found = Vec::new();
+        let old_json = protojson::dynamic_value(old).map_err(comparison_failure)?;
+        let new_json = protojson::dynamic_value(new).map_err(comparison_failure)?;
+        let mut omissions = Vec::new();
         let descriptor = old.descriptor();
         for field in descriptor.fields() {
-            let (name, path) = (field.json_name(), format!("{prefix}{}", field.json_name()));
+            let name = field.json_name();
+            let path = format!("{prefix}{}", field.json_name());
             // A local time is another form of the field before it.
             if self.ignored.contains(&name) || name.ends_with("Local") || self.is_default(old, &old_json, &field) {
                 continue;
             }
-            let (old_value, new_value) = (old.get_field(&field), new.get_field(&field));
-            let has_parts = matches!(field.kind(), Kind::Message(it) if it.package_name() != "google.protobuf");
-            let compares_parts = has_parts && (new.has_field(&field) || self.groups.contains(&name));
-            if let Some((old, new)) = old_value.as_message().zip(new_value.as_message()).filter(|_| compares_parts) {
-                found.extend(self.compare(old, new, item, &format!("{path}."))?);
-            } else if !items(old, &field).is_empty() {
-                let requested = items(new, &field);
-                for (id, old) in items(old, &field) {
+            let old_value = old.get_field(&field);
+            let new_value = new.get_field(&field);
+            let is_nested = matches!(field.kind(), Kind::Message(nested) if nested.package_name() != "google.protobuf");
+            let compares_nested = is_nested && (new.has_field(&field) || self.groups.contains(&name));
+            if let Some((old, new)) = old_value.as_message().zip(new_value.as_message()).filter(|_| compares_nested) {
+                omissions.extend(self.compare(old, new, item, &format!("{path}."))?);
+            } else if !items_with_ids(old, &field).is_empty() {
+                let requested = items_with_ids(new, &field);
+                for (id, old) in items_with_ids(old, &field) {
                     match requested.iter().find(|(other, _)| *other == id) {
-                        Some((_, new)) => found.extend(self.compare(&old, new, Some(&id), "")?),
-                        None => found.push(Omission { item: Some(id), path: String::new(), value: None }),
+                        Some((_, new)) => omissions.extend(self.compare(&old, new, Some(&id), "")?),
+                        None => omissions.push(Omission { item: Some(id), path: String::new(), value: None }),
                     }
                 }
             } else if self.is_default(new, &new_json, &field) && !has_alternative(new, &field) {
                 let value = &old_json[name];
                 let is_short = !value.is_array() && !value.is_object() && field.kind() != Kind::Bytes;
-                let value = is_short.then(|| cut(&clean(&value.to_string()), 40));
-                found.push(Omission { item: item.map(str::to_owned), path, value });
+                let value = is_short.then(|| truncate(&sanitize(&value.to_string()), 40));
+                omissions.push(Omission { item: item.map(str::to_owned), path, value });
             }
         }
-        Ok(found)
+        Ok(omissions)
     }
 
     fn is_default(&self, message: &DynamicMessage, json: &Value, field: &FieldDescriptor) -> bool {
         let value = &json[field.json_name()];
         match self.defaults.iter().find(|(name, _)| *name == field.json_name()) {
-            Some((_, default)) if serde_json::from_str::<Value>(default).is_ok_and(|it| it == *value) => true,
+            Some((_, default)) if serde_json::from_str::<Value>(default).is_ok_and(|parsed| parsed == *value) => true,
             // The default is true, and the message cannot tell false from an omitted field.
             Some(_) if value.is_boolean() && !field.supports_presence() => false,
             _ => !message.has_field(field),
@@ -143,10 +153,10 @@ impl Rules {
 }
 
 /// Returns the elements of a list with their ids, if they have ids.
-fn items(message: &DynamicMessage, field: &FieldDescriptor) -> Vec<(String, DynamicMessage)> {
+fn items_with_ids(message: &DynamicMessage, field: &FieldDescriptor) -> Vec<(String, DynamicMessage)> {
     let value = message.get_field(field);
     let elements = value.as_list().unwrap_or_default().iter().filter_map(|element| element.as_message());
-    elements.filter_map(|one| Some((one.get_field_by_name("id")?.as_str()?.to_owned(), one.clone()))).collect()
+    elements.filter_map(|item| Some((item.get_field_by_name("id")?.as_str()?.to_owned(), item.clone()))).collect()
 }
 
 /// Returns whether the message has the local form of this field, or another field of its `oneof`.
@@ -156,7 +166,7 @@ fn has_alternative(message: &DynamicMessage, field: &FieldDescriptor) -> bool {
         || field.containing_oneof().is_some_and(|oneof| oneof.fields().any(is_other))
 }
 
-fn failure(error: impl fmt::Display) -> Failure {
+fn comparison_failure(error: impl fmt::Display) -> Failure {
     Failure::error(format!("comparing with the stored settings: {error}"))
 }
 
@@ -177,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_confirmation_holds_only_for_the_version_that_was_shown() {
-        let expected = |is_confirmed, given| Dropped { warning: None, is_confirmed }.expected_version(given, 7);
+        let expected =
+            |is_confirmed, requested| DroppedSettings { warning: None, is_confirmed }.expected_version(requested, 7);
         assert_eq!([expected(true, 0), expected(true, 3), expected(false, 0)], [7, 3, 0]);
     }
 }

@@ -3,7 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::common::output::{Format, warn};
-use crate::common::table::clean;
+use crate::common::table::sanitize;
 
 /// The option `--id`. It has no default, because only the operator knows whether a second command with the same amount
 /// is a retry or a new case.
@@ -15,7 +15,7 @@ pub struct OperationId {
     pub request_id: String,
 }
 
-/// Warns that this id was used before. `done` names the effect of the first use, such as "refunded".
-pub fn warn_of_repeat(format: Format, id: &str, done: &str) {
-    warn(format, &format!("the id {} was used before, so nothing more was {done}", clean(id)));
+/// Warns that this id was used before. `effect` names the effect of the first use, such as "refunded".
+pub fn warn_of_reused_id(format: Format, id: &str, effect: &str) {
+    warn(format, &format!("the id {} was used before, so nothing more was {effect}", sanitize(id)));
 }

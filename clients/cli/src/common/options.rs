@@ -5,23 +5,24 @@ use clap::{Arg, ArgMatches, Command};
 use client::FieldViolation;
 
 /// The endings of a field's name that its option lacks, as in `rate_per_second` and `--rate`.
-const UNITS: [&str; 4] = ["_won", "_percent", "_per_second", "_time"];
+const FIELD_SUFFIXES: [&str; 4] = ["_won", "_percent", "_per_second", "_time"];
 
 /// The arguments of one command, and their values.
-pub struct Options<'a> {
+pub struct InvokedCommand<'a> {
     command: &'a Command,
     matches: &'a ArgMatches,
 }
 
-impl<'a> Options<'a> {
+impl<'a> InvokedCommand<'a> {
     /// Finds the subcommand that was run.
-    pub fn of(mut command: &'a Command, mut matches: &'a ArgMatches) -> Self {
-        while let Some((child, its_matches)) =
+    pub fn new(mut command: &'a Command, mut matches: &'a ArgMatches) -> Self {
+        while let Some((child, child_matches)) =
             matches.subcommand().and_then(|(name, matches)| Some((command.find_subcommand(name)?, matches)))
         {
-            (command, matches) = (child, its_matches);
+            command = child;
+            matches = child_matches;
         }
-        Options { command, matches }
+        InvokedCommand { command, matches }
     }
 
     /// Returns a violation as `--option: description`. The field keeps its name unless the user gave such an option,
@@ -46,13 +47,14 @@ impl<'a> Options<'a> {
     /// Returns the argument for the last part of a field's path.
     fn find(&self, path: &str) -> Option<&'a Arg> {
         let field = path.rsplit('.').next()?;
-        // Many parts of a request have these, and a command's own are not necessarily meant.
+        // Many nested messages have an id or a name, so the command's argument of that name may be the wrong one.
         if matches!(field, "id" | "name") {
             return None;
         }
-        let shorter = UNITS.iter().filter_map(|unit| field.strip_suffix(unit)).chain(field.strip_prefix("time_"));
-        let named = |name: &str| self.command.get_arguments().find(|arg| arg.get_id() == name);
-        [field].into_iter().chain(shorter).find_map(named)
+        let short_names =
+            FIELD_SUFFIXES.iter().filter_map(|unit| field.strip_suffix(unit)).chain(field.strip_prefix("time_"));
+        let find_argument = |name: &str| self.command.get_arguments().find(|arg| arg.get_id() == name);
+        [field].into_iter().chain(short_names).find_map(find_argument)
     }
 }
 

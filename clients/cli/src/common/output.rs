@@ -67,8 +67,8 @@ impl Output {
         if self.is_json() { self.list(key, json::values(items)?, None) } else { self.table(&table(items)) }
     }
 
-    /// Prints a list: as one document with the items under `key`, or one item per line. `more` is the next page token.
-    pub fn list(&mut self, key: &str, items: Vec<Value>, more: Option<&str>) -> Result<(), Failure> {
+    /// Prints a list: as one document with the items under `key`, or one item per line.
+    pub fn list(&mut self, key: &str, items: Vec<Value>, next_page_token: Option<&str>) -> Result<(), Failure> {
         if self.format == Format::Jsonl {
             for item in items {
                 writeln!(self.stdout, "{item}")?;
@@ -76,7 +76,7 @@ impl Output {
             return Ok(());
         }
         let mut document = serde_json::json!({ key: items });
-        if let Some(token) = more {
+        if let Some(token) = next_page_token {
             document["nextPageToken"] = token.into();
         }
         self.json(&document)
@@ -105,8 +105,8 @@ impl Output {
 
     /// Prints a line for each field that has a value, with its label padded to `width`.
     pub fn fields(&mut self, width: usize, fields: &[(&str, String)]) -> Result<(), Failure> {
-        let mut present = fields.iter().filter(|(_, text)| !text.is_empty());
-        present.try_for_each(|(label, text)| self.line(&format!("{label:<width$} {text}")))
+        let mut non_empty = fields.iter().filter(|(_, text)| !text.is_empty());
+        non_empty.try_for_each(|(label, text)| self.line(&format!("{label:<width$} {text}")))
     }
 
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
@@ -120,13 +120,13 @@ impl Output {
     }
 
     /// Returns the text in red if colour is enabled.
-    pub fn alarming(&self, text: &str) -> String {
+    pub fn in_red(&self, text: &str) -> String {
         if self.colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
     }
 }
 
 /// Writes a note to standard error, unless the format is JSON.
-pub fn remark(format: Format, text: &str) {
+pub fn print_note(format: Format, text: &str) {
     if format == Format::Table {
         // A failed write to stderr cannot be reported anywhere.
         let _ = writeln!(std::io::stderr(), "{text}");

@@ -4,7 +4,7 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Name;
 
 use crate::common::failure::Failure;
-use crate::common::output::{Output, remark};
+use crate::common::output::{Output, print_note};
 use crate::common::table::Table;
 
 /// Returns the maximum number of items for a `--limit`.
@@ -17,23 +17,24 @@ pub fn page_size(limit: usize) -> u32 {
     items_max(limit).min(1_000) as u32
 }
 
-/// Reads up to `limit` items, and returns them and whether there may be more. `page` takes a page size and a token, and
-/// returns the items and the next token.
-pub async fn pages<T>(
+/// Reads up to `limit` items, and returns them and whether there may be more. `fetch_page` takes a page size and a
+/// token, and returns the items and the next token.
+pub async fn collect_pages<T>(
     limit: usize,
-    mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
+    mut fetch_page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
 ) -> Result<(Vec<T>, bool), Failure> {
     let limit = items_max(limit);
-    let (mut items, mut token) = (Vec::new(), String::new());
+    let mut items = Vec::new();
+    let mut token = String::new();
     loop {
-        let (mut more, next) = page(page_size(limit), token).await?;
-        items.append(&mut more);
-        if items.len() >= limit || next.is_empty() {
-            let cut_off = items.len() > limit || !next.is_empty();
+        let (mut page_items, next_token) = fetch_page(page_size(limit), token).await?;
+        items.append(&mut page_items);
+        if items.len() >= limit || next_token.is_empty() {
+            let has_more = items.len() > limit || !next_token.is_empty();
             items.truncate(limit);
-            return Ok((items, cut_off));
+            return Ok((items, has_more));
         }
-        token = next;
+        token = next_token;
     }
 }
 
@@ -59,13 +60,13 @@ pub fn print_first<M: Name>(
 ) -> Result<(), Failure> {
     let shown = items.len().min(items_max(limit));
     out.print_list(key, &items[..shown], table)?;
-    remark_cut_off(out, shown < items.len());
+    note_if_truncated(out, shown < items.len());
     Ok(())
 }
 
 /// Notes that the limit has left items out.
-pub fn remark_cut_off(out: &Output, is_cut_off: bool) {
-    if is_cut_off {
-        remark(out.format, "there are more: --limit 0 for all");
+pub fn note_if_truncated(out: &Output, is_truncated: bool) {
+    if is_truncated {
+        print_note(out.format, "there are more: --limit 0 for all");
     }
 }

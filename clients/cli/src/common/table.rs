@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub use tables::text::{clean, cut};
+pub use tables::text::{sanitize, truncate};
 use unicode_width::UnicodeWidthStr;
 
 pub struct Table {
@@ -21,7 +21,7 @@ impl Table {
 
     /// Adds a row, and escapes its control characters.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.iter().map(|cell| clean(cell)).collect());
+        self.rows.push(cells.iter().map(|cell| sanitize(cell)).collect());
     }
 }
 
@@ -32,18 +32,18 @@ impl fmt::Display for Table {
             cells.max().unwrap_or(0).max(self.header[column].width())
         };
         let widths: Vec<usize> = (0..self.header.len()).map(width).collect();
-        let mut line = |cells: &mut dyn Iterator<Item = &str>| {
+        let mut write_line = |cells: &mut dyn Iterator<Item = &str>| {
             let mut text = String::new();
             for (cell, width) in cells.zip(&widths) {
                 text.push_str(if cell.is_empty() { "-" } else { cell });
-                let shown = cell.width().max(1);
-                text.extend(std::iter::repeat_n(' ', width.saturating_sub(shown) + 2));
+                let cell_width = cell.width().max(1);
+                text.extend(std::iter::repeat_n(' ', width.saturating_sub(cell_width) + 2));
             }
             writeln!(f, "{}", text.trim_end())
         };
-        line(&mut self.header.iter().copied())?;
+        write_line(&mut self.header.iter().copied())?;
         for row in &self.rows {
-            line(&mut row.iter().map(String::as_str))?;
+            write_line(&mut row.iter().map(String::as_str))?;
         }
         Ok(())
     }

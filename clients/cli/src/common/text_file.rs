@@ -7,18 +7,18 @@ use tables::spreadsheet::{Choices, FILE_MIB_MAX, Field, Table};
 
 /// Reads a text file of at most 4 MiB; `-` is standard input. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
-    let text = bytes(path, 4)
+    let text = read_bytes(path, 4)
         .and_then(|bytes| input::file::decode(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV")));
     text.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads a CSV file or a workbook; `-` is standard input.
-pub fn table<F: Field>(path: &Path, choices: &Choices<F>) -> Result<Table<F>, String> {
-    Ok(Table::from_bytes(&bytes(path, FILE_MIB_MAX)?, choices)?)
+pub fn read_table<F: Field>(path: &Path, choices: &Choices<F>) -> Result<Table<F>, String> {
+    Ok(Table::from_bytes(&read_bytes(path, FILE_MIB_MAX)?, choices)?)
 }
 
 /// Reads a file of at most `mib_max` MiB; `-` is standard input.
-pub fn bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
+pub fn read_bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
     let source = open(path).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     source.take((mib_max << 20) + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
@@ -29,7 +29,7 @@ pub fn bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
 }
 
 /// Reads a file of any size; `-` is standard input.
-pub fn all_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
+pub fn read_unlimited(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     open(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -27,59 +27,58 @@ pub fn read_zone(is_json: bool) -> Result<(), Failure> {
 }
 
 /// Formats a timestamp as RFC 3339, in UTC or the chosen zone. Milliseconds are shown unless they are zero.
-pub fn show(moment: Option<Timestamp>) -> String {
-    let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
+pub fn show(time: Option<Timestamp>) -> String {
+    let Some(time) = time.and_then(|time| SystemTime::try_from(time).ok()) else {
         return String::new();
     };
-    let Ok(moment) = jiff::Timestamp::try_from(moment) else {
+    let Ok(time) = jiff::Timestamp::try_from(time) else {
         return String::new();
     };
-    let digits = if moment.subsec_nanosecond() == 0 { 0 } else { 3 };
+    let digits = if time.subsec_nanosecond() == 0 { 0 } else { 3 };
     match ZONE.get() {
-        Some(zone) => format!("{:.digits$}", moment.display_with_offset(zone.to_offset(moment))),
-        None => format!("{moment:.digits$}"),
+        Some(zone) => format!("{:.digits$}", time.display_with_offset(zone.to_offset(time))),
+        None => format!("{time:.digits$}"),
     }
 }
 
 /// Formats a timestamp relative to this machine's clock: `in 3d 4h`, `5s ago`.
-pub fn relative(moment: Option<Timestamp>) -> String {
-    let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
+pub fn relative(time: Option<Timestamp>) -> String {
+    let Some(time) = time.and_then(|time| SystemTime::try_from(time).ok()) else {
         return String::new();
     };
     let now = SystemTime::now();
-    match moment.duration_since(now) {
-        Ok(ahead) => format!("in {}", duration::show(whole(ahead))),
-        Err(behind) => format!("{} ago", duration::show(whole(behind.duration()))),
+    match time.duration_since(now) {
+        Ok(ahead) => format!("in {}", duration::show(drop_millis(ahead))),
+        Err(behind) => format!("{} ago", duration::show(drop_millis(behind.duration()))),
     }
 }
 
 /// Drops the milliseconds of a duration of one second or more.
-pub fn whole(duration: Duration) -> Duration {
+pub fn drop_millis(duration: Duration) -> Duration {
     if duration < Duration::from_secs(1) { duration } else { Duration::from_secs(duration.as_secs()) }
 }
 
 /// Formats a timestamp in both absolute and relative form.
-pub fn both(moment: Option<Timestamp>) -> String {
-    match moment {
-        Some(_) => format!("{} ({})", show(moment), relative(moment)),
+pub fn with_relative(time: Option<Timestamp>) -> String {
+    match time {
+        Some(_) => format!("{} ({})", show(time), relative(time)),
         None => String::new(),
     }
 }
 
 /// Formats a timestamp as `2027-02-14 00:00 KST`. In UTC, a Korean midnight would show the previous date.
-pub fn korean(moment: Option<Timestamp>) -> String {
-    let moment = moment.and_then(|moment| jiff::Timestamp::from_second(moment.seconds).ok());
-    moment
-        .map(|moment| jiff::tz::offset(9).to_datetime(moment).strftime("%Y-%m-%d %H:%M KST").to_string())
+pub fn korean(time: Option<Timestamp>) -> String {
+    let time = time.and_then(|time| jiff::Timestamp::from_second(time.seconds).ok());
+    time.map(|time| jiff::tz::offset(9).to_datetime(time).strftime("%Y-%m-%d %H:%M KST").to_string())
         .unwrap_or_default()
 }
 
-/// Formats a timestamp as [`both`] does, and adds Korean time unless the user chose a zone.
-pub fn with_korean(moment: Option<Timestamp>) -> String {
+/// Formats a timestamp as [`with_relative`] does, and adds Korean time unless the user chose a zone.
+pub fn with_korean(time: Option<Timestamp>) -> String {
     if ZONE.get().is_some() {
-        return both(moment);
+        return with_relative(time);
     }
-    moment.map(|_| format!("{} = {}", both(moment), korean(moment))).unwrap_or_default()
+    time.map(|_| format!("{} = {}", with_relative(time), korean(time))).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -88,12 +87,12 @@ mod tests {
 
     #[test]
     fn timestamps_are_rfc_3339() {
-        let moment = Timestamp { seconds: 1_802_530_800, nanos: 0 };
-        assert_eq!(show(Some(moment)), "2027-02-13T15:00:00Z");
-        let moment = Timestamp { seconds: 1_802_530_800, nanos: 7_000_000 };
-        assert_eq!(show(Some(moment)), "2027-02-13T15:00:00.007Z");
+        let time = Timestamp { seconds: 1_802_530_800, nanos: 0 };
+        assert_eq!(show(Some(time)), "2027-02-13T15:00:00Z");
+        let time = Timestamp { seconds: 1_802_530_800, nanos: 7_000_000 };
+        assert_eq!(show(Some(time)), "2027-02-13T15:00:00.007Z");
         assert_eq!(show(None), "");
-        assert_eq!(korean(Some(moment)), "2027-02-14 00:00 KST");
+        assert_eq!(korean(Some(time)), "2027-02-14 00:00 KST");
         assert!(relative(Some(Timestamp { seconds: 0, nanos: 0 })).ends_with(" ago"));
     }
 }

@@ -24,12 +24,12 @@ pub struct WhenOptions {
     pub after: Option<Duration>,
     /// The policy for a local time that a clock change skips or repeats.
     #[arg(long, value_enum, value_name = "POLICY", requires = "at")]
-    pub local_policy: Option<Policy>,
+    pub local_policy: Option<ClockChangePolicy>,
 }
 
 /// The policy for a local time that a clock change skips or repeats.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum Policy {
+pub enum ClockChangePolicy {
     /// A skipped time moves later; a repeated time means its first instance.
     Compatible,
     /// The earlier of the two possible times.
@@ -44,8 +44,8 @@ impl WhenOptions {
     /// Returns the due time for the protocol, or `None` if neither option was given.
     pub fn when(&self) -> Result<Option<When>, Failure> {
         let when = match (&self.at, self.after) {
-            (Some(text), _) => at(text)?,
-            (None, Some(after)) => when::When::After(duration::proto(after)),
+            (Some(text), _) => parse_at(text)?,
+            (None, Some(after)) => when::When::After(duration::to_proto(after)),
             (None, None) => return Ok(None),
         };
         Ok(Some(When { when: Some(self.with_policy(when)?) }))
@@ -65,10 +65,10 @@ impl WhenOptions {
         match when {
             when::When::Local(local) => {
                 let policy = match policy {
-                    Policy::Compatible => LocalTimePolicy::Compatible,
-                    Policy::Earlier => LocalTimePolicy::Earlier,
-                    Policy::Later => LocalTimePolicy::Later,
-                    Policy::Reject => LocalTimePolicy::Reject,
+                    ClockChangePolicy::Compatible => LocalTimePolicy::Compatible,
+                    ClockChangePolicy::Earlier => LocalTimePolicy::Earlier,
+                    ClockChangePolicy::Later => LocalTimePolicy::Later,
+                    ClockChangePolicy::Reject => LocalTimePolicy::Reject,
                 };
                 Ok(when::When::Local(LocalTime { policy: policy.into(), ..local }))
             }
@@ -82,13 +82,13 @@ impl WhenOptions {
 }
 
 /// Parses the value of `--at`.
-pub fn at(text: &str) -> Result<when::When, Failure> {
-    with_zone("--at", text)
+pub fn parse_at(text: &str) -> Result<when::When, Failure> {
+    parse_with_zone("--at", text)
 }
 
 /// Parses a timestamp, or a local time with its zone. The server checks whether the zone exists.
-pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
-    let when = moment_or_local(argument, text)?;
+pub fn parse_with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
+    let when = parse_timestamp_or_local(argument, text)?;
     if let when::When::Local(local) = &when
         && local.time_zone.is_empty()
     {
@@ -100,41 +100,42 @@ pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
 }
 
 /// Parses a timestamp, or a local time with an optional zone.
-pub fn moment_or_local(argument: &str, text: &str) -> Result<when::When, Failure> {
-    if let Some(moment) = moment(text) {
+pub fn parse_timestamp_or_local(argument: &str, text: &str) -> Result<when::When, Failure> {
+    if let Some(moment) = parse_timestamp(text) {
         return Ok(when::When::At(moment));
     }
-    let (date_time, time_zone) = local(argument, text)?;
+    let (date_time, time_zone) = parse_local(argument, text)?;
     Ok(when::When::Local(LocalTime { date_time, time_zone, ..LocalTime::default() }))
 }
 
 /// Parses a time for a call that takes only timestamps. A local time is resolved here, by default in Asia/Seoul.
-pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
-    if let Some(moment) = moment(text) {
+pub fn resolve_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failure> {
+    if let Some(moment) = parse_timestamp(text) {
         return Ok(moment);
     }
-    let (date_time, name) = local(argument, text)?;
+    let (date_time, name) = parse_local(argument, text)?;
     let zone = input::time::zone(if name.is_empty() { input::time::HOME } else { &name });
     let zone = zone.ok_or_else(|| Failure::usage(argument, format!("unknown time zone {name:?}"), EXAMPLES))?;
-    let found = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
-    found
-        .and_then(whole_millisecond)
+    let resolve_timestamp = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
+    resolve_timestamp
+        .and_then(round_up_to_millis)
         .ok_or_else(|| Failure::usage(argument, format!("{text:?} is out of range"), EXAMPLES))
 }
 
 /// Parses the options `{prefix}-from` and `{prefix}-to`. Rejects a reversed period, for which the API lists nothing.
-pub fn period(prefix: &str, from: Option<&str>, to: Option<&str>) -> Result<[Option<Timestamp>; 2], Failure> {
+pub fn parse_period(prefix: &str, from: Option<&str>, to: Option<&str>) -> Result<[Option<Timestamp>; 2], Failure> {
     let to_option = format!("{prefix}-to");
-    let from = from.map(|text| resolved(&format!("{prefix}-from"), text)).transpose()?;
-    let to = to.map(|text| resolved(&to_option, text)).transpose()?;
+    let from = from.map(|text| resolve_timestamp(&format!("{prefix}-from"), text)).transpose()?;
+    let to = to.map(|text| resolve_timestamp(&to_option, text)).transpose()?;
     if from.zip(to).is_some_and(|(from, to)| (to.seconds, to.nanos) < (from.seconds, from.nanos)) {
         return Err(Failure::usage(&to_option, "the period ends before it starts", "the two times swapped"));
     }
     Ok([from, to])
 }
 
-fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
-    if let Some(lunar) = lunar(argument, text)? {
+/// Parses a solar or lunar local time. Returns the solar date and time, and the zone, which may be empty.
+fn parse_local(argument: &str, text: &str) -> Result<(String, String), Failure> {
+    if let Some(lunar) = parse_lunar(argument, text)? {
         return Ok(lunar);
     }
     let message = || format!("expected a day such as 2027-02-14, with or without a time such as 09:30, got {text:?}");
@@ -143,37 +144,37 @@ fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
 
 /// Converts a lunar date to a solar local time, and returns it with the zone that follows it, which may be empty.
 /// Returns `None` if the text is not marked as lunar.
-fn lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, Failure> {
+fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, Failure> {
     let text = input::text::plain(text);
     let is_zone = |word: &str| word.starts_with(|c: char| c.is_ascii_alphabetic());
     let last_word = text.rsplit_once([' ', '[']).filter(|(_, word)| is_zone(word));
     // The last word may also belong to the time, as PM does.
-    let (found, zone) = match (lunar_formats::date_time(&text), last_word) {
+    let (parsed, zone) = match (lunar_formats::date_time(&text), last_word) {
         (Err(_), Some((time, zone))) => (lunar_formats::date_time(time), zone.trim_end_matches(']')),
-        (found, _) => (found, ""),
+        (parsed, _) => (parsed, ""),
     };
     let hint = format!("{argument} \"lunar 2027-08-15 09:00 Asia/Seoul\"");
-    let found = found.map_err(|error| Failure::usage(argument, error.to_string(), hint))?;
-    Ok(found.map(|time| (time.to_string(), zone.to_owned())))
+    let parsed = parsed.map_err(|error| Failure::usage(argument, error.to_string(), hint))?;
+    Ok(parsed.map(|time| (time.to_string(), zone.to_owned())))
 }
 
 /// Parses a timestamp with an offset. Returns `None` for any other text.
-pub fn moment(text: &str) -> Option<Timestamp> {
-    input::time::typed_moment(text).and_then(whole_millisecond)
+pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
+    input::time::typed_moment(text).and_then(round_up_to_millis)
 }
 
 /// Rounds up to a millisecond, as the server does, so that nothing fires early.
-fn whole_millisecond(moment: jiff::Timestamp) -> Option<Timestamp> {
-    let up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
-    Some(std::time::SystemTime::from(moment.round(up).ok()?).into())
+fn round_up_to_millis(moment: jiff::Timestamp) -> Option<Timestamp> {
+    let rounding = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
+    Some(std::time::SystemTime::from(moment.round(rounding).ok()?).into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn local(text: &str) -> (String, String) {
-        match at(text) {
+    fn parse_local(text: &str) -> (String, String) {
+        match parse_at(text) {
             Ok(when::When::Local(local)) => (local.date_time, local.time_zone),
             other => panic!("{text}: {other:?}"),
         }
@@ -188,9 +189,9 @@ mod tests {
             "2027-02-14T00:00[Asia/Seoul]",
             "2027-02-14 Asia/Seoul",
         ] {
-            assert_eq!(local(text), seoul, "{text}");
+            assert_eq!(parse_local(text), seoul, "{text}");
         }
-        assert_eq!(local("2027-02-14T00:00:00.250 UTC").0, "2027-02-14T00:00:00.250");
+        assert_eq!(parse_local("2027-02-14T00:00:00.250 UTC").0, "2027-02-14T00:00:00.250");
     }
 
     #[test]
@@ -201,7 +202,7 @@ mod tests {
             "2027-02-14T00:00+09:00",
             "2027-02-13T14:59:59.999001Z",
         ] {
-            let Ok(when::When::At(moment)) = at(text) else { panic!("{text}") };
+            let Ok(when::When::At(moment)) = parse_at(text) else { panic!("{text}") };
             assert_eq!((moment.seconds, moment.nanos), (1_802_530_800, 0), "{text}");
         }
     }
@@ -209,15 +210,15 @@ mod tests {
     #[test]
     fn a_day_is_korean_unless_it_names_a_zone() {
         for text in ["2027-02-14", "2027-02-14 Asia/Seoul", "2027-02-13 24:00", "2027-02-13 10:00 America/New_York"] {
-            assert_eq!(resolved("--as-of", text).ok(), moment("2027-02-13T15:00:00Z"), "{text}");
+            assert_eq!(resolve_timestamp("--as-of", text).ok(), parse_timestamp("2027-02-13T15:00:00Z"), "{text}");
         }
-        assert!(resolved("--as-of", "2027-02-14 09:00 PM").is_err());
-        assert!(resolved("--as-of", "2027-02-14 14:00-16:00").is_err());
+        assert!(resolve_timestamp("--as-of", "2027-02-14 09:00 PM").is_err());
+        assert!(resolve_timestamp("--as-of", "2027-02-14 14:00-16:00").is_err());
     }
 
     #[test]
     fn errors_name_the_missing_part() {
-        let error = at("2027-02-14T00:00").expect_err("no zone").to_json();
+        let error = parse_at("2027-02-14T00:00").expect_err("no zone").to_json();
         assert!(error["message"].as_str().is_some_and(|text| text.contains("names no time zone")));
         assert!(error["try"].as_str().is_some_and(|text| text.contains("2027-02-14T00:00 Asia/Seoul")));
         for text in [
@@ -230,7 +231,7 @@ mod tests {
             "2027-02-14 오전 9시",
             "2027-02-14 9:30",
         ] {
-            assert!(at(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
+            assert!(parse_at(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
         }
     }
 }

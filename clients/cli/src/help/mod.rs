@@ -55,7 +55,8 @@ pub fn command() -> Command {
 fn with_examples(command: Command, path: &str) -> Command {
     let count = if command.has_subcommands() { PARENT_EXAMPLES_MAX } else { usize::MAX };
     let lines: Vec<&str> = examples(path).take(count).collect();
-    let (title, style) = (if lines.len() == 1 { "Example" } else { "Examples" }, *command.get_styles().get_header());
+    let title = if lines.len() == 1 { "Example" } else { "Examples" };
+    let style = *command.get_styles().get_header();
     command.after_help(format!("{style}{title}:{style:#}\n  {}", lines.join("\n  "))).mut_subcommands(|child| {
         let path = format!("{path} {}", child.get_name());
         with_examples(child, path.trim_start())
@@ -68,10 +69,10 @@ fn examples(path: &str) -> impl Iterator<Item = &'static str> {
     static BY_PATH: LazyLock<BTreeMap<&str, Vec<&str>>> = LazyLock::new(|| {
         let mut by_path: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for line in EXAMPLES.lines() {
-            let Some((_, call)) = line.rsplit_once("bosingak ") else { continue };
-            let ends = call.match_indices(' ').map(|(end, _)| end);
-            for end in [0].into_iter().chain(ends).chain([call.len()]) {
-                by_path.entry(&call[..end]).or_default().push(line);
+            let Some((_, arguments)) = line.rsplit_once("bosingak ") else { continue };
+            let word_ends = arguments.match_indices(' ').map(|(end, _)| end);
+            for end in [0].into_iter().chain(word_ends).chain([arguments.len()]) {
+                by_path.entry(&arguments[..end]).or_default().push(line);
             }
         }
         by_path
@@ -81,13 +82,15 @@ fn examples(path: &str) -> impl Iterator<Item = &'static str> {
 
 /// Returns the template of the top-level help, which lists the commands by group.
 fn overview(root: &Command) -> String {
-    let (heading, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let heading = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut text = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
     for (title, names) in GROUPS {
         text += &format!("\n{heading}{title}:{heading:#}\n");
         for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
-            let (name, about) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
+            let name = command.get_name();
+            let about = command.get_about().cloned().unwrap_or_default();
             text += &format!("  {literal}{name:<width$}{literal:#}  {about}\n");
         }
     }

@@ -31,9 +31,9 @@ fn page() -> String {
     }
     page += "\n## Global options\n\nEvery command accepts these options.\n\n";
     page.extend(root.get_arguments().filter(|argument| argument.is_global_set()).map(argument));
-    let all = descendants(&root);
+    let commands = descendants(&root);
     for name in GROUPS.iter().flat_map(|(_, names)| names.iter()) {
-        let members = all.iter().filter(|(path, _)| path.split(' ').next() == Some(name));
+        let members = commands.iter().filter(|(path, _)| path.split(' ').next() == Some(name));
         page.extend(members.map(|(path, command)| section(path, command)));
     }
     page
@@ -47,8 +47,8 @@ fn section(path: &str, command: &Command) -> String {
     }
     let usage = command.clone().render_usage().to_string();
     text += &wrap(&format!("Usage: `{}`", usage.trim_start_matches("Usage: ")), "");
-    let is_own = |it: &&Arg| !it.is_global_set() && !it.is_hide_set() && it.get_id() != "help";
-    let options = command.get_arguments().filter(|it| !it.is_positional());
+    let is_own = |arg: &&Arg| !arg.is_global_set() && !arg.is_hide_set() && arg.get_id() != "help";
+    let options = command.get_arguments().filter(|arg| !arg.is_positional());
     let list: String = command.get_positionals().chain(options).filter(is_own).map(argument).collect();
     if !list.is_empty() {
         text += &format!("\n{list}");
@@ -79,23 +79,25 @@ fn argument(argument: &Arg) -> String {
     if let Some(variable) = argument.get_env() {
         text += &format!(" Environment: `{}`.", variable.display());
     }
-    let (mut nested, mut bare) = (String::new(), Vec::new());
+    let mut nested = String::new();
+    let mut undescribed = Vec::new();
     for value in argument.get_possible_values().iter().filter(|_| !is_flag) {
         let name = format!("`{}`", value.get_name());
         match value.get_help() {
             Some(help) => nested += &wrap(&format!("{name}: {}", sentence(&help.to_string())), "  - "),
-            None => bare.push(name),
+            None => undescribed.push(name),
         }
     }
-    if !bare.is_empty() {
-        text += &format!(" One of {}.", bare.join(", "));
+    if !undescribed.is_empty() {
+        text += &format!(" One of {}.", undescribed.join(", "));
     }
     wrap(&text, "- ") + &nested
 }
 
 /// Converts a help text to Markdown, and restores the final period that clap removes.
 fn sentence(help: &str) -> String {
-    let (mut text, mut is_code) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_code = false;
     for character in help.trim_end().trim_end_matches('.').chars() {
         is_code ^= character == '`';
         if !is_code && matches!(character, '*' | '<') {

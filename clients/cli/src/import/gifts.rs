@@ -15,16 +15,18 @@ use tables::import::columns::{Column, Field};
 use tables::import::due::Due;
 use tables::import::entry::{Outcome, Verdict};
 use tables::message::Message;
-use tables::spreadsheet::cell::expanded;
+use tables::spreadsheet::cell::expand_scientific;
 
-use super::verdicts::{cancelled, taken};
-use super::{Kind, if_found};
+use super::ImportTarget;
+use super::verdicts::{cancelled, id_conflict};
+use crate::common::failure::none_if_not_found;
 use crate::common::money;
 
 #[derive(Default)]
 pub struct Gifts {
     /// A cache of products by id. `None` means that the product does not exist.
     products: BTreeMap<String, Option<Product>>,
+    /// The payment keys of the rows so far, to find duplicates.
     payment_keys: BTreeSet<String>,
 }
 
@@ -37,10 +39,11 @@ impl Rows for Gifts {
     }
 
     fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> ReserveRequest {
-        let is_id = id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-        cells.require(is_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
+        let is_valid_id =
+            id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+        cells.require(is_valid_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
         let sender = Party {
-            id: cells.code(Field::Sender, 64),
+            id: cells.identifier(Field::Sender, 64),
             name: cells.name(Field::SenderName),
             phone: cells.phone(Field::SenderPhone),
             email: cells.email(Field::SenderEmail),
@@ -51,20 +54,20 @@ impl Rows for Gifts {
             phone: cells.phone(Field::Phone),
             email: cells.email(Field::Email),
             time_zone: due.and_then(|due| due.moment.time_zone().iana_name()).unwrap_or_default().to_owned(),
-            language: language(cells),
+            language: read_language(cells),
             ..Party::default()
         };
         // The link of a gift without an address goes to its sender. In a list, that is most likely a mistake.
         let has_address = !recipient.phone.is_empty() || !cells.text(Field::Email).is_empty();
         cells.require(has_address, Field::Phone, Message::verbatim("a phone number, or an e-mail address beside it"));
-        let payment_key = cells.code(Field::PaymentKey, 200);
+        let payment_key = cells.identifier(Field::PaymentKey, 200);
         cells.require(
             self.payment_keys.insert(payment_key.clone()),
             Field::PaymentKey,
             Message::verbatim("a payment that no other row has"),
         );
         let amount = cells.text(Field::Amount);
-        let amount_won = input::number::won(&expanded(amount)).unwrap_or(0);
+        let amount_won = input::number::won(&expand_scientific(amount)).unwrap_or(0);
         cells.require(
             amount.is_empty() || amount_won > 0,
             Field::Amount,
@@ -72,13 +75,13 @@ impl Rows for Gifts {
         );
         // Leave the zone out, so that the send time follows a later change of the recipient's zone.
         let local = |local| send_time::When::Local(LocalTime { time_zone: String::new(), ..local });
-        let when = due.map(|due| due.local.clone().map_or_else(|| send_time::When::At(due.at()), local));
+        let when = due.map(|due| due.local.clone().map_or_else(|| send_time::When::At(due.to_proto()), local));
         ReserveRequest {
             gift_id: id.to_owned(),
-            product_id: cells.code(Field::Product, 128),
+            product_id: cells.identifier(Field::Product, 128),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: cells.words(Field::Message, 500, input::text::lines),
+            message: cells.limited_text(Field::Message, 500, input::text::lines),
             send: Some(SendTime { when }),
             payment: Some(PaymentRequest { payment_key, amount_won, ..PaymentRequest::default() }),
             ..ReserveRequest::default()
@@ -86,79 +89,86 @@ impl Rows for Gifts {
     }
 }
 
-impl Kind for Gifts {
+impl ImportTarget for Gifts {
     const NAME: &'static str = "gifts";
-    const AT_ONCE: usize = 32;
+    const BATCH_ROWS: usize = 32;
 
-    async fn existing(client: &Client, request: &ReserveRequest, due: &Due) -> Result<Verdict, Error> {
+    async fn compare_with_existing(client: &Client, request: &ReserveRequest, due: &Due) -> Result<Verdict, Error> {
         let gift =
             client.get_gift(GetGiftRequest { gift_id: request.gift_id.clone(), ..GetGiftRequest::default() }).await?;
         let id = |party: &Option<Party>| party.as_ref().map(|party| party.id.clone());
         let person = |party: &Option<Party>| party.clone().map(|party| (party.name, party.phone, party.email));
-        let same = [
+        let comparisons = [
             (id(&gift.sender) == id(&request.sender), "sender"),
             (gift.product.as_ref().is_some_and(|product| product.id == request.product_id), "product"),
             (gift.transferred || person(&gift.recipient) == person(&request.recipient), "recipient"),
-            (due.is(gift.send_at, gift.send_at_local.as_ref()), "time"),
+            (due.matches_stored(gift.send_at, gift.send_at_local.as_ref()), "time"),
             (gift.message == request.message, "message"),
         ];
-        let difference = same.iter().find(|(is_same, _)| !is_same);
-        Ok(difference.map_or_else(|| verdict(&gift, Outcome::Exists), |(_, what)| taken(what, "gift")))
+        let difference = comparisons.iter().find(|(is_same, _)| !is_same);
+        Ok(difference.map_or_else(|| verdict(&gift, Outcome::Exists), |(_, field)| id_conflict(field, "gift")))
     }
 
     async fn check_new(
         &mut self,
         client: &Client,
         request: &mut ReserveRequest,
-        ahead: SignedDuration,
+        until_due: SignedDuration,
     ) -> Result<Option<String>, Error> {
         let id = &request.product_id;
         if !self.products.contains_key(id) {
-            let found = client.get_product(GetProductRequest { id: id.clone(), ..GetProductRequest::default() }).await;
-            self.products.insert(id.clone(), if_found(found)?);
+            let result = client.get_product(GetProductRequest { id: id.clone(), ..GetProductRequest::default() }).await;
+            self.products.insert(id.clone(), none_if_not_found(result)?);
         }
         let Some(product) = &self.products[id] else {
             return Ok(Some(format!("no product has the id {id:?}: see `bosingak product list`")));
         };
-        let paid = std::mem::replace(&mut request.payment.get_or_insert_default().amount_won, product.price_won);
+        let paid_won = std::mem::replace(&mut request.payment.get_or_insert_default().amount_won, product.price_won);
         Ok(if !product.on_sale {
             Some(format!("the product {id} is not on sale"))
-        } else if paid != 0 && paid != product.price_won {
-            Some(format!("the amount is {}, and {id} costs {}", money::price(paid), money::price(product.price_won)))
+        } else if paid_won != 0 && paid_won != product.price_won {
+            Some(format!(
+                "the amount is {}, and {id} costs {}",
+                money::price(paid_won),
+                money::price(product.price_won)
+            ))
         } else {
-            let is_ahead = (SignedDuration::from_mins(10)..=SignedDuration::from_hours(366 * 24)).contains(&ahead);
-            (!is_ahead).then(|| "the time must be 10 minutes to 366 days ahead".to_owned())
+            let is_in_range =
+                (SignedDuration::from_mins(10)..=SignedDuration::from_hours(366 * 24)).contains(&until_due);
+            (!is_in_range).then(|| "the time must be 10 minutes to 366 days ahead".to_owned())
         })
     }
 
     async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<Verdict, Error>> {
-        let answers = futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
-        let judge = |answer: ReserveResponse| {
-            let (outcome, note) = verdict(&answer.gift.unwrap_or_default(), Outcome::Reserved);
-            (outcome, answer.warnings.into_iter().next().unwrap_or(note))
+        let responses =
+            futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
+        let to_verdict = |response: ReserveResponse| {
+            let (outcome, note) = verdict(&response.gift.unwrap_or_default(), Outcome::Reserved);
+            (outcome, response.warnings.into_iter().next().unwrap_or(note))
         };
-        answers.into_iter().map(|answer| answer.map(judge)).collect()
+        responses.into_iter().map(|response| response.map(to_verdict)).collect()
     }
 }
 
+/// Returns the result of a row whose gift exists. `if_paid` applies unless it is pending, cancelled or failed.
 fn verdict(gift: &Gift, if_paid: Outcome) -> Verdict {
     // After the refund, only the gift's events show why it ended.
-    let was = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
+    let has_been = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {
         GiftState::PendingPayment => (Outcome::Pending, "the payment is not decided yet".to_owned()),
-        _ if was(GiftState::Cancelled) => cancelled(),
-        _ if was(GiftState::Failed) => (Outcome::Failed, gift.trouble.clone()),
+        _ if has_been(GiftState::Cancelled) => cancelled(),
+        _ if has_been(GiftState::Failed) => (Outcome::Failed, gift.trouble.clone()),
         _ if if_paid == Outcome::Exists => (if_paid, crate::commerce::gift::show::state(gift)),
         _ => (if_paid, String::new()),
     }
 }
 
-fn language(cells: &mut Cells<'_>) -> String {
+fn read_language(cells: &mut Cells<'_>) -> String {
     match input::contact::language(cells.text(Field::Language)).as_str() {
         "" | "ko" | "korean" | "한국어" => "ko".to_owned(),
         "en" | "english" | "영어" => "en".to_owned(),
         _ => {
-            cells.wrong(Field::Language, Message::verbatim("ko or en"));
+            cells.reject(Field::Language, Message::verbatim("ko or en"));
             String::new()
         }
     }

@@ -13,10 +13,10 @@ use crate::common::failure::Failure;
 use crate::common::text_file;
 use crate::scheduling::trigger::list::label;
 
-const FILLING: &str = "Defaults for empty or missing cells";
+const DEFAULTS_HEADING: &str = "Defaults for empty or missing cells";
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct ImportOptions {
     /// A CSV file or a workbook with the columns id and due; - is standard input. The rows are triggers if a topic is
     /// given, and gifts if a product is given. Each gift also needs a sender, its own payment key, and a phone number
     /// or e-mail address.
@@ -39,13 +39,13 @@ pub struct Options {
     sheet: Option<String>,
     /// Maps a field to a column, as in due=행사일. lunar=HEADER names a column that marks lunar dates, and other=HEADER
     /// one that does not concern the due date. Can be repeated.
-    #[arg(long = "column", value_name = "FIELD=HEADER", value_parser = column)]
+    #[arg(long = "column", value_name = "FIELD=HEADER", value_parser = parse_column)]
     pub columns: Vec<(Field, String)>,
     /// Leaves out a column. One without a header has a name such as "column C". Can be repeated.
     #[arg(long = "ignore-column", value_name = "HEADER")]
     ignored: Vec<String>,
     /// A prefix for every id, such as spring-.
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = prefix)]
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = parse_prefix)]
     pub id_prefix: String,
     /// The order of the parts in dates such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
     #[arg(long, value_name = "ORDER", value_parser = date_order)]
@@ -54,38 +54,38 @@ pub struct Options {
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub labels: Vec<(String, String)>,
     /// The topic of the triggers.
-    #[arg(long, help_heading = FILLING, conflicts_with_all = ["product", "sender", "sender_name", "message"])]
+    #[arg(long, help_heading = DEFAULTS_HEADING, conflicts_with_all = ["product", "sender", "sender_name", "message"])]
     pub topic: Option<String>,
     /// The due time, as in "2027-02-14 09:30".
-    #[arg(long, help_heading = FILLING, value_name = "TIME")]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "TIME")]
     pub at: Option<String>,
     /// The time of day for dates that have none, as in 09:30 (default: 00:00).
-    #[arg(long, help_heading = FILLING, value_name = "TIME", value_parser = time)]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "TIME", value_parser = parse_time)]
     pub time: Option<SignedDuration>,
     /// The time zone of the dates and times.
-    #[arg(long, help_heading = FILLING, default_value = input::time::HOME, value_parser = zone)]
+    #[arg(long, help_heading = DEFAULTS_HEADING, default_value = input::time::HOME, value_parser = parse_zone)]
     zone: String,
     /// The product of the gifts.
-    #[arg(long, help_heading = FILLING, value_name = "ID")]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "ID")]
     pub product: Option<String>,
     /// The sender's id in your system.
-    #[arg(long, help_heading = FILLING, value_name = "ID")]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "ID")]
     sender: Option<String>,
     /// The sender's name.
-    #[arg(long, help_heading = FILLING, value_name = "NAME")]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "NAME")]
     sender_name: Option<String>,
     /// The message to the recipients.
-    #[arg(long, help_heading = FILLING, value_name = "TEXT")]
+    #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "TEXT")]
     message: Option<String>,
 }
 
-impl Options {
+impl ImportOptions {
     pub fn read(&self) -> Result<List, String> {
-        Ok(List::read(&text_file::bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
+        Ok(List::read(&text_file::read_bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
     }
 
     pub fn settings(&self) -> Settings {
-        let given = [
+        let defaults = [
             (Field::Topic, &self.topic),
             (Field::Due, &self.at),
             (Field::Product, &self.product),
@@ -93,14 +93,14 @@ impl Options {
             (Field::SenderName, &self.sender_name),
             (Field::Message, &self.message),
         ];
-        let given = given.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
+        let defaults = defaults.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
         Settings {
             choices: Choices {
                 sheet: self.sheet.clone(),
                 columns: self.columns.clone(),
                 ignored: self.ignored.clone(),
             },
-            defaults: given.chain([(Field::Zone, self.zone.clone())]).collect(),
+            defaults: defaults.chain([(Field::Zone, self.zone.clone())]).collect(),
             id_prefix: self.id_prefix.clone(),
             date_order: self.date_order,
             time: self.time,
@@ -109,29 +109,29 @@ impl Options {
     }
 
     pub fn result_file(&self) -> Result<Option<PathBuf>, Failure> {
-        let is_wanted = !self.dry_run && self.file != Path::new("-");
-        let path = self.result.clone().or_else(|| is_wanted.then(|| self.file.with_extension("result.csv")));
-        let real = |path: &PathBuf| path.canonicalize().ok();
-        if path.as_ref().and_then(real).is_some_and(|path| Some(path) == real(&self.file)) {
+        let has_default_file = !self.dry_run && self.file != Path::new("-");
+        let path = self.result.clone().or_else(|| has_default_file.then(|| self.file.with_extension("result.csv")));
+        let canonical = |path: &PathBuf| path.canonicalize().ok();
+        if path.as_ref().and_then(canonical).is_some_and(|path| Some(path) == canonical(&self.file)) {
             return Err(Failure::usage("--result", "is the file to import", "another name"));
         }
         Ok(path)
     }
 }
 
-fn column(text: &str) -> Result<(Field, String), String> {
-    Ok(columns::choice(text)?)
+fn parse_column(text: &str) -> Result<(Field, String), String> {
+    Ok(columns::parse_mapping(text)?)
 }
 
-fn time(text: &str) -> Result<SignedDuration, &'static str> {
+fn parse_time(text: &str) -> Result<SignedDuration, &'static str> {
     cell::time_of_day(text).ok_or("expected a time of day such as 09:30")
 }
 
-fn zone(text: &str) -> Result<String, &'static str> {
+fn parse_zone(text: &str) -> Result<String, &'static str> {
     due::zone(text).map(|_| text.to_owned()).ok_or("expected a time zone such as Asia/Seoul")
 }
 
-fn prefix(text: &str) -> Result<String, &'static str> {
+fn parse_prefix(text: &str) -> Result<String, &'static str> {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic());
     is_plain.then(|| text.to_owned()).ok_or("expected ASCII characters without blanks")
 }

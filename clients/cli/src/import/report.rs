@@ -8,7 +8,7 @@ use tables::import::entry::{Entry, Outcome, result_file};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::clean;
+use crate::common::table::sanitize;
 
 /// The maximum number of problem rows that are printed.
 const SHOWN_MAX: usize = 20;
@@ -26,29 +26,31 @@ pub fn print(out: &mut Output, kind: &str, entries: &[Entry], file: Option<&Path
     if out.is_json() {
         let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.word(), count)).collect();
         let row = |entry: &Entry| {
-            let (result, due) = (entry.outcome.word(), entry.due.as_ref().map(|due| due.timestamp().to_string()));
+            let result = entry.outcome.word();
+            let due = entry.due.as_ref().map(|due| due.timestamp().to_string());
             json!({ "row": entry.row, "id": entry.id, "result": result, "due": due, "detail": entry.detail })
         };
-        let (rows, file) = (entries.iter().map(row).collect::<Value>(), file.map(|file| file.display().to_string()));
+        let rows = entries.iter().map(row).collect::<Value>();
+        let file = file.map(|file| file.display().to_string());
         return out.json(&json!({ "kind": kind, "counts": counts, "rows": rows, "resultFile": file }));
     }
-    let troubled: Vec<_> =
+    let problem_rows: Vec<_> =
         entries.iter().filter(|entry| !entry.outcome.is_good() && !entry.detail.is_empty()).collect();
-    for entry in troubled.iter().take(SHOWN_MAX) {
-        out.line(&format!("row {}, {}: {}", entry.row, entry.outcome.word(), clean(&entry.detail)))?;
+    for entry in problem_rows.iter().take(SHOWN_MAX) {
+        out.line(&format!("row {}, {}: {}", entry.row, entry.outcome.word(), sanitize(&entry.detail)))?;
     }
-    if troubled.len() > SHOWN_MAX {
-        let all = if file.is_some() { "the result file" } else { "--result FILE" };
-        out.line(&format!("and {} more; {all} lists them", troubled.len() - SHOWN_MAX))?;
+    if problem_rows.len() > SHOWN_MAX {
+        let full_list = if file.is_some() { "the result file" } else { "--result FILE" };
+        out.line(&format!("and {} more; {full_list} lists them", problem_rows.len() - SHOWN_MAX))?;
     }
     let counts: Vec<String> = counts.iter().map(|(outcome, count)| format!("{count} {}", outcome.word())).collect();
     out.line(&format!("{kind}: {}", counts.join(", ")))?;
-    let dues = || entries.iter().filter(|entry| entry.outcome.is_good()).filter_map(|entry| entry.due.as_ref());
+    let due_times = || entries.iter().filter(|entry| entry.outcome.is_good()).filter_map(|entry| entry.due.as_ref());
     if let (Some(first), Some(last)) =
-        (dues().min_by_key(|due| due.timestamp()), dues().max_by_key(|due| due.timestamp()))
+        (due_times().min_by_key(|due| due.timestamp()), due_times().max_by_key(|due| due.timestamp()))
     {
-        let is_one = first.timestamp() == last.timestamp();
-        out.line(&if is_one { format!("due {first}") } else { format!("due from {first} to {last}") })?;
+        let is_single_time = first.timestamp() == last.timestamp();
+        out.line(&if is_single_time { format!("due {first}") } else { format!("due from {first} to {last}") })?;
     }
     file.map_or(Ok(()), |file| out.line(&format!("results are in {}", file.display())))
 }

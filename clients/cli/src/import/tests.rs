@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tables::import::entry::time_warnings;
 use tables::import::triggers::Triggers;
 
-use super::options::Options;
+use super::options::ImportOptions;
 
 /// Returns the due time and the payload of the first row, or the error of the file or of that row.
 fn first_row(content: &str, options: &[&str]) -> Result<String, String> {
@@ -16,7 +16,7 @@ fn first_row_and_warnings(content: &str, options: &[&str]) -> Result<(String, St
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, content).expect("written");
     let words = ["import", file.path().to_str().expect("text"), "--topic", "t"];
-    let options = crate::common::options::parse::<Options>(words.iter().chain(options));
+    let options = crate::common::options::parse::<ImportOptions>(words.iter().chain(options));
     let mut kind = Triggers { labels: BTreeMap::new(), allow_past: false };
     let list = options.read()?;
     let (entries, requests) = list.entries(&mut kind, &options.settings())?;
@@ -250,7 +250,7 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
                 d,2030-11-03 01:30\ne,2030-11-03T01:30-05:00\nf,2030-02-14 22:00-06:00";
     let warnings = |options: &[&str]| {
         let words = ["import", "-", "--topic", "t", "--zone", "America/New_York"];
-        let settings = crate::common::options::parse::<Options>(words.iter().chain(options)).settings();
+        let settings = crate::common::options::parse::<ImportOptions>(words.iter().chain(options)).settings();
         let list = tables::import::List::read(file.as_bytes(), &settings).expect("a table");
         let entries = list.check(&mut Triggers { labels: BTreeMap::new(), allow_past: false }, &settings);
         let rows = |warning: String| warning.split_once(": ").expect("rows").1.to_owned();

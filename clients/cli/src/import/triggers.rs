@@ -8,28 +8,30 @@ use tables::import::entry::{Entry, Outcome, Verdict};
 use tables::import::triggers::Triggers;
 use tables::message::Audience;
 
-use super::verdicts::{cancelled, taken};
-use super::{Kind, denial};
+use super::verdicts::{cancelled, id_conflict};
+use super::{ImportTarget, topic_denial};
 use crate::scheduling::trigger::state_name;
 
-impl Kind for Triggers {
+impl ImportTarget for Triggers {
     const NAME: &'static str = "triggers";
-    const AT_ONCE: usize = 1_000;
+    const BATCH_ROWS: usize = 1_000;
 
-    async fn existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
-        let found = match client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await {
-            // The key may use the row's topic, so only this id is out of its reach.
+    async fn compare_with_existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
+        let stored = match client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await {
+            // The API key may use the row's topic, so the denial concerns only this id, and the import can go on.
             Err(error)
                 if error.reason() == Some(&Reason::PermissionDenied)
-                    && matches!(denial(client, &request.topic).await, Ok(None)) =>
+                    && matches!(topic_denial(client, &request.topic).await, Ok(None)) =>
             {
                 return Ok((Outcome::Wrong, format!("the key may not read a trigger with this id: {error}")));
             }
-            found => found?,
+            stored => stored?,
         };
-        let Some(what) = Triggers::difference(&found, request, due) else { return Ok(imported_before(found.state())) };
-        let (outcome, mut cause) = taken(what.text(Audience::Cli), "trigger");
-        if found.state() == TriggerState::Cancelled {
+        let Some(field) = Triggers::difference(&stored, request, due) else {
+            return Ok(imported_before(stored.state()));
+        };
+        let (outcome, mut cause) = id_conflict(field.text(Audience::Cli), "trigger");
+        if stored.state() == TriggerState::Cancelled {
             cause += ". That trigger was cancelled: --id-prefix gives new ids, also to rows that were sent";
         }
         Ok((outcome, cause))
@@ -39,9 +41,9 @@ impl Kind for Triggers {
         &mut self,
         _: &Client,
         _: &mut ScheduleRequest,
-        ahead: SignedDuration,
+        until_due: SignedDuration,
     ) -> Result<Option<String>, Error> {
-        Ok(self.check_due(ahead).map(String::from))
+        Ok(self.check_due(until_due).map(String::from))
     }
 
     fn topic(request: &ScheduleRequest) -> Option<&str> {
@@ -50,8 +52,8 @@ impl Kind for Triggers {
 
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<Verdict, Error>> {
         let count = requests.len();
-        let answers = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
-        answers.into_iter().map(|answer| answer.map(|answer| scheduled(answer.state()))).collect()
+        let responses = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
+        responses.into_iter().map(|response| response.map(|response| scheduled(response.state()))).collect()
     }
 
     fn warning(entries: &[Entry]) -> Option<String> {

@@ -2,9 +2,9 @@
 
 use tables::import::entry::{Outcome, Verdict};
 
-/// Returns the verdict for a row whose content differs in `what` from the trigger or gift with its id.
-pub fn taken(what: &str, kind: &str) -> Verdict {
-    (Outcome::Wrong, format!("the id belongs to a {kind} with another {what}; an import changes nothing that exists"))
+/// Returns the verdict for a row whose content differs in `field` from the trigger or gift with its id.
+pub fn id_conflict(field: &str, kind: &str) -> Verdict {
+    (Outcome::Wrong, format!("the id belongs to a {kind} with another {field}; an import changes nothing that exists"))
 }
 
 pub fn cancelled() -> Verdict {

@@ -7,19 +7,19 @@ use proto::admin::v1::TestAlertRequest;
 use proto::v1::{GetRequest, TriggerState};
 use tokio::time::Instant;
 
-use crate::common::context::Context;
+use crate::common::Context;
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::table::clean;
+use crate::common::table::sanitize;
 
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum AlertSubcommand {
     /// Sends a test alert. Exits with 0 if an executor delivers it within --timeout, and with 5 otherwise.
     Test,
 }
 
-pub async fn run(context: &mut Context, Verb::Test: Verb) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, AlertSubcommand::Test: AlertSubcommand) -> Result<u8, Failure> {
     let alert = context.client.send(TestAlertRequest {}).await?;
     let request = GetRequest { namespace: alert.namespace, id: alert.id };
     let deadline = Instant::now() + context.client.policy().total;
@@ -28,13 +28,13 @@ pub async fn run(context: &mut Context, Verb::Test: Verb) -> Result<u8, Failure>
         if !matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) || Instant::now() >= deadline {
             break trigger;
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     let delivered = trigger.state() == TriggerState::Completed;
     let text = match &trigger.receipt {
         Some(receipt) if delivered => format!("the alert was delivered by {}", receipt.executor),
         _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),
     };
-    context.out.print(&trigger, &clean(&text))?;
+    context.out.print(&trigger, &sanitize(&text))?;
     Ok(if delivered { 0 } else { PARTIAL })
 }

@@ -13,10 +13,10 @@ use crate::common::table::Table;
 /// The longest name of a namespace, topic or shop.
 const NAME_CHARS_MAX: usize = 64;
 /// The fields of a key that `list` prints. The hash is not among them.
-const LISTED: [&str; 6] = ["id", "role", "namespaces", "topics", "shop", "deny"];
+const LISTED_FIELDS: [&str; 6] = ["id", "role", "namespaces", "topics", "shop", "deny"];
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ApiKeySubcommand {
     /// Creates an API key, and prints its entry for api.keys_file on the nodes. Works offline.
     New {
         /// The key's name in logs: a to z, 0 to 9, - and _.
@@ -35,7 +35,7 @@ pub enum Verb {
         shop: Option<String>,
         /// Denies these rights to a support key, separated by commas. Both are recommended.
         #[arg(long, value_enum, value_delimiter = ',', value_name = "RIGHTS")]
-        deny: Vec<Right>,
+        deny: Vec<SupportRight>,
         /// A folder created by `bosingak setup`. Writes ID.access there, and adds the key to the keys file of every
         /// node.
         #[arg(long = "in", value_name = "FOLDER")]
@@ -88,32 +88,27 @@ impl Role {
 
 /// A right that a support key has unless it is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Right {
+pub enum SupportRight {
     /// Reading names, addresses and messages without masks, and listing all gifts or orders.
     FullData,
     /// Refunding a gift that was sent, and ignoring the terms when an order is cancelled.
     RefundsBeyondTerms,
 }
 
-impl Right {
+impl SupportRight {
     fn name(self) -> &'static str {
         match self {
-            Right::FullData => "full-data",
-            Right::RefundsBeyondTerms => "refunds-beyond-terms",
+            SupportRight::FullData => "full-data",
+            SupportRight::RefundsBeyondTerms => "refunds-beyond-terms",
         }
     }
 }
 
 /// Runs the command without a server.
-pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
-    match verb {
-        Verb::New { id, role, namespaces, topics, shop, deny, folder } => {
-            let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
-            if id.is_empty() || id.len() > 64 || !id.chars().all(plain) || id == "node" {
-                let message =
-                    format!("{id:?} is not a valid name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
-                return Err(Failure::usage("ID", message, "bosingak api-key new orders --role service"));
-            }
+pub fn run(out: &mut Output, subcommand: ApiKeySubcommand) -> Result<(), Failure> {
+    match subcommand {
+        ApiKeySubcommand::New { id, role, namespaces, topics, shop, deny, folder } => {
+            check_id(&id)?;
             let [namespaces, topics] =
                 [namespaces, topics].map(|list| list.iter().map(|name| input::text::plain(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
@@ -123,42 +118,58 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
             if let Some(folder) = folder {
                 return crate::operations::setup::add_key(out, &folder, &key);
             }
-            if out.is_json() {
-                let mut answer = json!({ "key": key.token(), "id": id, "sha256": key.sha256(), "role": key.role });
-                for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics), ("deny", &key.deny)] {
-                    if !list.is_empty() {
-                        answer[field] = json!(list);
-                    }
-                }
-                if let Some(shop) = &key.shop {
-                    answer["shop"] = json!(shop);
-                }
-                return out.json(&answer);
-            }
-            out.line("# for the caller, in a file that nobody else can read; it is not shown again")?;
-            out.line(&key.token())?;
-            out.line("# for api.keys_file of every node")?;
-            out.line(&key.row())
+            print_key(out, &key)
         }
-        Verb::List { file } => list(out, &file),
-        Verb::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
-        Verb::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
+        ApiKeySubcommand::List { file } => list(out, &file),
+        ApiKeySubcommand::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
+        ApiKeySubcommand::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
     }
 }
 
+fn check_id(id: &str) -> Result<(), Failure> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
+    if id.is_empty() || id.len() > 64 || !id.chars().all(is_allowed) || id == "node" {
+        let message = format!("{id:?} is not a valid name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
+        return Err(Failure::usage("ID", message, "bosingak api-key new orders --role service"));
+    }
+    Ok(())
+}
+
+/// Prints a new key: its secret for the caller, and its entry for the keys file of the nodes.
+fn print_key(out: &mut Output, key: &ApiKey) -> Result<(), Failure> {
+    if out.is_json() {
+        let mut document = json!({ "key": key.token(), "id": key.id, "sha256": key.sha256(), "role": key.role });
+        for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics), ("deny", &key.deny)] {
+            if !list.is_empty() {
+                document[field] = json!(list);
+            }
+        }
+        if let Some(shop) = &key.shop {
+            document["shop"] = json!(shop);
+        }
+        return out.json(&document);
+    }
+    out.line("# for the caller, in a file that nobody else can read; it is not shown again")?;
+    out.line(&key.token())?;
+    out.line("# for api.keys_file of every node")?;
+    out.line(&key.row())
+}
+
 fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
-    let wrong = |what: &str| {
-        Failure::usage("FILE", format!("{}: {what}", path.display()), "bosingak api-key list shop/node-1/keys.toml")
+    let usage_error = |problem: &str| {
+        Failure::usage("FILE", format!("{}: {problem}", path.display()), "bosingak api-key list shop/node-1/keys.toml")
     };
-    let text = input::file::read(path).map_err(|error| wrong(&error.to_string()))?;
+    let text = input::file::read(path).map_err(|error| usage_error(&error.to_string()))?;
     // The full text of an error quotes the invalid line, which may contain a secret.
-    let file: Value = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| wrong(error.message()))?;
+    let file: Value =
+        input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| usage_error(error.message()))?;
     if file.get("node_secrets").is_none() {
-        return Err(wrong("expected a keys file, which has node_secrets"));
+        return Err(usage_error("expected a keys file, which has node_secrets"));
     }
     let keys = file["keys"].as_array().into_iter().flatten();
     if out.is_json() {
-        let fields = |key: &Value| LISTED.iter().filter_map(|name| Some((*name, key.get(name)?.clone()))).collect();
+        let fields =
+            |key: &Value| LISTED_FIELDS.iter().filter_map(|name| Some((*name, key.get(name)?.clone()))).collect();
         return out.list("keys", keys.map(fields).collect(), None);
     }
     let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY"]);
@@ -166,26 +177,27 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
         Some(names) => names.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
         None => value.as_str().unwrap_or("-").to_owned(),
     };
-    keys.for_each(|key| table.row(LISTED.map(|name| cell(&key[name]))));
+    keys.for_each(|key| table.row(LISTED_FIELDS.map(|name| cell(&key[name]))));
     out.table(&table)
 }
 
 /// Returns the names of the denied rights, and warns about those that a support key keeps.
-fn checked_denials(out: &Output, role: Role, deny: &[Right]) -> Result<Vec<String>, Failure> {
-    const BOTH: &str = "--deny full-data,refunds-beyond-terms";
+fn checked_denials(out: &Output, role: Role, deny: &[SupportRight]) -> Result<Vec<String>, Failure> {
+    const DENY_BOTH: &str = "--deny full-data,refunds-beyond-terms";
     let is_support = matches!(role, Role::Support);
     if !is_support && !deny.is_empty() {
-        let hint = format!("bosingak api-key new park --role support {BOTH}");
+        let hint = format!("bosingak api-key new park --role support {DENY_BOTH}");
         return Err(Failure::usage("--deny", "expected only with --role support", hint));
     }
-    let (denied, kept): (Vec<Right>, Vec<Right>) = Right::value_variants().iter().partition(|it| deny.contains(it));
-    if is_support && !kept.is_empty() {
+    let (denied, granted): (Vec<SupportRight>, Vec<SupportRight>) =
+        SupportRight::value_variants().iter().partition(|right| deny.contains(right));
+    if is_support && !granted.is_empty() {
         let ability = |right| match right {
-            Right::FullData => "read the personal data of all customers",
-            Right::RefundsBeyondTerms => "refund more than the terms give",
+            SupportRight::FullData => "read the personal data of all customers",
+            SupportRight::RefundsBeyondTerms => "refund more than the terms give",
         };
-        let abilities = kept.into_iter().map(ability).collect::<Vec<_>>().join(", and ");
-        warn(out.format, &format!("this key can {abilities}. For most staff, create it with {BOTH}"));
+        let abilities = granted.into_iter().map(ability).collect::<Vec<_>>().join(", and ");
+        warn(out.format, &format!("this key can {abilities}. For most staff, create it with {DENY_BOTH}"));
     }
     Ok(denied.into_iter().map(|right| right.name().to_owned()).collect())
 }
@@ -196,15 +208,16 @@ fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(
     if !topics.is_empty() && !matches!(role, Role::Executor | Role::Marketer) {
         return Err(Failure::usage("--topics", "expected only with --role executor or marketer", hint));
     }
-    let in_namespace = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
-    if let Some(wrong) = namespaces.iter().find(|name| !is_name(name, in_namespace)) {
-        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [a-z0-9-], got {wrong:?}");
+    let is_namespace_char = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
+    if let Some(invalid) = namespaces.iter().find(|name| !is_name(name, is_namespace_char)) {
+        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [a-z0-9-], got {invalid:?}");
         return Err(Failure::usage("--namespaces", message, hint));
     }
-    let in_topic = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    let is_pattern = |name: &str| name == "*" || is_name(name.strip_suffix('*').unwrap_or(name), in_topic);
-    if let Some(wrong) = topics.iter().find(|name| !is_pattern(name)) {
-        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [A-Za-z0-9._-], or PREFIX*, got {wrong:?}");
+    let is_topic_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let is_pattern = |name: &str| name == "*" || is_name(name.strip_suffix('*').unwrap_or(name), is_topic_char);
+    if let Some(invalid) = topics.iter().find(|name| !is_pattern(name)) {
+        let message =
+            format!("expected 1 to {NAME_CHARS_MAX} characters of [A-Za-z0-9._-], or PREFIX*, got {invalid:?}");
         return Err(Failure::usage("--topics", message, hint));
     }
     Ok(())
@@ -217,7 +230,7 @@ fn checked_shop(role: Role, given: &str) -> Result<String, Failure> {
         return Err(Failure::usage("--shop", "expected only with --role shop", hint));
     }
     let shop = input::text::line(given);
-    // Code points, which are never fewer than the characters that the nodes count.
+    // This counts code points. The nodes count visible characters, which are never more, so they accept the name too.
     let length = shop.chars().count();
     if !(1..=NAME_CHARS_MAX).contains(&length) {
         return Err(Failure::usage("--shop", format!("expected 1 to {NAME_CHARS_MAX} characters, got {length}"), hint));

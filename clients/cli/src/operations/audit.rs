@@ -4,13 +4,12 @@ use clap::Subcommand;
 use prost_types::Timestamp;
 use proto::admin::v1::{AuditEntry, ListAuditRequest};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::table::Table;
-use crate::common::{duration, json, paging, timestamp, when};
+use crate::common::{Context, duration, json, paging, timestamp, when};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum AuditSubcommand {
     /// Lists operator calls, pauses and topic changes in all namespaces, the oldest first.
     List {
         /// The start of the period: a duration such as 1h, a date, or a timestamp.
@@ -25,17 +24,20 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb) -> Result<u8, Failure> {
+pub async fn run(
+    context: &mut Context,
+    AuditSubcommand::List { since, key, method }: AuditSubcommand,
+) -> Result<u8, Failure> {
     let method = method.unwrap_or_default().to_lowercase();
     let matches = |entry: &AuditEntry| {
         key.as_ref().is_none_or(|key| *key == entry.key_id) && entry.method.to_lowercase().contains(&method)
     };
-    let from = Some(start(&since)?);
-    let found = paging::pages(0, async |page_size, page_token| {
+    let from = Some(parse_since(&since)?);
+    let listing = paging::collect_pages(0, async |page_size, page_token| {
         let page = context.client.send(ListAuditRequest { since: from, page_size, page_token }).await?;
         Ok((page.entries.into_iter().filter(matches).collect(), page.next_page_token))
     });
-    let (entries, _) = found.await?;
+    let (entries, _) = listing.await?;
     if context.out.is_json() {
         context.out.list("entries", json::values(&entries)?, None)?;
     } else if entries.is_empty() {
@@ -46,14 +48,14 @@ pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb)
     Ok(0)
 }
 
-fn start(since: &str) -> Result<Timestamp, Failure> {
-    let Ok(length) = duration::parse(since) else {
-        let wrong = format!("expected a duration, a date or a timestamp, got {since:?}");
-        return when::resolved("--since", since)
-            .map_err(|_| Failure::usage("--since", wrong, "--since 1h, --since 2027-02-14"));
+fn parse_since(since: &str) -> Result<Timestamp, Failure> {
+    let Ok(age) = duration::parse(since) else {
+        let message = format!("expected a duration, a date or a timestamp, got {since:?}");
+        return when::resolve_timestamp("--since", since)
+            .map_err(|_| Failure::usage("--since", message, "--since 1h, --since 2027-02-14"));
     };
     Ok(Timestamp {
-        seconds: jiff::Timestamp::now().as_second().saturating_sub_unsigned(length.as_secs()).max(0),
+        seconds: jiff::Timestamp::now().as_second().saturating_sub_unsigned(age.as_secs()).max(0),
         nanos: 0,
     })
 }
@@ -61,13 +63,14 @@ fn start(since: &str) -> Result<Timestamp, Failure> {
 fn table(entries: Vec<AuditEntry>) -> Table {
     let mut table = Table::new(&["TIME", "KEY", "ADDRESS", "METHOD", "OUTCOME", "SUBJECT", "REASON"]);
     for AuditEntry { time, key_id, address, method, outcome, subject, reason, .. } in entries {
-        let or = |text: String, none: &str| if text.is_empty() { none.to_owned() } else { text };
+        let or_placeholder =
+            |text: String, placeholder: &str| if text.is_empty() { placeholder.to_owned() } else { text };
         table.row([
             timestamp::show(time),
-            or(key_id, "(none)"),
+            or_placeholder(key_id, "(none)"),
             address,
             method,
-            or(outcome, "(unknown)"),
+            or_placeholder(outcome, "(unknown)"),
             subject,
             reason,
         ]);

@@ -1,4 +1,7 @@
 //! `bosingak cluster backup`: stores the files of a backup, reads them back, and writes `BACKUP.json` last.
+//!
+//! The manifest starts as the locked file `partitions/UNFINISHED`, the draft, and gets its name when all other files
+//! are synced. So a directory with a manifest is complete, and one with a draft can be reused.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
@@ -10,28 +13,28 @@ use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::{BackupChunk, BackupManifest, RecordBackupRequest};
 use sha2::{Digest, Sha256};
 
-use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::output::remark;
-use crate::common::table::clean;
-use crate::common::timestamp;
+use crate::common::output::print_note;
+use crate::common::table::sanitize;
+use crate::common::{Context, timestamp};
 
-const PARTITIONS: &str = "partitions";
-const MANIFEST: &str = "BACKUP.json";
+const PARTITIONS_DIR: &str = "partitions";
+const MANIFEST_FILE: &str = "BACKUP.json";
 
 pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
-    let lock = claim(dir)
+    let locked_draft = claim_directory(dir)
         .map_err(|error| Failure::usage("DIR", format!("{}: {error}", dir.display()), "a new or empty directory"))?;
     let (manifest, bytes) = receive(&context.client, dir).await.inspect_err(|_| {
-        let _ = clear(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS)));
+        let _ = remove_received_files(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS_DIR)));
     })?;
-    seal(dir, lock, &manifest.json).map_err(failed(&dir.join(MANIFEST)))?;
+    commit_manifest(dir, locked_draft, &manifest.json).map_err(failure_at(&dir.join(MANIFEST_FILE)))?;
     let recorded = context.client.send(RecordBackupRequest { time: manifest.time }).await;
 
     if context.out.is_json() {
         context.out.json(&serde_json::from_str(&manifest.json).map_err(io::Error::from)?)?;
     } else {
-        let (cluster, time) = (clean(&manifest.cluster), timestamp::show(manifest.time));
+        let cluster = sanitize(&manifest.cluster);
+        let time = timestamp::show(manifest.time);
         let bytes = input::number::grouped(bytes);
         context.out.line(&format!("backup of cluster {cluster} as of {time}: {bytes} bytes in {}", dir.display()))?;
         if manifest.needs_gift_key {
@@ -39,22 +42,23 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
         }
     }
     let Err(error) = recorded else { return Ok(0) };
-    remark(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
+    print_note(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
     Ok(PARTIAL)
 }
 
 /// Claims an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
-fn claim(dir: &Path) -> io::Result<File> {
-    let not_empty = || match dir.join(MANIFEST).exists() {
+fn claim_directory(dir: &Path) -> io::Result<File> {
+    let not_empty = || match dir.join(MANIFEST_FILE).exists() {
         true => io::Error::other("it is not empty: it holds a complete backup"),
         false => io::Error::other("it is not empty"),
     };
     fs::create_dir_all(dir)?;
-    let (partitions, draft) = (dir.join(PARTITIONS), draft(dir));
+    let partitions = dir.join(PARTITIONS_DIR);
+    let draft = draft_path(dir);
     let is_interrupted = draft.exists();
     let has_foreign_files = !is_interrupted && partitions.exists() && fs::read_dir(&partitions)?.next().is_some();
     if has_foreign_files
-        || fs::read_dir(dir)?.flatten().any(|it| it.path() != partitions && it.file_name() != "lost+found")
+        || fs::read_dir(dir)?.flatten().any(|entry| entry.path() != partitions && entry.file_name() != "lost+found")
     {
         return Err(not_empty());
     }
@@ -68,21 +72,21 @@ fn claim(dir: &Path) -> io::Result<File> {
         _ => {}
     }
     // Another backup may have finished since the directory was listed.
-    if dir.join(MANIFEST).exists() {
+    if dir.join(MANIFEST_FILE).exists() {
         let _ = fs::remove_file(&draft);
         return Err(not_empty());
     }
-    clear(dir).map(|()| file)
+    remove_received_files(dir).map(|()| file)
 }
 
 /// Returns the path of the file that marks an unfinished backup, and becomes its manifest.
-fn draft(dir: &Path) -> PathBuf {
-    dir.join(PARTITIONS).join("UNFINISHED")
+fn draft_path(dir: &Path) -> PathBuf {
+    dir.join(PARTITIONS_DIR).join("UNFINISHED")
 }
 
 /// Removes the received files. The draft stays, so that this step can be interrupted too.
-fn clear(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir.join(PARTITIONS))? {
+fn remove_received_files(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir.join(PARTITIONS_DIR))? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             fs::remove_dir_all(entry.path())?;
@@ -91,35 +95,38 @@ fn clear(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Stores the files that the node streams. Returns the manifest and the number of bytes.
 async fn receive(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), Failure> {
-    let (mut backup, mut open, mut bytes) = (client.backup().await?, None, 0);
+    let mut backup = client.backup().await?;
+    let mut open_file = None;
+    let mut bytes = 0;
     loop {
         match backup.next().await? {
             Some(Part::Chunk(chunk)) => {
-                store(dir, &mut open, &chunk).map_err(failed(&dir.join(&chunk.path)))?;
+                store_chunk(dir, &mut open_file, &chunk).map_err(failure_at(&dir.join(&chunk.path)))?;
                 bytes += chunk.data.len() as u64;
             }
-            Some(Part::Manifest(manifest)) if open.is_none() => return Ok((manifest, bytes)),
+            Some(Part::Manifest(manifest)) if open_file.is_none() => return Ok((manifest, bytes)),
             _ => return Err(Failure::error("the node ended the backup before it was complete")),
         }
     }
 }
 
 /// Appends a chunk to its file. After the last chunk, syncs the file and verifies its checksum.
-fn store(dir: &Path, open: &mut Option<File>, chunk: &BackupChunk) -> io::Result<()> {
+fn store_chunk(dir: &Path, open_file: &mut Option<File>, chunk: &BackupChunk) -> io::Result<()> {
     let name = Path::new(&chunk.path);
-    if !name.starts_with(PARTITIONS) || !name.components().all(|part| matches!(part, Component::Normal(_))) {
+    if !name.starts_with(PARTITIONS_DIR) || !name.components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(io::Error::other("the node named a file outside the backup"));
     }
     let path = dir.join(name);
     let folder = path.parent().unwrap_or(dir);
-    let mut file = match open.take() {
+    let mut file = match open_file.take() {
         Some(file) => file,
         None => fs::create_dir_all(folder).and_then(|()| File::create_new(&path))?,
     };
     file.write_all(&chunk.data)?;
     if chunk.sha256.is_empty() {
-        *open = Some(file);
+        *open_file = Some(file);
         return Ok(());
     }
     file.sync_all()?;
@@ -129,17 +136,19 @@ fn store(dir: &Path, open: &mut Option<File>, chunk: &BackupChunk) -> io::Result
     sync(folder)
 }
 
-fn seal(dir: &Path, mut draft_file: File, json: &str) -> io::Result<()> {
+/// Writes the manifest into the draft, and renames it. This completes the backup.
+fn commit_manifest(dir: &Path, mut draft_file: File, json: &str) -> io::Result<()> {
     draft_file.set_len(0)?;
     draft_file.write_all(json.as_bytes())?;
     draft_file.sync_all()?;
-    [&dir.join(PARTITIONS), dir].into_iter().try_for_each(sync)?;
-    fs::rename(draft(dir), dir.join(MANIFEST))?;
+    [&dir.join(PARTITIONS_DIR), dir].into_iter().try_for_each(sync)?;
+    fs::rename(draft_path(dir), dir.join(MANIFEST_FILE))?;
     sync(dir)
 }
 
 fn sha256(path: &Path) -> io::Result<Vec<u8>> {
-    let (mut file, mut hash) = (BufReader::with_capacity(1 << 20, File::open(path)?), Sha256::new());
+    let mut file = BufReader::with_capacity(1 << 20, File::open(path)?);
+    let mut hash = Sha256::new();
     while !file.fill_buf()?.is_empty() {
         hash.update(file.buffer());
         file.consume(file.buffer().len());
@@ -151,6 +160,6 @@ fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
-    move |error| Failure::error(format!("{}: {error}", clean(&path.display().to_string())))
+fn failure_at(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::error(format!("{}: {error}", sanitize(&path.display().to_string())))
 }

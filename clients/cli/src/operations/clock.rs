@@ -5,12 +5,11 @@ use std::time::Duration;
 use clap::Subcommand;
 use proto::admin::v1::{AdvanceClockRequest, advance_clock_request};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::{duration, timestamp, when};
+use crate::common::{Context, duration, timestamp, when};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ClockSubcommand {
     /// Advances the virtual clock. At each due time, it waits until no delivery is in flight.
     Advance {
         /// The duration to advance by, as in 30d.
@@ -22,14 +21,14 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let Verb::Advance { by, to } = verb;
+pub async fn run(context: &mut Context, subcommand: ClockSubcommand) -> Result<u8, Failure> {
+    let ClockSubcommand::Advance { by, to } = subcommand;
     let target = match (by, &to) {
-        (Some(by), _) => Some(advance_clock_request::Target::By(duration::proto(by))),
-        (None, Some(to)) => Some(advance_clock_request::Target::To(when::resolved("--to", to)?)),
+        (Some(by), _) => Some(advance_clock_request::Target::By(duration::to_proto(by))),
+        (None, Some(to)) => Some(advance_clock_request::Target::To(when::resolve_timestamp("--to", to)?)),
         (None, None) => None,
     };
-    let answer = context.patient().advance_clock(AdvanceClockRequest { target }).await?;
-    context.out.print(&answer, &format!("it is {}; {} fired", timestamp::show(answer.now), answer.fired))?;
+    let response = context.long_running_client().advance_clock(AdvanceClockRequest { target }).await?;
+    context.out.print(&response, &format!("it is {}; {} fired", timestamp::show(response.now), response.fired))?;
     Ok(0)
 }

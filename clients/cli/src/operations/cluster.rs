@@ -9,23 +9,19 @@ use proto::admin::v1::{
     TransferLeaderRequest, UnpinLeaderRequest,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::json;
-use crate::common::output::remark;
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean};
-use crate::common::timestamp;
+use crate::common::output::{Output, print_note};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, json, plural, timestamp};
 use crate::operations::rebalance;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
 
 /// How long `status` waits for the other addresses.
-const OTHERS_WITHIN: Duration = Duration::from_secs(2);
+const OTHER_ADDRESSES_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ClusterSubcommand {
     /// Shows the alarms, nodes, partitions and executors. Exits with 5 if the cluster is unhealthy.
     ///
     /// It also shows the verdict on the work of the next 24 hours, which does not affect the exit code.
@@ -87,17 +83,17 @@ pub enum Verb {
         /// The node's number.
         node: u64,
         #[command(flatten)]
-        addresses: rebalance::Addresses,
+        addresses: rebalance::NodeAddresses,
     },
     /// Removes a node. If the cluster has a replica count, the node's replicas move to other nodes first.
-    RemoveNode(rebalance::Remove),
+    RemoveNode(rebalance::RemoveNodeOptions),
     /// Replaces a lost node with a running, empty one. If it is interrupted, run it again.
-    ReplaceNode(rebalance::Replace),
+    ReplaceNode(rebalance::ReplaceNodeOptions),
     /// Spreads the replicas evenly over the nodes and zones, or changes their number.
     ///
     /// Replicas move one at a time while the cluster serves. If the command is interrupted, the current move finishes,
     /// and running it again continues.
-    Rebalance(rebalance::Options),
+    Rebalance(rebalance::RebalanceOptions),
     /// Moves leadership off a node so that it can be stopped. Lasts until `undrain`, also across restarts.
     Drain {
         /// The node's number.
@@ -120,165 +116,179 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result<u8, Failure> {
     let client = context.client.clone();
-    match verb {
-        Verb::Status => return status(context).await,
-        Verb::Late { node, limit } => return late(context, node, limit).await,
-        Verb::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
-        Verb::Scrub => return super::scrub::run(context).await,
-        Verb::SkipEntry { partition, index, digest, without } => {
-            let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
-            let text =
-                format!("entry {index} of partition {partition} is skipped on {}", plural(answer.nodes.len(), "node"));
-            context.out.print(&answer, &text)?;
+    match subcommand {
+        ClusterSubcommand::Status => return status(context).await,
+        ClusterSubcommand::Late { node, limit } => return list_late(context, node, limit).await,
+        ClusterSubcommand::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
+        ClusterSubcommand::Scrub => return super::scrub::run(context).await,
+        ClusterSubcommand::SkipEntry { partition, index, digest, without } => {
+            let response = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
+            let text = format!(
+                "entry {index} of partition {partition} is skipped on {}",
+                plural(response.nodes.len(), "node")
+            );
+            context.out.print(&response, &text)?;
         }
-        Verb::TransferLeader { partition, to } => {
-            let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
-            let duration = format!("it is pinned there until `bosingak cluster unpin-leader {partition}`");
-            let (leader, term) = (answer.leader, answer.term);
-            let text = format!("partition {partition} is led by node {leader} in term {term}; {duration}");
-            context.out.print(&answer, &text)?;
+        ClusterSubcommand::TransferLeader { partition, to } => {
+            let response = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
+            let pin_note = format!("it is pinned there until `bosingak cluster unpin-leader {partition}`");
+            let leader = response.leader;
+            let term = response.term;
+            let text = format!("partition {partition} is led by node {leader} in term {term}; {pin_note}");
+            context.out.print(&response, &text)?;
         }
-        Verb::UnpinLeader { partition } => {
-            let answer = client.send(UnpinLeaderRequest { partition }).await?;
-            let text = match answer.was_pinned_to {
+        ClusterSubcommand::UnpinLeader { partition } => {
+            let response = client.send(UnpinLeaderRequest { partition }).await?;
+            let text = match response.was_pinned_to {
                 0 => format!("partition {partition} was not pinned"),
                 node => format!("partition {partition} is no longer pinned to node {node}"),
             };
-            context.out.print(&answer, &text)?;
+            context.out.print(&response, &text)?;
         }
-        Verb::AddNode { node, addresses } => rebalance::add(context, node, addresses).await?,
-        Verb::RemoveNode(options) => rebalance::remove(context, options).await?,
-        Verb::ReplaceNode(options) => rebalance::replace(context, options).await?,
-        Verb::Rebalance(options) => rebalance::run(context, options).await?,
-        Verb::Drain { node, force } => {
-            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
-            let text = format!("node {node} leads {}", plural(led(&answer.partitions, node), "partition"));
-            context.out.print(&answer, &text)?;
+        ClusterSubcommand::AddNode { node, addresses } => rebalance::add(context, node, addresses).await?,
+        ClusterSubcommand::RemoveNode(options) => rebalance::remove(context, options).await?,
+        ClusterSubcommand::ReplaceNode(options) => rebalance::replace(context, options).await?,
+        ClusterSubcommand::Rebalance(options) => rebalance::run(context, options).await?,
+        ClusterSubcommand::Drain { node, force } => {
+            let response =
+                context.long_running_client().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
+            let text =
+                format!("node {node} leads {}", plural(count_led_partitions(&response.partitions, node), "partition"));
+            context.out.print(&response, &text)?;
         }
-        Verb::Undrain { node } => {
-            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
-            context.out.print(&answer, &format!("node {node} may lead again"))?;
+        ClusterSubcommand::Undrain { node } => {
+            let response =
+                context.long_running_client().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
+            context.out.print(&response, &format!("node {node} may lead again"))?;
         }
-        Verb::AcceptClock { partition, confirm } => {
+        ClusterSubcommand::AcceptClock { partition, confirm } => {
             confirm.ask(&format!(
                 "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
             ))?;
-            let answer = client.accept_clock(AcceptClockRequest { partition }).await?;
-            context.out.print(&answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
+            let response = client.accept_clock(AcceptClockRequest { partition }).await?;
+            context.out.print(&response, &format!("accepted {}", timestamp::with_relative(response.accepted)))?;
         }
     }
     Ok(0)
 }
 
-fn led(partitions: &[PartitionStatus], node: u64) -> usize {
+fn count_led_partitions(partitions: &[PartitionStatus], node: u64) -> usize {
     partitions.iter().filter(|partition| partition.leader == node).count()
 }
 
 async fn status(context: &mut Context) -> Result<u8, Failure> {
-    let (status, others) = tokio::join!(context.client.cluster_status(), statuses(&context.client));
+    let (status, others) = tokio::join!(context.client.cluster_status(), status_at_each_address(&context.client));
     let mut status = status?;
-    status.alarms.splice(..0, second_cluster(&status, &others));
-    // People read each thing once. Scripts get complete lists.
+    status.alarms.splice(..0, second_cluster_alarm(&status, &others));
+    // Text output merges and omits repetitions. JSON keeps the complete lists, for scripts.
     let is_brief = !context.out.is_json();
     if is_brief {
-        status.alarms = merge_partitions(&status.alarms);
+        status.alarms = merge_partition_alarms(&status.alarms);
     }
     // Scripts use the exit code to check the health of the nodes, so neither a backlog nor a manual review affects it.
-    let code = if troubles(&status).is_empty() { 0 } else { PARTIAL };
-    let (verdict, work) = if status.not_member {
+    let code = if problem_summary(&status).is_empty() { 0 } else { PARTIAL };
+    let (verdict, findings) = if status.not_member {
         (Err(String::new()), Vec::new())
     } else {
-        backlog::of_cluster(&context.client, is_brief).await
+        backlog::fetch_verdict_and_findings(&context.client, is_brief).await
     };
     if context.out.is_json() {
         let mut value = json::value(&status)?;
-        value["work"] = work.iter().map(backlog::Finding::to_json).collect();
+        value["work"] = findings.iter().map(backlog::Finding::to_json).collect();
         value["verdict"] = verdict.as_ref().ok().map(json::value).transpose()?.unwrap_or_default();
         context.out.json(&value)?;
         return Ok(code);
     }
-    let work: Vec<_> = backlog::of_verdict(verdict).into_iter().chain(work).collect();
+    let findings: Vec<_> = backlog::verdict_findings(verdict).into_iter().chain(findings).collect();
     status.alarms.append(&mut status.review_alarms);
-    let troubles = troubles(&status);
-    let out = &mut context.out;
-    let well = if work.iter().all(|one| one.command.is_empty()) {
+    print_status(&mut context.out, &status, &findings)?;
+    Ok(code)
+}
+
+/// Prints the health, the alarms, the findings about the work, and the tables of nodes, partitions and executors.
+fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::Finding]) -> Result<(), Failure> {
+    let problem_summary = problem_summary(status);
+    let healthy_text = if findings.iter().all(|finding| finding.command.is_empty()) {
         "all is well"
     } else {
         "all is well with the nodes, but work needs attention"
     };
-    let health = if troubles.is_empty() { well.to_owned() } else { out.alarming(&troubles) };
-    let (cluster, node, version) = (clean(&status.cluster), status.node, clean(&status.version));
+    let health = if problem_summary.is_empty() { healthy_text.to_owned() } else { out.in_red(&problem_summary) };
+    let cluster = sanitize(&status.cluster);
+    let node = status.node;
+    let version = sanitize(&status.version);
     out.line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
     for alarm in &status.alarms {
-        let line = out.alarming(&format!("! {}", clean(alarm)));
+        let line = out.in_red(&format!("! {}", sanitize(alarm)));
         out.line(&line)?;
     }
     if status.not_member {
-        return Ok(code);
+        return Ok(());
     }
     for warning in &status.warnings {
-        out.line(&format!("warning: {}", clean(warning)))?;
+        out.line(&format!("warning: {}", sanitize(warning)))?;
     }
     for copy in &status.copies {
         out.line(&super::copies::describe(copy))?;
     }
-    for line in super::scrub::of_status(&status) {
+    for line in super::scrub::status_lines(status) {
         out.line(&line)?;
     }
-    for finding in &work {
+    for finding in findings {
         finding.print(out)?;
     }
     out.line("")?;
-    out.table(&nodes(&status))?;
+    out.table(&node_table(status))?;
     if !status.cluster_id.is_empty() {
-        out.line(&format!("cluster id: {}", clean(&status.cluster_id)))?;
+        out.line(&format!("cluster id: {}", sanitize(&status.cluster_id)))?;
     }
     out.line("")?;
-    out.table(&partitions(&status))?;
-    out.section(&executor::table(&executor::all(&status)))?;
+    out.table(&partition_table(status))?;
+    out.section(&executor::table(&executor::all_executors(status)))?;
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
         out.line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
     }
-    if let unconfirmed @ [_, ..] = executor::unconfirmed(&status).as_slice() {
+    if let unconfirmed @ [_, ..] = executor::unconfirmed_partitions(status).as_slice() {
         out.line(&format!("the executors of partitions {unconfirmed:?} are unknown"))?;
     }
-    Ok(code)
+    Ok(())
 }
 
 /// Merges the alarms that differ only in the number of their partition.
-fn merge_partitions(alarms: &[String]) -> Vec<String> {
+fn merge_partition_alarms(alarms: &[String]) -> Vec<String> {
     let mut groups: Vec<(_, &String, Vec<&str>)> = Vec::new();
     for alarm in alarms {
         let (before, rest) = alarm.split_once("partition ").unwrap_or((alarm, ""));
         let (number, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
-        match groups.iter_mut().find(|(words, ..)| *words == (before, after) && !number.is_empty()) {
-            Some((.., others)) => others.push(number),
+        match groups.iter_mut().find(|(template, ..)| *template == (before, after) && !number.is_empty()) {
+            Some((.., other_partitions)) => other_partitions.push(number),
             None => groups.push(((before, after), alarm, Vec::new())),
         }
     }
-    let lines = groups.into_iter().map(|(_, first, others)| match others.len() {
+    let lines = groups.into_iter().map(|(_, first, other_partitions)| match other_partitions.len() {
         0 => first.clone(),
-        count => format!("{first} (and {}: {})", plural(count, "more partition"), others.join(", ")),
+        count => format!("{first} (and {}: {})", plural(count, "more partition"), other_partitions.join(", ")),
     });
     lines.collect()
 }
 
 /// Returns the status at each address that responds in time, if there are several addresses.
-async fn statuses(client: &Client) -> Vec<(String, StatusResponse)> {
+async fn status_at_each_address(client: &Client) -> Vec<(String, StatusResponse)> {
     let endpoints = client.endpoints().iter().filter(|_| client.endpoints().len() > 1);
-    let asked = endpoints.map(|endpoint| async move {
-        let status = tokio::time::timeout(OTHERS_WITHIN, client.cluster_status_of(endpoint)).await;
+    let calls = endpoints.map(|endpoint| async move {
+        let status = tokio::time::timeout(OTHER_ADDRESSES_TIMEOUT, client.cluster_status_of(endpoint)).await;
         Some((endpoint.clone(), status.ok()?.ok()?))
     });
-    futures::future::join_all(asked).await.into_iter().flatten().collect()
+    futures::future::join_all(calls).await.into_iter().flatten().collect()
 }
 
 /// Returns an alarm if the addresses lead to more than one cluster. Neither of them can know that.
-fn second_cluster(status: &StatusResponse, others: &[(String, StatusResponse)]) -> Option<String> {
+fn second_cluster_alarm(status: &StatusResponse, others: &[(String, StatusResponse)]) -> Option<String> {
     let differs = |other: &StatusResponse| !other.cluster_id.is_empty() && other.cluster_id != status.cluster_id;
-    let foreign: Vec<&str> = others.iter().filter(|(_, it)| differs(it)).map(|(address, _)| address.as_str()).collect();
+    let foreign: Vec<&str> =
+        others.iter().filter(|(_, other)| differs(other)).map(|(address, _)| address.as_str()).collect();
     (!status.cluster_id.is_empty() && !foreign.is_empty()).then(|| {
         format!(
             "the addresses lead to different clusters, so writes are divided between them: {} and node {} have \
@@ -291,7 +301,7 @@ fn second_cluster(status: &StatusResponse, others: &[(String, StatusResponse)]) 
 
 /// Counts the problems of the cluster as text, which is empty if it is healthy. Alarms alone are not enough: an older
 /// node may raise none for a missing leader or node.
-fn troubles(status: &StatusResponse) -> String {
+fn problem_summary(status: &StatusResponse) -> String {
     if status.not_member {
         return "no member responds".into();
     }
@@ -306,7 +316,7 @@ fn troubles(status: &StatusResponse) -> String {
     counts.map(|(count, noun, state)| plural(count, noun) + state).collect::<Vec<_>>().join(", ")
 }
 
-fn nodes(status: &StatusResponse) -> Table {
+fn node_table(status: &StatusResponse) -> Table {
     let mut table = Table::new(&["NODE", "ENDPOINT", "PEERS", "STATE", "LEADS", "LEVEL", "VOTES", "ZONE"]);
     for node in &status.nodes {
         let state = match (node.reachable, node.draining) {
@@ -321,9 +331,9 @@ fn nodes(status: &StatusResponse) -> Table {
             node.endpoint.clone(),
             node.peer_endpoint.clone(),
             state.to_owned(),
-            led(&status.partitions, node.node).to_string(),
-            level(status, node.feature_level),
-            rebalance::votes(&status.partitions, node.node).to_string(),
+            count_led_partitions(&status.partitions, node.node).to_string(),
+            feature_level_cell(status, node.feature_level),
+            rebalance::count_voting_partitions(&status.partitions, node.node).to_string(),
             node.zone.clone(),
         ]);
     }
@@ -331,18 +341,18 @@ fn nodes(status: &StatusResponse) -> Table {
 }
 
 /// Formats a node's feature level, and the cluster's level if an older node keeps that lower.
-fn level(status: &StatusResponse, build: u32) -> String {
+fn feature_level_cell(status: &StatusResponse, node_level: u32) -> String {
     // A partition that is not open on the responding node reports 0.
-    let known = status.partitions.iter().map(|partition| partition.feature_level).filter(|level| *level != 0);
-    let in_force = known.min().unwrap_or(0);
-    match build {
+    let levels = status.partitions.iter().map(|partition| partition.feature_level).filter(|level| *level != 0);
+    let cluster_level = levels.min().unwrap_or(0);
+    match node_level {
         0 => "?".to_owned(),
-        _ if in_force != 0 && in_force < build => format!("{build} (at {in_force})"),
-        _ => build.to_string(),
+        _ if cluster_level != 0 && cluster_level < node_level => format!("{node_level} (at {cluster_level})"),
+        _ => node_level.to_string(),
     }
 }
 
-fn partitions(status: &StatusResponse) -> Table {
+fn partition_table(status: &StatusResponse) -> Table {
     let mut table = Table::new(&[
         "PARTITION",
         "LEADER",
@@ -364,34 +374,34 @@ fn partitions(status: &StatusResponse) -> Table {
             [] => numbers(&partition.voters),
             learners => format!("{}+{}", numbers(&partition.voters), numbers(learners)),
         };
-        let behind: Vec<String> =
+        let lagging: Vec<String> =
             partition.lag.iter().filter(|(_, lag)| **lag > 0).map(|(node, lag)| format!("{node}:{lag}")).collect();
         let clock = if partition.clock_hold.is_empty() { "ok".to_owned() } else { partition.clock_hold.clone() };
-        let known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
+        let if_known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
             true => "?".to_owned(),
             false => value,
         };
         table.row([
             partition.partition.to_string(),
-            leader(partition),
-            known("term", partition.term.to_string()),
-            known("voters", voters),
-            known("applied_index", format!("{}/{}", partition.applied_index, partition.committed_index)),
-            known("lag", behind.join(" ")),
-            known("watermark", timestamp::show(partition.watermark)),
-            known("scheduled", partition.scheduled.to_string()),
-            known("fired", partition.fired.to_string()),
-            known("in_flight", partition.in_flight.to_string()),
-            known("dead_lettered", partition.dead_lettered.to_string()),
-            canary(partition),
-            known("clock_hold", clock),
+            leader_cell(partition),
+            if_known("term", partition.term.to_string()),
+            if_known("voters", voters),
+            if_known("applied_index", format!("{}/{}", partition.applied_index, partition.committed_index)),
+            if_known("lag", lagging.join(" ")),
+            if_known("watermark", timestamp::show(partition.watermark)),
+            if_known("scheduled", partition.scheduled.to_string()),
+            if_known("fired", partition.fired.to_string()),
+            if_known("in_flight", partition.in_flight.to_string()),
+            if_known("dead_lettered", partition.dead_lettered.to_string()),
+            canary_cell(partition),
+            if_known("clock_hold", clock),
         ]);
     }
     table
 }
 
 /// Returns the leader of a partition, with its pin.
-fn leader(partition: &PartitionStatus) -> String {
+fn leader_cell(partition: &PartitionStatus) -> String {
     let leader = if partition.leader == 0 { "NONE".to_owned() } else { partition.leader.to_string() };
     match partition.pinned_to {
         0 => leader,
@@ -400,14 +410,14 @@ fn leader(partition: &PartitionStatus) -> String {
     }
 }
 
-async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
-    let answer = context.client.list_late(ListLateRequest { node, limit }).await?;
+async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
+    let response = context.client.list_late(ListLateRequest { node, limit }).await?;
     if context.out.is_json() {
-        context.out.list("triggers", json::values(&answer.triggers)?, None)?;
+        context.out.list("triggers", json::values(&response.triggers)?, None)?;
     } else {
         let mut table =
             Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);
-        for trigger in &answer.triggers {
+        for trigger in &response.triggers {
             let late = trigger.late.as_ref().map_or(0, |late| late.seconds * 1_000 + i64::from(late.nanos / 1_000_000));
             table.row([
                 timestamp::show(trigger.due),
@@ -423,17 +433,17 @@ async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failur
         }
         context.out.table(&table)?;
     }
-    for node in &answer.missing {
-        remark(
+    for node in &response.missing {
+        print_note(
             context.out.format,
             &format!("node {node} did not answer: its late triggers are missing from this list"),
         );
     }
-    Ok(if answer.missing.is_empty() { 0 } else { PARTIAL })
+    Ok(if response.missing.is_empty() { 0 } else { PARTIAL })
 }
 
 /// Formats the age of a partition's canary.
-fn canary(partition: &PartitionStatus) -> String {
+fn canary_cell(partition: &PartitionStatus) -> String {
     let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
     match (age, partition.canary_overdue) {
         (Some(age), true) => format!("OVERDUE:{age}"),
@@ -452,7 +462,7 @@ mod tests {
     #[test]
     fn only_a_cluster_without_problems_is_healthy() {
         let of = |alarms: usize, leaders: [u64; 2], reachable: [bool; 2]| {
-            troubles(&StatusResponse {
+            problem_summary(&StatusResponse {
                 alarms: vec!["odd".into(); alarms],
                 partitions: leaders.map(|leader| PartitionStatus { leader, ..Default::default() }).into(),
                 nodes: reachable.map(|reachable| NodeStatus { reachable, ..Default::default() }).into(),
@@ -476,7 +486,7 @@ mod tests {
             "partition 3 has no leader",
             "partition 12 has no leader",
         ];
-        let merged = merge_partitions(&alarms.map(String::from));
+        let merged = merge_partition_alarms(&alarms.map(String::from));
         assert_eq!(merged[0], "partition 0 has no leader (and 2 more partitions: 3, 12)");
         assert_eq!(merged[1..], alarms[1..5]);
     }
@@ -485,7 +495,7 @@ mod tests {
     fn a_partition_without_a_leader_shows_no_fresh_canary() {
         let canary_age = Some(prost_types::Duration { seconds: 4, nanos: 0 });
         let of = |leader, canary_overdue| {
-            canary(&PartitionStatus { leader, canary_age, canary_overdue, ..Default::default() })
+            canary_cell(&PartitionStatus { leader, canary_age, canary_overdue, ..Default::default() })
         };
         assert_eq!([of(1, false), of(0, false), of(0, true)], ["4s", "?", "OVERDUE:4s"]);
     }
@@ -493,7 +503,7 @@ mod tests {
     #[test]
     fn only_two_known_cluster_ids_raise_an_alarm() {
         let with = |id: &str| StatusResponse { cluster_id: id.into(), ..StatusResponse::default() };
-        let alarm = |own: &str, other: &str| second_cluster(&with(own), &[("host:1".to_owned(), with(other))]);
+        let alarm = |own: &str, other: &str| second_cluster_alarm(&with(own), &[("host:1".to_owned(), with(other))]);
         assert_eq!([alarm("a", "a"), alarm("a", ""), alarm("", "b")], [None, None, None]);
         assert!(alarm("a", "b").unwrap().contains("host:1 and node 0 have different cluster ids"));
     }

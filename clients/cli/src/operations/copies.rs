@@ -5,23 +5,22 @@ use std::time::Duration;
 
 use proto::admin::v1::ReplicaCopy;
 
-use crate::common::context::Context;
-use crate::common::output::remark;
-use crate::common::table::clean;
-use crate::common::{duration, json};
+use crate::common::output::print_note;
+use crate::common::table::sanitize;
+use crate::common::{Context, duration, json};
 
-const ASK_EVERY: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Waits for `work`, and meanwhile reports the progress of all copies on standard error.
-pub async fn watch<T>(context: &Context, work: impl Future<Output = T>) -> T {
+pub async fn with_progress<T>(context: &Context, work: impl Future<Output = T>) -> T {
     let report = async {
-        let mut shown = Vec::new();
+        let mut last_reported = Vec::new();
         loop {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             // If the cluster is unavailable, `work` reports that.
             let Ok(status) = context.client.cluster_status().await else { continue };
-            status.copies.iter().filter(|copy| !shown.contains(*copy)).for_each(|copy| show(context, copy));
-            shown = status.copies;
+            status.copies.iter().filter(|copy| !last_reported.contains(*copy)).for_each(|copy| show(context, copy));
+            last_reported = status.copies;
         }
     };
     tokio::select! {
@@ -32,7 +31,7 @@ pub async fn watch<T>(context: &Context, work: impl Future<Output = T>) -> T {
 
 fn show(context: &Context, copy: &ReplicaCopy) {
     if !context.out.is_json() {
-        remark(context.out.format, &describe(copy));
+        print_note(context.out.format, &describe(copy));
     } else if let Ok(copy) = json::value(copy) {
         // A failed write to stderr cannot be reported anywhere.
         let _ = writeln!(std::io::stderr(), "{}", serde_json::json!({ "copy": copy }));
@@ -42,20 +41,22 @@ fn show(context: &Context, copy: &ReplicaCopy) {
 /// Describes a copy in one line.
 pub fn describe(copy: &ReplicaCopy) -> String {
     let ReplicaCopy { partition, from, to, sent_bytes, total_bytes, time_left, failure } = copy;
-    let (sent, total) = (size(*sent_bytes), size(*total_bytes));
-    let progress = match duration::of_proto(*time_left) {
+    let sent = format_bytes(*sent_bytes);
+    let total = format_bytes(*total_bytes);
+    let progress = match duration::from_proto(*time_left) {
         _ if *total_bytes == 0 => "waiting for the next attempt".to_owned(),
         _ if sent_bytes >= total_bytes => format!("{total} sent, catching up with the log"),
         Some(left) => format!("{sent} of {total}, about {} left", duration::show(left)),
         None => format!("{sent} of {total}"),
     };
-    let failed = if failure.is_empty() { String::new() } else { format!("; it has failed: {}", clean(failure)) };
-    format!("copying partition {partition} from node {from} to node {to}: {progress}{failed}")
+    let failure_note =
+        if failure.is_empty() { String::new() } else { format!("; it has failed: {}", sanitize(failure)) };
+    format!("copying partition {partition} from node {from} to node {to}: {progress}{failure_note}")
 }
 
-fn size(bytes: u64) -> String {
+fn format_bytes(bytes: u64) -> String {
     let (name, unit) =
-        [("GiB", 1 << 30), ("MiB", 1 << 20)].into_iter().find(|it| bytes >= it.1).unwrap_or(("KiB", 1 << 10));
+        [("GiB", 1 << 30), ("MiB", 1 << 20)].into_iter().find(|(_, unit)| bytes >= *unit).unwrap_or(("KiB", 1 << 10));
     format!("{:.1} {name}", bytes as f64 / unit as f64)
 }
 
@@ -71,7 +72,8 @@ mod tests {
             (1 << 20, 1 << 20, None, "", "1.0 MiB sent, catching up with the log"),
             (0, 0, None, "no room", "waiting for the next attempt; it has failed: no room"),
         ] {
-            let (time_left, failure) = (seconds.map(Duration::from_secs).map(duration::proto), failure.into());
+            let time_left = seconds.map(Duration::from_secs).map(duration::to_proto);
+            let failure = failure.into();
             let copy = ReplicaCopy { partition: 7, from: 1, to: 4, sent_bytes, total_bytes, time_left, failure };
             assert_eq!(describe(&copy), format!("copying partition 7 from node 1 to node 4: {expected}"));
         }

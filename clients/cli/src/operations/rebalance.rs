@@ -8,22 +8,19 @@ use proto::admin::v1::{
 };
 use serde_json::json;
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::json;
-use crate::common::output::{remark, warn};
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean};
+use crate::common::output::{print_note, warn};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, json, plural};
 use crate::operations::copies;
-use crate::operations::setup::founders;
+use crate::operations::setup::initial_members;
 
 /// The time limit of one attempt to make a move. A node responds sooner, even if the move takes longer.
-const ATTEMPT: Duration = Duration::from_secs(20);
+const MOVE_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("action").required(true).args(["plan", "apply"]))]
-pub struct Options {
+pub struct RebalanceOptions {
     /// Lists the moves, and changes nothing.
     #[arg(long)]
     plan: bool,
@@ -42,17 +39,17 @@ pub struct Options {
 }
 
 #[derive(clap::Args)]
-pub struct Addresses {
+pub struct NodeAddresses {
     /// The new node's address for clients.
-    #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_host_and_port)]
     endpoint: String,
     /// The new node's address for other nodes.
-    #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_host_and_port)]
     peer_endpoint: String,
 }
 
 #[derive(clap::Args)]
-pub struct Remove {
+pub struct RemoveNodeOptions {
     /// The node's number.
     node: u64,
     /// Changes the number of nodes that store each partition. It is needed if fewer nodes than that would be left.
@@ -66,14 +63,14 @@ pub struct Remove {
 }
 
 #[derive(clap::Args)]
-pub struct Replace {
+pub struct ReplaceNodeOptions {
     /// The number of the lost node.
     node: u64,
     /// The number of the new node (default: the same number, for a node that runs again with an empty disk).
     #[arg(long, value_name = "NODE")]
     with: Option<u64>,
     #[command(flatten)]
-    addresses: Addresses,
+    addresses: NodeAddresses,
     /// Moves the replicas of a running node even during a peak, or in the two hours before one.
     #[arg(long)]
     force: bool,
@@ -81,191 +78,219 @@ pub struct Replace {
     confirm: Confirm,
 }
 
-impl Addresses {
+impl NodeAddresses {
     fn request(self, node: u64) -> AddNodeRequest {
         AddNodeRequest { node, endpoint: self.endpoint, peer_endpoint: self.peer_endpoint }
     }
 }
 
 /// Runs `cluster rebalance`.
-pub async fn run(context: &mut Context, options: Options) -> Result<(), Failure> {
+pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(), Failure> {
     let replicas = options.replicas.unwrap_or(0);
-    if !options.plan {
-        // Scripts have always lowered the count without --yes.
-        if options.confirm.is_interactive(context.out.format)
-            && let Some(lowering) = lowering(context, options.replicas).await?
-        {
-            options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
-        }
-        let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
-        let (replicas, moved) = move_all(context, request).await?;
-        return match context.out.is_json() {
-            true => context.out.json(&json!({ "replicas": replicas, "moved": json::values(&moved)? })),
-            false => context.out.line(&format!("the cluster is balanced after {}", plural(moved.len(), "move"))),
-        };
+    if options.plan {
+        return print_plan(context, replicas).await;
     }
+    // Only a person is asked. Earlier releases let scripts lower the count without --yes, and that must keep
+    // working.
+    if options.confirm.is_interactive(context.out.format)
+        && let Some(lowering) = describe_count_reduction(context, options.replicas).await?
+    {
+        options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
+    }
+    let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
+    let (replicas, moved) = move_all_with_progress(context, request).await?;
+    match context.out.is_json() {
+        true => context.out.json(&json!({ "replicas": replicas, "moved": json::values(&moved)? })),
+        false => context.out.line(&format!("the cluster is balanced after {}", plural(moved.len(), "move"))),
+    }
+}
+
+async fn print_plan(context: &mut Context, replicas: u32) -> Result<(), Failure> {
     let plan = context.client.send(PlanRebalanceRequest { replicas, ..Default::default() }).await?;
     if context.out.is_json() {
         return context.out.message(&plan);
     }
     let mut table = Table::new(&["PARTITION", "FROM", "TO", "VOTERS AFTER"]);
-    for one in &plan.moves {
+    for replica_move in &plan.moves {
         let node = |node: u64| if node == 0 { String::new() } else { node.to_string() };
-        let voters: Vec<String> = one.voters.iter().map(u64::to_string).collect();
-        table.row([one.partition.to_string(), node(one.from), node(one.to), voters.join(",")]);
+        let voters: Vec<String> = replica_move.voters.iter().map(u64::to_string).collect();
+        table.row([
+            replica_move.partition.to_string(),
+            node(replica_move.from),
+            node(replica_move.to),
+            voters.join(","),
+        ]);
     }
-    let (moves, replicas) = (plural(plan.moves.len(), "move"), plural(plan.replicas as usize, "replica"));
+    let moves = plural(plan.moves.len(), "move");
+    let replicas = plural(plan.replicas as usize, "replica");
     context.out.line(&format!("{moves}, for {replicas} of each partition"))?;
     if !plan.objection.is_empty() {
-        context.out.line(&format!("warning: --apply needs --force, because {}", clean(&plan.objection)))?;
+        context.out.line(&format!("warning: --apply needs --force, because {}", sanitize(&plan.objection)))?;
     }
     if !plan.obstacle.is_empty() {
-        context.out.line(&format!("warning: --apply would fail, because {}", clean(&plan.obstacle)))?;
+        context.out.line(&format!("warning: --apply would fail, because {}", sanitize(&plan.obstacle)))?;
     }
     context.out.section(&table)
 }
 
 /// Describes the change of the replica count that a rebalance would make, if it lowers the count.
-async fn lowering(context: &Context, wanted: Option<u32>) -> Result<Option<String>, Failure> {
+async fn describe_count_reduction(context: &Context, target_count: Option<u32>) -> Result<Option<String>, Failure> {
     let status = context.client.cluster_status().await?;
-    let wanted = match wanted {
-        Some(wanted) => wanted,
+    let target_count = match target_count {
+        Some(target_count) => target_count,
         // The first rebalance uses the option cluster.replicas.
         None if status.replicas == 0 => context.client.send(PlanRebalanceRequest::default()).await?.replicas,
         None => status.replicas,
     };
-    let now = if status.replicas == 0 { status.nodes.len() as u32 } else { status.replicas };
-    Ok((wanted < now).then(|| format!("lowering the replica count from {now} to {wanted}")))
+    let current_count = if status.replicas == 0 { status.nodes.len() as u32 } else { status.replicas };
+    Ok((target_count < current_count)
+        .then(|| format!("lowering the replica count from {current_count} to {target_count}")))
 }
 
 /// Runs `cluster add-node`.
-pub async fn add(context: &mut Context, node: u64, addresses: Addresses) -> Result<(), Failure> {
-    let answer = copies::watch(context, context.patient().add_node(addresses.request(node))).await?;
-    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
-    founders::retire(context);
-    let count = votes(&answer.partitions, node);
-    let next = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
-    context.out.print(&answer, &format!("node {node} votes in {}{next}", plural(count, "partition")))
+pub async fn add(context: &mut Context, node: u64, addresses: NodeAddresses) -> Result<(), Failure> {
+    let response =
+        copies::with_progress(context, context.long_running_client().add_node(addresses.request(node))).await?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    initial_members::convert_to_joining(context);
+    let count = count_voting_partitions(&response.partitions, node);
+    let advice = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
+    context.out.print(&response, &format!("node {node} votes in {}{advice}", plural(count, "partition")))
 }
 
 /// Runs `cluster remove-node`.
-pub async fn remove(context: &mut Context, options: Remove) -> Result<(), Failure> {
-    let Remove { node, replicas, force, confirm } = options;
-    let lowered = if replicas.is_some() { lowering(context, replicas).await? } else { None };
-    confirm.ask(&format!("removing node {node}{}", lowered.map(|it| format!(" and {it}")).unwrap_or_default()))?;
+pub async fn remove(context: &mut Context, options: RemoveNodeOptions) -> Result<(), Failure> {
+    let RemoveNodeOptions { node, replicas, force, confirm } = options;
+    let reduction = if replicas.is_some() { describe_count_reduction(context, replicas).await? } else { None };
+    confirm
+        .ask(&format!("removing node {node}{}", reduction.map(|text| format!(" and {text}")).unwrap_or_default()))?;
     // RemoveNode would make the moves too, but without progress.
-    let mut wanted = context.member_status().await?.replicas;
-    if wanted != 0 || replicas.is_some() {
+    let mut target_count = context.member_status().await?.replicas;
+    if target_count != 0 || replicas.is_some() {
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
-        (wanted, _) = move_all(context, request).await?;
+        (target_count, _) = move_all_with_progress(context, request).await?;
     }
-    let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
-    if answer.partitions.iter().any(|partition| (1..wanted as usize).contains(&partition.voters.len())) {
-        warn(context.out.format, &format!("fewer than {wanted} nodes store each partition until you add a node"));
+    let response = context.long_running_client().remove_node(RemoveNodeRequest { node }).await?;
+    if response.partitions.iter().any(|partition| (1..target_count as usize).contains(&partition.voters.len())) {
+        warn(context.out.format, &format!("fewer than {target_count} nodes store each partition until you add a node"));
     }
-    founders::retire(context);
+    initial_members::convert_to_joining(context);
     advise_retirement(context, node);
-    context.out.print(&answer, &format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition")))
+    context
+        .out
+        .print(&response, &format!("node {node} is removed from {}", plural(response.partitions.len(), "partition")))
 }
 
-/// No node calls a former member, so nothing would stop it from bootstrapping.
+/// Advises the operator to disable a removed node. The cluster no longer contacts it, so with an empty disk it could
+/// bootstrap a second cluster.
 fn advise_retirement(context: &Context, node: u64) {
     let advice = format!(
         "disable the service of node {node}, and remove its address from all clients: with an empty disk and without \
          cluster.join, it could start a second cluster"
     );
-    remark(context.out.format, &advice);
+    print_note(context.out.format, &advice);
 }
 
 /// Runs `cluster replace-node`. Each step is skipped or harmless if an earlier run has made it.
-pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Failure> {
-    let Replace { node, with, addresses, force, confirm } = options;
-    let (new, client) = (with.unwrap_or(node), context.patient());
+pub async fn replace(context: &mut Context, options: ReplaceNodeOptions) -> Result<(), Failure> {
+    let ReplaceNodeOptions { node, with, addresses, force, confirm } = options;
+    let new_node = with.unwrap_or(node);
+    let client = context.long_running_client();
     let status = context.member_status().await?;
     let member = |id: u64| status.nodes.iter().find(|member| member.node == id);
-    if new != node && member(node).is_none() && member(new).is_none() {
+    if new_node != node && member(node).is_none() && member(new_node).is_none() {
         let message = format!("expected a member of the cluster, got {node}");
         return Err(Failure::usage("NODE", message, "`bosingak cluster status` lists the members"));
     }
-    // This continues an interrupted replacement, but it may also be a mistyped number.
-    let both = member(node).zip(member(new)).filter(|_| new != node);
-    if let Some((old, existing)) = both {
-        let left = plural(status.nodes.len() - 1, "node");
+    // If both nodes are members, either an earlier run was interrupted, or the user mistyped a number.
+    let both_members = member(node).zip(member(new_node)).filter(|_| new_node != node);
+    if let Some((old, existing)) = both_members {
+        let remaining_nodes = plural(status.nodes.len() - 1, "node");
         let is_too_few = !old.lost_data && status.nodes.len() <= status.replicas as usize;
         if is_too_few || existing.endpoint != addresses.endpoint {
-            let message =
-                format!("expected the number of a new node, but node {new} is the member at {}", existing.endpoint);
+            let message = format!(
+                "expected the number of a new node, but node {new_node} is the member at {}",
+                existing.endpoint
+            );
             return Err(Failure::usage(
                 "--with",
-                clean(&message),
+                sanitize(&message),
                 "the `node.id` of an empty node with `cluster.join = true`",
             ));
         }
-        warn(context.out.format, &format!("node {new} is a member already, so this leaves the cluster with {left}"));
+        warn(
+            context.out.format,
+            &format!("node {new_node} is a member already, so this leaves the cluster with {remaining_nodes}"),
+        );
     }
     confirm.ask(&format!("replacing node {node}"))?;
     // A number cannot be a member twice, so an emptied node leaves before it joins.
-    if new == node && member(node).is_some_and(|member| member.lost_data) {
+    if new_node == node && member(node).is_some_and(|member| member.lost_data) {
         client.remove_node(RemoveNodeRequest { node }).await?;
     }
-    if both.is_none() {
-        remark(context.out.format, &format!("adding node {new}"));
+    if both_members.is_none() {
+        print_note(context.out.format, &format!("adding node {new_node}"));
     }
-    let mut answer = copies::watch(context, client.add_node(addresses.request(new))).await?;
-    if new != node && member(node).is_some() {
+    let mut response = copies::with_progress(context, client.add_node(addresses.request(new_node))).await?;
+    if new_node != node && member(node).is_some() {
         if status.replicas != 0 {
-            move_all(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force }).await?;
+            move_all_with_progress(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force })
+                .await?;
         }
-        answer.partitions = client.remove_node(RemoveNodeRequest { node }).await?.partitions;
+        response.partitions = client.remove_node(RemoveNodeRequest { node }).await?.partitions;
         advise_retirement(context, node);
     }
-    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
-    founders::retire(context);
-    let partitions = plural(votes(&answer.partitions, new), "partition");
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    initial_members::convert_to_joining(context);
+    let partitions = plural(count_voting_partitions(&response.partitions, new_node), "partition");
     // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
     let outcome = match member(node) {
-        None if new != node => format!("node {node} is not a member; node {new} is a member already"),
-        Some(member) if new == node && !member.lost_data => format!("node {node} is a member already"),
-        _ if both.is_some() => format!("node {node} is removed; node {new} is a member already"),
-        _ => format!("node {new} has replaced node {node}"),
+        None if new_node != node => format!("node {node} is not a member; node {new_node} is a member already"),
+        Some(member) if new_node == node && !member.lost_data => format!("node {node} is a member already"),
+        _ if both_members.is_some() => format!("node {node} is removed; node {new_node} is a member already"),
+        _ => format!("node {new_node} has replaced node {node}"),
     };
-    context.out.print(&answer, &format!("{outcome}, and votes in {partitions}"))
+    context.out.print(&response, &format!("{outcome}, and votes in {partitions}"))
 }
 
 /// Returns the number of partitions in which a node votes.
-pub fn votes(partitions: &[PartitionStatus], node: u64) -> usize {
+pub fn count_voting_partitions(partitions: &[PartitionStatus], node: u64) -> usize {
     partitions.iter().filter(|partition| partition.voters.contains(&node)).count()
 }
 
 /// Makes moves until none is left, and reports each. Returns the replica count and the moves that have finished.
-async fn move_all(context: &Context, request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    copies::watch(context, move_each(context, request)).await
+async fn move_all_with_progress(
+    context: &Context,
+    request: RebalanceRequest,
+) -> Result<(u32, Vec<ReplicaMove>), Failure> {
+    copies::with_progress(context, move_all(context, request)).await
 }
 
-async fn move_each(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    let policy = context.patient().policy();
-    let client = context.client.with_policy(Policy { attempt: ATTEMPT.min(policy.attempt), ..policy });
-    let (mut moved, mut announced) = (Vec::new(), None);
+async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
+    let policy = context.long_running_client().policy();
+    let client = context.client.with_policy(Policy { attempt: MOVE_ATTEMPT_TIMEOUT.min(policy.attempt), ..policy });
+    let mut moved = Vec::new();
+    let mut announced = None;
     loop {
-        let answer = client.send(request).await?;
+        let response = client.send(request).await?;
         // The cluster keeps the count. Sending it again would undo another operator's later change.
         request.replicas = 0;
-        let total = moved.len() + answer.moves.len();
-        if let Some(finished) = answer.finished {
-            remark(context.out.format, &format!("{}/{} {}: done", moved.len() + 1, total + 1, describe(&finished)));
+        let total = moved.len() + response.moves.len();
+        if let Some(finished) = response.finished {
+            print_note(context.out.format, &format!("{}/{} {}: done", moved.len() + 1, total + 1, describe(&finished)));
             moved.push(finished);
-        } else if let Some(running) = answer.moves.first().filter(|running| announced.as_ref() != Some(*running)) {
-            remark(context.out.format, &format!("{}/{total} {}: in progress", moved.len() + 1, describe(running)));
+        } else if let Some(running) = response.moves.first().filter(|running| announced.as_ref() != Some(*running)) {
+            print_note(context.out.format, &format!("{}/{total} {}: in progress", moved.len() + 1, describe(running)));
             announced = Some(running.clone());
         }
-        if answer.moves.is_empty() {
-            return Ok((answer.replicas, moved));
+        if response.moves.is_empty() {
+            return Ok((response.replicas, moved));
         }
     }
 }
 
-fn describe(one: &ReplicaMove) -> String {
-    match (one.partition, one.from, one.to) {
+fn describe(replica_move: &ReplicaMove) -> String {
+    match (replica_move.partition, replica_move.from, replica_move.to) {
         (partition, 0, to) => format!("copy partition {partition} to node {to}"),
         (partition, from, 0) => format!("remove partition {partition} from node {from}"),
         (partition, from, to) => format!("move partition {partition} from node {from} to node {to}"),
@@ -273,7 +298,7 @@ fn describe(one: &ReplicaMove) -> String {
 }
 
 /// Parses `HOST:PORT`, also from a URL.
-fn host_and_port(text: &str) -> Result<String, String> {
+fn parse_host_and_port(text: &str) -> Result<String, String> {
     let address = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text).trim_end_matches('/');
     let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
         !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)

@@ -1,4 +1,7 @@
 //! Describes the work that needs an operator's action, and suggests a command for each case.
+//!
+//! There are two sources. The verdict is the server's judgement of whether the work of the next 24 hours will finish in
+//! time. The backlog is the work of each topic that is due or has failed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +14,14 @@ use proto::v1::{
 };
 use serde_json::{Value, json};
 
-use crate::common::duration;
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{clean, cut};
-use crate::common::timestamp;
+use crate::common::table::{sanitize, truncate};
+use crate::common::{duration, timestamp};
 use crate::scheduling::pause;
 
 /// The timeout of each call. It is short because `cluster status` must also work without a quorum.
-const WITHIN: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A problem or state, and the command that addresses it.
 pub struct Finding {
@@ -34,15 +36,18 @@ impl Finding {
     }
 
     pub fn print(&self, out: &mut Output) -> Result<(), Failure> {
-        out.line(&clean(&self.text))?;
-        if self.command.is_empty() { Ok(()) } else { out.line(&format!("    {}", clean(&self.command))) }
+        out.line(&sanitize(&self.text))?;
+        if self.command.is_empty() { Ok(()) } else { out.line(&format!("    {}", sanitize(&self.command))) }
     }
 }
 
 /// Returns the verdict on all namespaces, and the state of their work. Instead of a verdict, it may return the reason
 /// why there is none. With `is_brief`, the two do not repeat each other.
-pub async fn of_cluster(client: &Client, is_brief: bool) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
-    let client = client.with_policy(Policy { total: WITHIN, attempt: WITHIN, ..client.policy() });
+pub async fn fetch_verdict_and_findings(
+    client: &Client,
+    is_brief: bool,
+) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
+    let client = client.with_policy(Policy { total: CALL_TIMEOUT, attempt: CALL_TIMEOUT, ..client.policy() });
     let (mut verdict, backlog) = tokio::join!(
         client.send(GetVerdictRequest { namespace: "*".into() }),
         client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() })
@@ -52,30 +57,34 @@ pub async fn of_cluster(client: &Client, is_brief: bool) -> (Result<GetVerdictRe
         _ => &mut Vec::new(),
     };
     let findings = match backlog {
-        Ok(backlog) => states(&client, &backlog, problems).await,
+        Ok(backlog) => backlog_findings(&client, &backlog, problems).await,
         // Release 0.1.0 reports no backlog.
-        Err(error) if pause::is_too_new(&error) => Vec::new(),
+        Err(error) if pause::is_unsupported_by_node(&error) => Vec::new(),
         Err(error) => vec![note(format!("the state of the work is unknown: {error}"))],
     };
     // The state of a pause also has its author and its reason, so it replaces the problem.
-    problems.retain(|it| it.kind() != FindingKind::Paused || findings.iter().all(|state| state.command != remedy(it)));
-    let reason = |error| if pause::is_too_new(&error) { "this release has none".into() } else { error.to_string() };
+    problems.retain(|problem| {
+        problem.kind() != FindingKind::Paused || findings.iter().all(|state| state.command != remedy_command(problem))
+    });
+    let reason =
+        |error| if pause::is_unsupported_by_node(&error) { "this release has none".into() } else { error.to_string() };
     (verdict.map_err(reason), findings)
 }
 
+/// Returns a finding that needs no action.
 fn note(text: String) -> Finding {
     Finding { text, command: String::new() }
 }
 
 /// Returns the lines that describe a verdict, or its absence.
-pub fn of_verdict(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
+pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
     let verdict = match verdict {
         Ok(verdict) => verdict,
         Err(reason) => return vec![note(format!("no verdict: {reason}"))],
     };
-    let show = |at: prost_types::Timestamp, is_end: bool| {
+    let format_time = |at: prost_types::Timestamp, rounds_up: bool| {
         timestamp::show(Some(prost_types::Timestamp {
-            seconds: at.seconds + i64::from(is_end && at.nanos > 0),
+            seconds: at.seconds + i64::from(rounds_up && at.nanos > 0),
             nanos: 0,
         }))
     };
@@ -84,20 +93,22 @@ pub fn of_verdict(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
         Readiness::NotReady => "not ready",
         Readiness::Uncertain | Readiness::Unspecified => "uncertain",
     };
-    let problems =
-        verdict.problems.iter().map(|it| Finding { text: format!("problem: {}", it.text), command: remedy(it) });
-    let doubts = verdict.doubts.iter().map(|it| note(format!("doubt: {}", it.text)));
-    let unjudged = verdict.unjudged.iter().map(|it| note(format!("not judged: {}", it.text)));
+    let problems = verdict
+        .problems
+        .iter()
+        .map(|finding| Finding { text: format!("problem: {}", finding.text), command: remedy_command(finding) });
+    let doubts = verdict.doubts.iter().map(|finding| note(format!("doubt: {}", finding.text)));
+    let unjudged = verdict.unjudged.iter().map(|finding| note(format!("not judged: {}", finding.text)));
     let peaks = verdict.peaks.iter().map(|peak| {
         let finish = match (peak.finish, peak.not_before) {
-            (Some(at), _) => format!("should finish by {}", show(at, true)),
-            (None, Some(at)) => format!("cannot finish before {}", show(at, false)),
+            (Some(at), _) => format!("should finish by {}", format_time(at, true)),
+            (None, Some(at)) => format!("cannot finish before {}", format_time(at, false)),
             (None, None) => "will finish at an unknown time".to_owned(),
         };
         let v1::Peak { namespace, topic, count, start, .. } = peak;
         note(format!(
             "peak: {namespace}/{topic}: {count} triggers from {} {finish}",
-            show(start.unwrap_or_default(), false)
+            format_time(start.unwrap_or_default(), false)
         ))
     });
     [note(format!("the next 24 hours: {readiness}"))]
@@ -109,7 +120,7 @@ pub fn of_verdict(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
         .collect()
 }
 
-fn remedy(problem: &v1::Finding) -> String {
+fn remedy_command(problem: &v1::Finding) -> String {
     let v1::Finding { namespace, topic, .. } = problem;
     match problem.kind() {
         FindingKind::Paused => pause::resume_command(&problem.pause.clone().unwrap_or_default(), namespace, topic),
@@ -125,13 +136,20 @@ fn remedy(problem: &v1::Finding) -> String {
 }
 
 /// Describes the pauses, and the work that is due or has failed unless one of `problems` does.
-async fn states(client: &Client, backlog: &v1::ListBacklogResponse, problems: &[v1::Finding]) -> Vec<Finding> {
+async fn backlog_findings(
+    client: &Client,
+    backlog: &v1::ListBacklogResponse,
+    problems: &[v1::Finding],
+) -> Vec<Finding> {
     // Report a namespace's pause once, even if it has no topics yet.
     let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
     if !backlog.unconfirmed.contains(&0) {
         let namespaces = client.send(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
         pauses.extend(
-            namespaces.into_iter().filter_map(|one| one.pause).map(|pause| (pause.namespace.clone(), (pause, 0))),
+            namespaces
+                .into_iter()
+                .filter_map(|namespace| namespace.pause)
+                .map(|pause| (pause.namespace.clone(), (pause, 0))),
         );
     }
     for topic in &backlog.topics {
@@ -143,22 +161,24 @@ async fn states(client: &Client, backlog: &v1::ListBacklogResponse, problems: &[
         text: format!("{waiting} due, {}", pause::describe(&pause)),
         command: pause::resume_command(&pause, "", ""),
     });
-    let mut findings: Vec<_> = paused.chain(backlog.topics.iter().flat_map(|it| of_topic(it, problems))).collect();
+    let mut findings: Vec<_> =
+        paused.chain(backlog.topics.iter().flat_map(|topic| topic_findings(topic, problems))).collect();
     if !backlog.unconfirmed.is_empty() {
         findings.push(note(format!("the backlog of partitions {:?} is not confirmed yet", backlog.unconfirmed)));
     }
     findings
 }
 
-fn of_topic(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
+fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
     let mut findings = Vec::new();
     let mut add =
         |text: String, command| findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), command });
-    let has_problem =
-        |kind| problems.iter().any(|it| (&it.namespace, &it.topic, it.kind()) == (namespace, topic, kind));
-    let error = cut(&backlog.last_error, 120);
-    match (&backlog.pause, duration::of_proto(backlog.past_target)) {
+    let has_problem = |kind| {
+        problems.iter().any(|problem| (&problem.namespace, &problem.topic, problem.kind()) == (namespace, topic, kind))
+    };
+    let error = truncate(&backlog.last_error, 120);
+    match (&backlog.pause, duration::from_proto(backlog.past_target)) {
         (Some(pause), _) if pause.namespace.is_empty() => {
             add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }
@@ -166,8 +186,8 @@ fn of_topic(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
         (None, _) if *waiting > 0 && backlog.executors == 0 => {
             add(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
         }
-        (None, Some(by)) => add(
-            format!("{waiting} due, the oldest is {} past its target", duration::show(by)),
+        (None, Some(lateness)) => add(
+            format!("{waiting} due, the oldest is {} past its target", duration::show(lateness)),
             "bosingak cluster late".to_owned(),
         ),
         _ => {}

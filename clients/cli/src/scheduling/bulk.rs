@@ -1,4 +1,7 @@
 //! `bosingak bulk`: changes all triggers that match a filter, after a preview.
+//!
+//! A preview returns a token for the triggers that matched. The change applies to that token, so an interrupted command
+//! can be repeated without changing a trigger twice.
 
 use std::time::Duration;
 
@@ -7,42 +10,39 @@ use proto::v1::{
     ApplyBulkRequest, BulkAction, BulkChange, BulkShift, PreviewBulkRequest, PreviewBulkResponse, TriggerState,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{remark, warn};
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean};
-use crate::common::{duration, timestamp};
-use crate::scheduling::dead_letter::Conditions;
-use crate::scheduling::trigger::list::{Filter, label};
+use crate::common::output::{print_note, warn};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, duration, plural, timestamp};
+use crate::scheduling::dead_letter::DeadLetterConditions;
+use crate::scheduling::trigger::list::{FilterOptions, label};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum BulkSubcommand {
     /// Cancels triggers that have not fired.
     ///
     /// Debounced triggers, the timers of series, and the triggers of gifts and orders are left out.
-    Cancel(Options),
+    Cancel(BulkOptions),
     /// Stops triggers, whether they wait, retry or run.
     ///
     /// It cancels triggers that have not fired, and tells running handlers to stop. Debounced triggers, the timers of
     /// series, and the triggers of gifts and orders are left out.
-    Abort(Options),
+    Abort(BulkOptions),
     /// Shifts the due time of triggers that have not fired.
     ///
     /// Pause their topic first if they must not fire meanwhile. Debounced triggers, the timers of series, and the
     /// triggers of gifts and orders are left out. If the same shift is unfinished, the command finishes it instead.
     Shift {
         /// The amount to shift by, as in +30m or -1h.
-        #[arg(allow_hyphen_values = true, value_parser = signed)]
+        #[arg(allow_hyphen_values = true, value_parser = parse_signed_duration)]
         by: (bool, Duration),
         #[command(flatten)]
-        options: Options,
+        options: BulkOptions,
     },
     /// Dead-letters due triggers that no executor holds. Gifts among them fail and are refunded.
     ///
     /// Pause their topics first: the command fails if a matching trigger is in a topic that is not paused.
-    Skip(Options),
+    Skip(BulkOptions),
     /// Requeues dead letters, and resets their attempt counts.
     ///
     /// Dead letters of gifts, orders, payments and series are left out if it is not safe to run them again.
@@ -57,13 +57,13 @@ pub enum Verb {
 #[command(mut_arg("topic", |topic| topic.required_unless_present_any(["error", "error_group", "died_from", "died_to"])))]
 pub struct DeadLetterOptions {
     #[command(flatten)]
-    options: Options,
+    options: BulkOptions,
     #[command(flatten)]
-    conditions: Conditions,
+    conditions: DeadLetterConditions,
 }
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct BulkOptions {
     /// Only triggers of this topic.
     #[arg(long, required_unless_present_any = ["labels", "due_from", "due_to"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topic: Option<String>,
@@ -91,37 +91,37 @@ pub struct Options {
 }
 
 /// Parses a signed duration. Returns whether it is negative, and its magnitude.
-fn signed(text: &str) -> Result<(bool, Duration), String> {
+fn parse_signed_duration(text: &str) -> Result<(bool, Duration), String> {
     let text = input::text::plain(text);
     Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let dead_letters = match &verb {
-        Verb::Requeue(given) | Verb::Drop(given) => given.conditions.to_proto()?,
+pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8, Failure> {
+    let dead_letters = match &subcommand {
+        BulkSubcommand::Requeue(selection) | BulkSubcommand::Drop(selection) => selection.conditions.to_proto()?,
         _ => None,
     };
-    let (action, doing, done, by, options) = match verb {
-        Verb::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
-        Verb::Abort(options) => (BulkAction::Abort, "aborting", "aborted or cancelled", None, options),
-        Verb::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
-        Verb::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
-        Verb::Requeue(given) => (BulkAction::Requeue, "requeueing", "requeued", None, given.options),
-        Verb::Drop(given) => (BulkAction::Drop, "dropping", "dropped", None, given.options),
+    let (action, ongoing_verb, past_verb, by, options) = match subcommand {
+        BulkSubcommand::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
+        BulkSubcommand::Abort(options) => (BulkAction::Abort, "aborting", "aborted or cancelled", None, options),
+        BulkSubcommand::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
+        BulkSubcommand::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
+        BulkSubcommand::Requeue(selection) => (BulkAction::Requeue, "requeueing", "requeued", None, selection.options),
+        BulkSubcommand::Drop(selection) => (BulkAction::Drop, "dropping", "dropped", None, selection.options),
     };
-    let Options { topic, labels, due_from, due_to, dry_run, token, reason, confirm } = options;
-    let mut filter = Filter { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?;
+    let BulkOptions { topic, labels, due_from, due_to, dry_run, token, reason, confirm } = options;
+    let mut filter = FilterOptions { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?;
     // A server of release 0.3.0 would ignore these conditions, but it rejects a state.
     filter.states.extend(dead_letters.is_some().then_some(TriggerState::DeadLettered as i32));
     filter.dead_letters = dead_letters;
     let change = BulkChange {
         action: action.into(),
         filter: Some(filter),
-        by: by.map(|(_, by)| duration::proto(by)),
+        by: by.map(|(_, by)| duration::to_proto(by)),
         earlier: by.is_some_and(|(earlier, _)| earlier),
     };
     let is_token_given = token.is_some();
-    let (token, count) = match token {
+    let (token, preview_count) = match token {
         Some(token) => (token, None),
         None => {
             let preview = context
@@ -129,78 +129,94 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 .preview_bulk(PreviewBulkRequest { change: Some(change.clone()), ..Default::default() })
                 .await?;
             let shifts = &preview.earlier_shifts;
-            let count: u64 = preview.topics.values().sum();
-            let same = shifts.iter().find(|it| it.finished.is_none() && it.change.as_ref() == Some(&change));
-            earlier(shifts).iter().for_each(|line| warn(context.out.format, line));
-            if same.is_some() {
+            let preview_count: u64 = preview.topics.values().sum();
+            let unfinished_shift =
+                shifts.iter().find(|shift| shift.finished.is_none() && shift.change.as_ref() == Some(&change));
+            earlier_shift_warnings(shifts).iter().for_each(|line| warn(context.out.format, line));
+            if unfinished_shift.is_some() {
                 warn(context.out.format, "without --token, this command finishes that shift and starts no other");
             }
-            if dry_run || same.is_none() {
-                show(context, action, &preview, dry_run)?;
+            if dry_run || unfinished_shift.is_none() {
+                print_preview(context, action, &preview, dry_run)?;
             }
-            match same {
+            match unfinished_shift {
                 _ if dry_run => return Ok(0),
                 Some(shift) => {
                     confirm.ask("finishing that shift instead of starting another")?;
                     (shift.token.clone(), None)
                 }
-                None if count > 0 => {
-                    confirm.ask(&format!("{doing} {}", counted(action, count)))?;
+                None if preview_count > 0 => {
+                    confirm.ask(&format!("{ongoing_verb} {}", count_with_noun(action, preview_count)))?;
                     let advice = format!("if this is interrupted, repeat it with --token {}", preview.token);
-                    remark(context.out.format, &advice);
-                    (preview.token, Some(count))
+                    print_note(context.out.format, &advice);
+                    (preview.token, Some(preview_count))
                 }
                 None => (preview.token, Some(0)),
             }
         }
     };
-    let again = format!("unfinished, repeat it with --token {token}");
+    let retry_hint = format!("unfinished, repeat it with --token {token}");
     let reason = reason.unwrap_or_default();
-    let sum = context
+    let result = context
         .client
         .apply_bulk(ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() })
         .await
         .map_err(Failure::from)
-        .map_err(|failure| if count.is_some() { failure.about(&again) } else { failure })?;
-    if !is_token_given && count.is_none() && sum.changed == 0 {
+        .map_err(|failure| if preview_count.is_some() { failure.with_subject(&retry_hint) } else { failure })?;
+    if !is_token_given && preview_count.is_none() && result.changed == 0 {
         warn(context.out.format, "that shift had nothing left to move; to start a new one, repeat this command");
     }
     if context.out.is_json() {
-        context.out.message(&sum)?;
+        context.out.message(&result)?;
         return Ok(0);
     }
-    // Servers before 0.3.0 report no total.
-    let total = sum.changed_total.unwrap_or(sum.changed);
-    let mut parts = vec![format!("{total} {done}")];
-    match action {
-        BulkAction::Skip => parts.push(format!("{} are with executors", sum.outstanding)),
-        BulkAction::Abort | BulkAction::Requeue | BulkAction::Drop => {}
-        _ => parts.push(format!("{} had fired", sum.fired)),
-    }
-    if let Some(count) = count {
-        // A trigger that has ended since the preview has no labels, so the filter may not find it.
-        parts.push(format!("{} had changed or ended", count.saturating_sub(total + sum.fired + sum.outstanding)));
-    } else if total > sum.changed {
-        parts[0] += &format!(" ({} of them by earlier calls)", total - sum.changed);
-    }
-    context.out.line(&parts.join(", "))?;
+    context.out.line(&describe_result(action, past_verb, &result, preview_count))?;
     Ok(0)
 }
 
+/// Summarizes a change. `preview_count` is the number of triggers in its preview, if this run started the change.
+fn describe_result(
+    action: BulkAction,
+    past_verb: &str,
+    result: &proto::v1::ApplyBulkResponse,
+    preview_count: Option<u64>,
+) -> String {
+    // Servers before 0.3.0 report no total.
+    let total = result.changed_total.unwrap_or(result.changed);
+    let mut parts = vec![format!("{total} {past_verb}")];
+    match action {
+        BulkAction::Skip => parts.push(format!("{} are with executors", result.outstanding)),
+        BulkAction::Abort | BulkAction::Requeue | BulkAction::Drop => {}
+        _ => parts.push(format!("{} had fired", result.fired)),
+    }
+    if let Some(preview_count) = preview_count {
+        // A trigger that has ended since the preview has no labels, so the filter may not find it.
+        parts.push(format!(
+            "{} had changed or ended",
+            preview_count.saturating_sub(total + result.fired + result.outstanding)
+        ));
+    } else if total > result.changed {
+        parts[0] += &format!(" ({} of them by earlier calls)", total - result.changed);
+    }
+    parts.join(", ")
+}
+
 /// Returns a warning for each unfinished shift, and for the newest finished one.
-fn earlier(shifts: &[BulkShift]) -> Vec<String> {
+fn earlier_shift_warnings(shifts: &[BulkShift]) -> Vec<String> {
     let describe = |shift: &BulkShift| {
         let BulkChange { filter, by, earlier, .. } = shift.change.clone().unwrap_or_default();
-        let (filter, by) = (filter.unwrap_or_default(), duration::of_proto(by).unwrap_or_default());
+        let filter = filter.unwrap_or_default();
+        let by = duration::from_proto(by).unwrap_or_default();
         let mut words = vec![format!("bulk shift {}{}", if earlier { '-' } else { '+' }, duration::show(by))];
         words.extend((!filter.topic.is_empty()).then(|| format!("--topic {}", filter.topic)));
         words.extend(filter.labels.iter().map(|(key, value)| format!("--label {key}={value}")));
         words.extend(filter.due_from.map(|at| format!("--due-from {}", timestamp::show(Some(at)))));
         words.extend(filter.due_to.map(|at| format!("--due-to {}", timestamp::show(Some(at)))));
-        let (command, at) = (clean(&words.join(" ")), timestamp::show(shift.started));
+        let command = sanitize(&words.join(" "));
+        let at = timestamp::show(shift.started);
         match shift.finished {
             Some(_) => format!("`{command}` of {at} may have moved these triggers already"),
-            None => format!("`{command}` of {at} is unfinished; its token is {}", clean(&shift.token)),
+            None => format!("`{command}` of {at} is unfinished; its token is {}", sanitize(&shift.token)),
         }
     };
     let unfinished = shifts.iter().filter(|shift| shift.finished.is_none());
@@ -212,12 +228,12 @@ fn takes_dead_letters(action: BulkAction) -> bool {
 }
 
 /// Returns a count with its noun, as in "2 dead letters".
-fn counted(action: BulkAction, count: u64) -> String {
+fn count_with_noun(action: BulkAction, count: u64) -> String {
     let noun = if takes_dead_letters(action) { "dead letter" } else { "trigger" };
     plural(count, noun)
 }
 
-fn show(
+fn print_preview(
     context: &mut Context,
     action: BulkAction,
     preview: &PreviewBulkResponse,
@@ -227,7 +243,7 @@ fn show(
     if out.is_json() && dry_run {
         return out.message(preview);
     } else if out.is_json() {
-        kept(action, preview).iter().for_each(|line| warn(out.format, line));
+        left_alone_lines(action, preview).iter().for_each(|line| warn(out.format, line));
         return Ok(());
     }
     let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
@@ -239,31 +255,32 @@ fn show(
         false => out.table(&table)?,
     }
     for (topic, count) in &preview.topics {
-        out.line(&format!("{} of {}", counted(action, *count), clean(topic)))?;
+        out.line(&format!("{} of {}", count_with_noun(action, *count), sanitize(topic)))?;
     }
-    kept(action, preview).iter().try_for_each(|line| out.line(line))?;
+    left_alone_lines(action, preview).iter().try_for_each(|line| out.line(line))?;
     if dry_run {
-        out.line(&format!("nothing was changed; to change exactly these, use --token {}", clean(&preview.token)))?;
+        out.line(&format!("nothing was changed; to change exactly these, use --token {}", sanitize(&preview.token)))?;
     }
     out.flush()
 }
 
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
-fn kept(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
-    const ABORT: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
-    let (debounced, series) = (preview.kept_debounced, preview.kept_series);
+fn left_alone_lines(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
+    const ABORT_ADVICE: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
+    let debounced = preview.kept_debounced;
+    let series = preview.kept_series;
     let others = preview.kept.saturating_sub(debounced + series);
     let kinds = if takes_dead_letters(action) {
         vec![(others, "dead letter", " of gifts, orders, payments or series; use the commands of their owners")]
     } else if action == BulkAction::Skip {
-        vec![(preview.kept, "blocked trigger", ABORT), (preview.left_pending, "future trigger", ABORT)]
+        vec![(preview.kept, "blocked trigger", ABORT_ADVICE), (preview.left_pending, "future trigger", ABORT_ADVICE)]
     } else {
         let advice = match action {
             BulkAction::Shift => "; only a further `bosingak trigger debounce` moves one",
             _ => "; `bosingak trigger list` shows the ids, and `bosingak trigger abort ID` stops one",
         };
         vec![
-            (preview.left_pending, "fired trigger", ABORT),
+            (preview.left_pending, "fired trigger", ABORT_ADVICE),
             (debounced, "debounced trigger", advice),
             (series, "series timer", "; `bosingak series pause ID` stops a series"),
             (
@@ -289,7 +306,8 @@ mod tests {
             (BulkAction::Skip, 0, 1, "1 future trigger"),
             (BulkAction::Cancel, 0, 990, "990 fired triggers"),
         ] {
-            let lines = kept(action, &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() });
+            let lines =
+                left_alone_lines(action, &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() });
             assert!(
                 matches!(&lines[..], [line] if line.contains(expected) && line.contains("bulk abort")),
                 "{lines:?}"
@@ -301,7 +319,7 @@ mod tests {
     fn triggers_that_are_left_alone_are_named_by_their_owner() {
         let counts = |kept, kept_debounced, kept_series| {
             let preview = PreviewBulkResponse { kept, kept_debounced, kept_series, ..Default::default() };
-            let lines = super::kept(BulkAction::Cancel, &preview);
+            let lines = super::left_alone_lines(BulkAction::Cancel, &preview);
             lines.iter().filter_map(|line| line.split([':', ';']).nth(1)).collect::<String>()
         };
         assert_eq!(counts(0, 0, 0), "");

@@ -6,29 +6,26 @@ use proto::v1::{
     SummarizeDeadLettersRequest, Trigger,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean, cut};
-use crate::common::{paging, timestamp};
-pub use crate::scheduling::trigger::conditions::Conditions;
-use crate::scheduling::trigger::list::Order;
-use crate::scheduling::trigger::{Results, check_expected};
+use crate::common::output::{Format, print_note};
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Confirm, Context, paging, plural, timestamp};
+pub use crate::scheduling::trigger::conditions::DeadLetterConditions;
+use crate::scheduling::trigger::list::OrderOption;
+use crate::scheduling::trigger::{BatchResults, check_expected};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum DeadLetterSubcommand {
     /// Lists dead letters in the order in which they were dead-lettered, by default one partition after another.
     List {
         /// Only dead letters of this topic.
         #[arg(long)]
         topic: Option<String>,
         #[command(flatten)]
-        conditions: Conditions,
+        conditions: DeadLetterConditions,
         /// The order of the list.
         #[arg(long, value_enum, ignore_case = true, default_value_t)]
-        order: Order,
+        order: OrderOption,
         /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
@@ -39,7 +36,7 @@ pub enum Verb {
         #[arg(long)]
         topic: Option<String>,
         #[command(flatten)]
-        conditions: Conditions,
+        conditions: DeadLetterConditions,
     },
     /// Requeues dead letters by id. `bosingak bulk requeue` takes a filter.
     Requeue {
@@ -66,12 +63,14 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let mut results = Results::new();
-    match verb {
-        Verb::List { topic, conditions, order, limit } => return list(context, topic, conditions, order, limit).await,
-        Verb::Summary { topic, conditions } => return summary(context, topic, conditions).await,
-        Verb::Requeue { ids, expected } => {
+pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Result<u8, Failure> {
+    let mut results = BatchResults::new();
+    match subcommand {
+        DeadLetterSubcommand::List { topic, conditions, order, limit } => {
+            return list(context, topic, conditions, order, limit).await;
+        }
+        DeadLetterSubcommand::Summary { topic, conditions } => return summary(context, topic, conditions).await,
+        DeadLetterSubcommand::Requeue { ids, expected } => {
             check_expected(&ids, expected)?;
             for id in ids {
                 let request = RequeueDeadLetterRequest {
@@ -79,13 +78,13 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                     expected_generation: expected,
                     ..RequeueDeadLetterRequest::default()
                 };
-                let answer = context.client.requeue_dead_letter(request).await;
-                results.record(&id, answer, |answer| {
-                    format!("{} is requeued, generation {}", clean(&id), answer.generation)
+                let response = context.client.requeue_dead_letter(request).await;
+                results.record(&id, response, |response| {
+                    format!("{} is requeued, generation {}", sanitize(&id), response.generation)
                 })?;
             }
         }
-        Verb::Drop { ids, expected, reason, confirm } => {
+        DeadLetterSubcommand::Drop { ids, expected, reason, confirm } => {
             check_expected(&ids, expected)?;
             confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
@@ -95,8 +94,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                     reason: reason.clone().unwrap_or_default(),
                     ..DropDeadLetterRequest::default()
                 };
-                let answer = context.client.drop_dead_letter(request).await;
-                results.record(&id, answer, |_| format!("{} is dropped", clean(&id)))?;
+                let response = context.client.drop_dead_letter(request).await;
+                results.record(&id, response, |_| format!("{} is dropped", sanitize(&id)))?;
             }
         }
     }
@@ -106,13 +105,13 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 async fn list(
     context: &mut Context,
     topic: Option<String>,
-    conditions: Conditions,
-    order: Order,
+    conditions: DeadLetterConditions,
+    order: OrderOption,
     limit: usize,
 ) -> Result<u8, Failure> {
     let DeadLetterFilter { error_contains, error_group, died_from, died_to } =
         conditions.to_proto()?.unwrap_or_default();
-    let found = context.client.list_all_dead_letters(ListDeadLettersRequest {
+    let dead_letters = context.client.list_all_dead_letters(ListDeadLettersRequest {
         topic: topic.unwrap_or_default(),
         page_size: paging::page_size(limit),
         error_contains,
@@ -122,11 +121,15 @@ async fn list(
         order: order.into(),
         ..Default::default()
     });
-    paging::print_stream(&mut context.out, "triggers", found, limit, table).await?;
+    paging::print_stream(&mut context.out, "triggers", dead_letters, limit, table).await?;
     Ok(0)
 }
 
-async fn summary(context: &mut Context, topic: Option<String>, conditions: Conditions) -> Result<u8, Failure> {
+async fn summary(
+    context: &mut Context,
+    topic: Option<String>,
+    conditions: DeadLetterConditions,
+) -> Result<u8, Failure> {
     let DeadLetterFilter { error_contains, error_group, died_from, died_to } =
         conditions.to_proto()?.unwrap_or_default();
     let topic = topic.unwrap_or_default();
@@ -138,14 +141,14 @@ async fn summary(context: &mut Context, topic: Option<String>, conditions: Condi
         _ => context.out.print_list("groups", &summary.groups, groups_table)?,
     }
     let total = summary.total.unwrap_or_default();
-    let others = total.count.saturating_sub(summary.groups.iter().map(|group| group.count).sum());
-    if others > 0 {
-        remark(context.out.format, &format!("smaller groups have {others} more"));
+    let unlisted = total.count.saturating_sub(summary.groups.iter().map(|group| group.count).sum());
+    if unlisted > 0 {
+        print_note(context.out.format, &format!("smaller groups have {unlisted} more"));
     }
     if total.at_least {
         let text =
             "only the oldest dead letters were read, so there may be more: narrow it with --topic or --died-from";
-        remark(context.out.format, text);
+        print_note(context.out.format, text);
     }
     Ok(0)
 }
@@ -174,7 +177,7 @@ fn table(triggers: &[Trigger]) -> Table {
             timestamp::show(trigger.due),
             timestamp::relative(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
             trigger.attempt.to_string(),
-            cut(&clean(&trigger.last_error), 60),
+            truncate(&sanitize(&trigger.last_error), 60),
         ]);
     }
     table

@@ -12,15 +12,14 @@ use proto::admin::v1::{ExecutorStatus, PartitionStatus, StatusResponse};
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
-use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL, UNAVAILABLE};
-use crate::common::output::{Format, remark, warn};
-use crate::common::table::{Table, clean, cut};
-use crate::common::{json, timestamp};
-use crate::scheduling::trigger::payload;
+use crate::common::output::{Format, print_note, warn};
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Context, json, timestamp};
+use crate::scheduling::trigger::format_payload;
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ExecutorSubcommand {
     /// Lists the executors that are connected to each partition, and names the partitions that did not respond.
     List,
     /// Handles the triggers of a topic until it is interrupted.
@@ -45,16 +44,17 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::List => list(context).await,
-        Verb::Run { run, print, count } => work(context, *run, print, count).await,
+pub async fn run(context: &mut Context, subcommand: ExecutorSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        ExecutorSubcommand::List => list(context).await,
+        ExecutorSubcommand::Run { run, print, count } => run_executor(context, *run, print, count).await,
     }
 }
 
 async fn list(context: &mut Context) -> Result<u8, Failure> {
     let status = context.member_status().await?;
-    let (executors, unconfirmed) = (all(&status), unconfirmed(&status));
+    let executors = all_executors(&status);
+    let unconfirmed = unconfirmed_partitions(&status);
     if context.out.format == Format::Json {
         context.out.json(&json!({ "executors": json::values(&executors)?, "unconfirmed": unconfirmed }))?;
     } else {
@@ -68,14 +68,14 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
 }
 
 /// Returns all executors in a status, by partition.
-pub fn all(status: &StatusResponse) -> Vec<ExecutorStatus> {
+pub fn all_executors(status: &StatusResponse) -> Vec<ExecutorStatus> {
     let mut all = [status.executors.as_slice(), &status.remote_executors].concat();
     all.sort_by_key(|executor| executor.partition);
     all
 }
 
 /// Returns the partitions whose executors a status lacks.
-pub fn unconfirmed(status: &StatusResponse) -> Vec<u32> {
+pub fn unconfirmed_partitions(status: &StatusResponse) -> Vec<u32> {
     let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
         // Releases before 0.4.0 list the executors of the partitions that the node leads.
         [] => partition.leader == status.node,
@@ -84,21 +84,21 @@ pub fn unconfirmed(status: &StatusResponse) -> Vec<u32> {
     status.partitions.iter().filter(|partition| !is_listed(partition)).map(|partition| partition.partition).collect()
 }
 
-async fn work(context: &mut Context, options: WorkerOptions, print: bool, count: u64) -> Result<u8, Failure> {
-    let settled = Arc::new(AtomicU64::new(0));
-    let enough = Arc::new(Notify::new());
-    let (seen, reached) = (settled, enough.clone());
+async fn run_executor(context: &mut Context, options: WorkerOptions, print: bool, count: u64) -> Result<u8, Failure> {
+    let durable_results = Arc::new(AtomicU64::new(0));
+    let stop_signal = Arc::new(Notify::new());
+    let stop_at_count = stop_signal.clone();
     let trouble = Arc::new(Mutex::new(None));
-    let newest = trouble.clone();
+    let trouble_writer = trouble.clone();
     let mut builder = options
         .builder(context.client.clone(), &context.namespace)
         .observe(move |_| {
-            if count > 0 && seen.fetch_add(1, Ordering::Relaxed) + 1 >= count {
-                reached.notify_one();
+            if count > 0 && durable_results.fetch_add(1, Ordering::Relaxed) + 1 >= count {
+                stop_at_count.notify_one();
             }
         })
-        .observe_trouble(move |now| *newest.lock() = now.cloned());
-    let (deliveries, mut printed) = mpsc::channel(64);
+        .observe_trouble(move |current| *trouble_writer.lock() = current.cloned());
+    let (deliveries, mut print_queue) = mpsc::channel(64);
     if print {
         for topic in &options.run.topics {
             let deliveries = deliveries.clone();
@@ -106,22 +106,16 @@ async fn work(context: &mut Context, options: WorkerOptions, print: bool, count:
                 let deliveries = deliveries.clone();
                 async move {
                     // Report success only after printing, so that no delivery is lost if the output fails.
-                    let (done, acknowledged) = tokio::sync::oneshot::channel();
-                    let _ = deliveries.send((delivery.clone(), done)).await;
-                    let unprinted = |_| delivery.snooze(Duration::from_millis(1), "the executor's output has failed");
-                    acknowledged.await.map_or_else(unprinted, |()| Outcome::Success)
+                    let (acknowledge, acknowledged) = tokio::sync::oneshot::channel();
+                    let _ = deliveries.send((delivery.clone(), acknowledge)).await;
+                    let snooze_unprinted =
+                        |_| delivery.snooze(Duration::from_millis(1), "the executor's output has failed");
+                    acknowledged.await.map_or_else(snooze_unprinted, |()| Outcome::Success)
                 }
             });
         }
     } else {
-        let refused = |error: ::executor::Error| match error.field {
-            "gift" => Failure::usage("--gift", error.message, "a TOML file with providers"),
-            "header" => Failure::usage("--header", error.message, "--header 'NAME: VALUE', or --header @FILE"),
-            "metrics" => Failure::usage("--metrics", error.message, "a free address, such as 127.0.0.1:7303"),
-            "sign_key_file" => Failure::usage("--sign-key-file", error.message, "a file with the signing key"),
-            _ => Failure::usage("--http", error.message, "--http http://host:port/path"),
-        };
-        builder = options.with_handlers(builder).map_err(refused)?.ok_or_else(|| {
+        builder = options.with_handlers(builder).map_err(handler_option_error)?.ok_or_else(|| {
             Failure::usage(
                 "executor run",
                 "a handler is required",
@@ -134,30 +128,31 @@ async fn work(context: &mut Context, options: WorkerOptions, print: bool, count:
     let executor = builder
         .build()
         .map_err(|error| Failure::usage(&format!("--{}", error.field), error.message, "another value"))?;
-    remark(context.out.format, &format!("{} works on {}", executor.name(), executor.topics().join(", ")));
-    let working = reloader.run(executor, enough.notified());
-    tokio::pin!(working);
-    let (mut open, mut output) = (true, Ok(()));
+    print_note(context.out.format, &format!("{} works on {}", executor.name(), executor.topics().join(", ")));
+    let running = reloader.run(executor, stop_signal.notified());
+    tokio::pin!(running);
+    let mut is_queue_open = true;
+    let mut output = Ok(());
     let summary = loop {
         tokio::select! {
-            summary = &mut working => break summary,
-            delivery = printed.recv(), if open => match delivery {
-                Some((delivery, done)) => {
-                    output = output.and_then(|()| show(context, &delivery));
+            summary = &mut running => break summary,
+            delivery = print_queue.recv(), if is_queue_open => match delivery {
+                Some((delivery, acknowledge)) => {
+                    output = output.and_then(|()| print_delivery(context, &delivery));
                     if output.is_ok() {
-                        let _ = done.send(());
+                        let _ = acknowledge.send(());
                     } else {
                         // A closed pipe ends the command, once the unprinted deliveries have been handed back.
-                        enough.notify_one();
+                        stop_signal.notify_one();
                     }
                 }
-                None => open = false,
+                None => is_queue_open = false,
             },
         }
     };
     output?;
     let trouble = trouble.lock().take();
-    let code = finish(context, summary, print)?;
+    let code = print_summary(context, summary, print)?;
     match trouble {
         Some(Trouble { error: Some(error), .. }) if summary.partitions == 0 => Err(error.into()),
         Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(UNAVAILABLE),
@@ -165,24 +160,36 @@ async fn work(context: &mut Context, options: WorkerOptions, print: bool, count:
     }
 }
 
-fn show(context: &mut Context, delivery: &Delivery) -> Result<(), Failure> {
+fn print_delivery(context: &mut Context, delivery: &Delivery) -> Result<(), Failure> {
     if context.out.is_json() {
         return context.out.event(&json::value(delivery.as_proto())?);
     }
-    let facts = delivery.as_proto();
+    let message = delivery.as_proto();
     let line = format!(
         "{} {} {} attempt {} {}",
-        timestamp::show(facts.fired),
-        clean(delivery.topic()),
-        clean(delivery.id()),
+        timestamp::show(message.fired),
+        sanitize(delivery.topic()),
+        sanitize(delivery.id()),
         delivery.attempt(),
-        cut(&payload(delivery.payload()), 60)
+        truncate(&format_payload(delivery.payload()), 60)
     );
     context.out.line(line.trim_end())?;
     context.out.flush()
 }
 
-fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Failure> {
+/// Converts an error in the options of the built-in handlers into a failure that names the option.
+fn handler_option_error(error: ::executor::Error) -> Failure {
+    match error.field {
+        "gift" => Failure::usage("--gift", error.message, "a TOML file with providers"),
+        "header" => Failure::usage("--header", error.message, "--header 'NAME: VALUE', or --header @FILE"),
+        "metrics" => Failure::usage("--metrics", error.message, "a free address, such as 127.0.0.1:7303"),
+        "sign_key_file" => Failure::usage("--sign-key-file", error.message, "a file with the signing key"),
+        _ => Failure::usage("--http", error.message, "--http http://host:port/path"),
+    }
+}
+
+/// Prints the counts of a run, and returns its exit code.
+fn print_summary(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Failure> {
     let Summary { started, accepted, already_decided, superseded, refused, aborted, streams, partitions, left } =
         summary;
     if context.out.is_json() && !print {
@@ -192,7 +199,7 @@ fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Fa
         }))?;
     } else {
         let text = format!("{started} started, {accepted} accepted, {aborted} aborted, {left} left to others");
-        remark(context.out.format, &text);
+        print_note(context.out.format, &text);
     }
     Ok(if left == 0 { 0 } else { PARTIAL })
 }
@@ -224,7 +231,7 @@ mod tests {
         let led = |(partition, leader)| PartitionStatus { partition, leader, ..PartitionStatus::default() };
         let partitions = (0..).zip([1, 2, 0]).map(led).collect();
         let older = StatusResponse { node: 1, partitions, ..StatusResponse::default() };
-        assert_eq!(unconfirmed(&older), [1, 2]);
-        assert_eq!(unconfirmed(&StatusResponse { executor_partitions: vec![1], ..older }), [0, 2]);
+        assert_eq!(unconfirmed_partitions(&older), [1, 2]);
+        assert_eq!(unconfirmed_partitions(&StatusResponse { executor_partitions: vec![1], ..older }), [0, 2]);
     }
 }

@@ -5,15 +5,14 @@ use std::time::Duration;
 use proto::v1::{ForecastRequest, ForecastResponse};
 use unicode_width::UnicodeWidthStr;
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::{duration, timestamp};
+use crate::common::{Context, duration, timestamp};
 
 /// The width of the longest bar, in columns.
-const BAR: usize = 40;
+const BAR_COLUMNS_MAX: usize = 40;
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct ForecastOptions {
     /// Only triggers of topics with this name, in any namespace.
     #[arg(long)]
     topic: Option<String>,
@@ -26,11 +25,11 @@ pub struct Options {
     span: Option<Duration>,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: ForecastOptions) -> Result<u8, Failure> {
     let request = ForecastRequest {
         topic: options.topic.unwrap_or_default(),
-        step: options.step.map(duration::proto),
-        span: options.span.map(duration::proto),
+        step: options.step.map(duration::to_proto),
+        span: options.span.map(duration::to_proto),
     };
     let forecast = context.client.forecast(request).await?;
     if context.out.is_json() {
@@ -50,7 +49,7 @@ fn chart(forecast: &ForecastResponse) -> Vec<String> {
     let width = forecast.cells.iter().map(|cell| timestamp::show(cell.start).width()).max().unwrap_or(0);
     let mut lines = Vec::new();
     for cell in &forecast.cells {
-        let topics: Vec<String> = cell.topics.iter().map(|t| format!("{} {}", t.topic, t.count)).collect();
+        let topics: Vec<String> = cell.topics.iter().map(|entry| format!("{} {}", entry.topic, entry.count)).collect();
         let topics = if cell.topics.len() > 1 { format!("  {}", topics.join(", ")) } else { String::new() };
         let start = timestamp::show(cell.start);
         lines.push(format!("{start:<width$}  {:>digits$}  {}{topics}", cell.count, bar(cell.count, largest)));
@@ -68,8 +67,9 @@ fn chart(forecast: &ForecastResponse) -> Vec<String> {
 /// Draws a bar in eighths of a column. A count above zero is always visible.
 fn bar(count: u64, largest: u64) -> String {
     const EIGHTHS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
-    let scaled = u128::from(count) * BAR as u128 * 8 / u128::from(largest.max(1));
-    let eighths = usize::try_from(scaled).unwrap_or(BAR * 8).clamp(usize::from(count > 0), BAR * 8);
+    let scaled = u128::from(count) * BAR_COLUMNS_MAX as u128 * 8 / u128::from(largest.max(1));
+    let eighths =
+        usize::try_from(scaled).unwrap_or(BAR_COLUMNS_MAX * 8).clamp(usize::from(count > 0), BAR_COLUMNS_MAX * 8);
     format!("{}{}", "█".repeat(eighths / 8), EIGHTHS[eighths % 8])
 }
 
@@ -79,11 +79,11 @@ mod tests {
 
     #[test]
     fn bars_are_in_proportion() {
-        assert_eq!(bar(100, 100), "█".repeat(BAR));
-        assert_eq!(bar(50, 100), "█".repeat(BAR / 2));
+        assert_eq!(bar(100, 100), "█".repeat(BAR_COLUMNS_MAX));
+        assert_eq!(bar(50, 100), "█".repeat(BAR_COLUMNS_MAX / 2));
         assert_eq!(bar(1, 1_000_000), "▏");
         assert_eq!(bar(0, 100), "");
-        assert_eq!(bar(u64::MAX, u64::MAX).chars().count(), BAR);
+        assert_eq!(bar(u64::MAX, u64::MAX).chars().count(), BAR_COLUMNS_MAX);
     }
 
     #[test]

@@ -5,18 +5,18 @@ use proto::v1::{
     ListNamespacesRequest, Namespace, Pause, PauseNamespaceRequest, ResumeNamespaceRequest, UpdateNamespaceRequest,
 };
 
-use crate::common::context::Context;
+use crate::common::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
-use crate::common::table::{Table, clean};
-use crate::scheduling::pause::{self, Stopped};
+use crate::common::output::print_note;
+use crate::common::table::{Table, sanitize};
+use crate::scheduling::pause::{self, PauseProgress};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum NamespaceSubcommand {
     /// Lists the namespaces with their quotas and usage.
     List,
     /// Changes the quotas or the payload encryption of a namespace. Omitted settings keep their values.
-    Update(Update),
+    Update(UpdateOptions),
     /// Stops dispatching in all topics of a namespace. Payments are not confirmed during the pause.
     ///
     /// Operator alerts are still delivered.
@@ -24,7 +24,7 @@ pub enum Verb {
         /// The name of the namespace, or '*' for all.
         name: String,
         #[command(flatten)]
-        options: pause::Options,
+        options: pause::PauseOptions,
     },
     /// Resumes a namespace. Topics that were paused individually stay paused.
     Resume {
@@ -34,14 +34,14 @@ pub enum Verb {
 }
 
 #[derive(clap::Args)]
-pub struct Update {
+pub struct UpdateOptions {
     /// The name of the namespace.
     name: String,
     /// Rejects new triggers while this many have not ended; 0 means no limit.
-    #[arg(long, value_name = "N", value_parser = count::<u64>)]
+    #[arg(long, value_name = "N", value_parser = parse_limit::<u64>)]
     pending_max: Option<u64>,
     /// The limit of new triggers per second, at most 1,000,000; 0 means no limit.
-    #[arg(long, value_name = "N", value_parser = count::<u32>)]
+    #[arg(long, value_name = "N", value_parser = parse_limit::<u32>)]
     schedules_per_second: Option<u32>,
     /// Encrypts new payloads with the key in NAME.key, in the nodes' payload.key_directory.
     #[arg(long, conflicts_with = "not_sealed")]
@@ -51,47 +51,48 @@ pub struct Update {
     not_sealed: bool,
 }
 
-fn count<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
+fn parse_limit<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
     let number = input::number::whole(text).ok_or("expected a whole number such as 2000, or 0 for unlimited")?;
     T::try_from(number).map_err(|_| "expected a smaller number")
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::List => list(context).await?,
-        Verb::Update(wanted) => update(context, wanted).await?,
-        Verb::Pause { name, options } => {
-            let answer =
+pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        NamespaceSubcommand::List => list(context).await?,
+        NamespaceSubcommand::Update(options) => update(context, options).await?,
+        NamespaceSubcommand::Pause { name, options } => {
+            let response =
                 context.client.send(PauseNamespaceRequest { namespace: name.clone(), reason: options.reason }).await?;
-            let mut stopped = Stopped { outstanding: Some(answer.outstanding), unconfirmed: answer.unconfirmed };
+            let mut progress =
+                PauseProgress { outstanding: Some(response.outstanding), unconfirmed: response.unconfirmed };
             if options.wait {
-                stopped.wait(context, &name, "").await?;
+                progress.wait(context, &name, "").await?;
             }
-            let namespace = answer.namespace.unwrap_or_default();
+            let namespace = response.namespace.unwrap_or_default();
             if !context.out.is_json() {
                 show(context, &namespace)?;
             }
-            return stopped.print(context, &namespace);
+            return progress.print(context, &namespace);
         }
-        Verb::Resume { name } => {
-            let answer = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;
-            let namespace = answer.namespace.unwrap_or_default();
+        NamespaceSubcommand::Resume { name } => {
+            let response = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;
+            let namespace = response.namespace.unwrap_or_default();
             show(context, &namespace)?;
-            return pause::resumed(context, &namespace.unconfirmed);
+            return pause::report_resume(context, &namespace.unconfirmed);
         }
     }
     Ok(0)
 }
 
-async fn update(context: &mut Context, wanted: Update) -> Result<(), Failure> {
+async fn update(context: &mut Context, options: UpdateOptions) -> Result<(), Failure> {
     let request = UpdateNamespaceRequest {
-        namespace: wanted.name,
-        pending_max: wanted.pending_max,
-        schedules_per_second: wanted.schedules_per_second,
-        sealed: (wanted.sealed || wanted.not_sealed).then_some(wanted.sealed),
+        namespace: options.name,
+        pending_max: options.pending_max,
+        schedules_per_second: options.schedules_per_second,
+        sealed: (options.sealed || options.not_sealed).then_some(options.sealed),
     };
     let namespace = context.client.send(request).await?.namespace.unwrap_or_default();
-    let mut line = format!("{}: {} pending", clean(&namespace.name), pending(&namespace));
+    let mut line = format!("{}: {} pending", sanitize(&namespace.name), format_pending(&namespace));
     if namespace.schedules_per_second > 0 {
         line += &format!(", at most {} schedules per second", namespace.schedules_per_second);
     }
@@ -101,7 +102,7 @@ async fn update(context: &mut Context, wanted: Update) -> Result<(), Failure> {
     context.out.print(&namespace, &line)
 }
 
-fn pending(namespace: &Namespace) -> String {
+fn format_pending(namespace: &Namespace) -> String {
     match namespace.pending_max {
         0 => namespace.pending.to_string(),
         max => format!("{} of {max}", namespace.pending),
@@ -113,9 +114,15 @@ fn show(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
         return context.out.message(namespace);
     }
     if namespace.topics == 0 && namespace.name != "*" && namespace.unconfirmed.is_empty() {
-        remark(context.out.format, "this namespace has no topics; check its name with `bosingak namespace list`");
+        print_note(context.out.format, "this namespace has no topics; check its name with `bosingak namespace list`");
     }
-    context.out.line(&format!("{:<16} {}\n{:<16} {}", "NAMESPACE", clean(&namespace.name), "STATE", state(namespace)))
+    context.out.line(&format!(
+        "{:<16} {}\n{:<16} {}",
+        "NAMESPACE",
+        sanitize(&namespace.name),
+        "STATE",
+        state(namespace)
+    ))
 }
 
 async fn list(context: &mut Context) -> Result<(), Failure> {
@@ -134,7 +141,7 @@ fn table(namespaces: &[Namespace]) -> Table {
         table.row([
             namespace.name.clone(),
             namespace.topics.to_string(),
-            pending(namespace),
+            format_pending(namespace),
             rate,
             sealed,
             state(namespace),
@@ -146,7 +153,9 @@ fn table(namespaces: &[Namespace]) -> Table {
 fn state(namespace: &Namespace) -> String {
     match namespace.pause.clone() {
         None => "running".to_owned(),
-        Some(own) if own.namespace == namespace.name => pause::describe(&Pause { namespace: String::new(), ..own }),
-        Some(of_all) => pause::describe(&of_all),
+        Some(own_pause) if own_pause.namespace == namespace.name => {
+            pause::describe(&Pause { namespace: String::new(), ..own_pause })
+        }
+        Some(global_pause) => pause::describe(&global_pause),
     }
 }

@@ -5,17 +5,15 @@ use std::time::Duration;
 use client::Reason;
 use proto::v1::{ListBacklogRequest, Pause};
 
-use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::output::{remark, warn};
-use crate::common::plural::plural;
-use crate::common::table::clean;
-use crate::common::{json, timestamp};
+use crate::common::output::{print_note, warn};
+use crate::common::table::sanitize;
+use crate::common::{Context, json, plural, timestamp};
 
-const ASK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct PauseOptions {
     /// The reason, which is shown for as long as the pause lasts.
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,
@@ -25,33 +23,34 @@ pub struct Options {
 }
 
 /// The progress of a pause.
-pub struct Stopped {
+pub struct PauseProgress {
     /// The number of deliveries that executors still hold, or `None` if the server is too old to report it.
     pub outstanding: Option<u64>,
+    /// The partitions that have not confirmed the pause.
     pub unconfirmed: Vec<u32>,
 }
 
-impl Stopped {
+impl PauseProgress {
     /// Waits until executors hold no paused work. An empty `topic` means all topics.
     pub async fn wait(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
         if !self.unconfirmed.is_empty() {
             return Ok(());
         }
         if let Some(count @ 1..) = self.outstanding {
-            remark(
+            print_note(
                 context.out.format,
                 &format!("paused; waiting for {} that executors hold", plural(count, "trigger")),
             );
         }
         while self.outstanding.is_some_and(|count| count > 0) {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let request = ListBacklogRequest { namespace: namespace.into(), topic: topic.into(), partition: None };
             let backlog = context.client.send(request).await?;
-            let paused =
-                backlog.topics.iter().filter(|one| one.stopped).map(|one| one.outstanding).reduce(|a, b| a + b);
+            let outstanding =
+                backlog.topics.iter().filter(|entry| entry.stopped).map(|entry| entry.outstanding).reduce(|a, b| a + b);
             if backlog.unconfirmed.is_empty() {
                 self.outstanding =
-                    Some(paused.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?);
+                    Some(outstanding.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?);
             }
         }
         Ok(())
@@ -76,13 +75,13 @@ impl Stopped {
             ),
         };
         context.out.flush()?;
-        remark(context.out.format, &format!("{warning}. Repeat the command to check."));
+        print_note(context.out.format, &format!("{warning}. Repeat the command to check."));
         Ok(PARTIAL)
     }
 }
 
 /// Warns about the partitions that have not confirmed a resume. Returns the exit code.
-pub fn resumed(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure> {
+pub fn report_resume(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure> {
     if unconfirmed.is_empty() {
         return Ok(0);
     }
@@ -93,23 +92,23 @@ pub fn resumed(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure
 }
 
 /// Returns whether the call failed because a node is of an older release.
-pub fn is_too_new(error: &client::Error) -> bool {
-    error
-        .refusal()
-        .is_some_and(|it| it.code == tonic::Code::Unimplemented || it.reason == Reason::from_wire("UPGRADE_UNFINISHED"))
+pub fn is_unsupported_by_node(error: &client::Error) -> bool {
+    error.refusal().is_some_and(|refusal| {
+        refusal.code == tonic::Code::Unimplemented || refusal.reason == Reason::from_wire("UPGRADE_UNFINISHED")
+    })
 }
 
 /// Formats a pause, as in `paused with namespace shop since … by kim: provider down`.
 pub fn describe(pause: &Pause) -> String {
     let part =
-        |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words} {}", clean(text)) };
-    let with = if pause.namespace == "*" {
+        |label: &str, text: &str| if text.is_empty() { String::new() } else { format!("{label} {}", sanitize(text)) };
+    let scope = if pause.namespace == "*" {
         " with all namespaces".to_owned()
     } else {
         part(" with namespace", &pause.namespace)
     };
     format!(
-        "paused{with}{}{}{}",
+        "paused{scope}{}{}{}",
         part(" since", &timestamp::show(pause.since)),
         part(" by", &pause.key_id),
         part(":", &pause.reason)
@@ -118,7 +117,7 @@ pub fn describe(pause: &Pause) -> String {
 
 /// Returns the command that ends this pause.
 pub fn resume_command(pause: &Pause, namespace: &str, topic: &str) -> String {
-    clean(&match pause.namespace.as_str() {
+    sanitize(&match pause.namespace.as_str() {
         "" => format!("bosingak -n {namespace} topic resume {topic}"),
         "*" => "bosingak namespace resume '*'".to_owned(),
         name => format!("bosingak namespace resume {name}"),

@@ -25,8 +25,8 @@ impl RetryOptions {
         let is_given = self.max_attempts.is_some() || self.initial_backoff.is_some() || self.max_backoff.is_some();
         is_given.then(|| RetryPolicy {
             max_attempts: self.max_attempts.unwrap_or(0),
-            initial_backoff: self.initial_backoff.map(duration::proto),
-            max_backoff: self.max_backoff.map(duration::proto),
+            initial_backoff: self.initial_backoff.map(duration::to_proto),
+            max_backoff: self.max_backoff.map(duration::to_proto),
             ..RetryPolicy::default()
         })
     }

@@ -11,22 +11,19 @@ use proto::v1::{
 };
 use tonic::Code;
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
-use crate::common::duration;
 use crate::common::failure::Failure;
-use crate::common::output::{remark, warn};
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean};
-use crate::scheduling::pause::{self, Stopped};
+use crate::common::output::{print_note, warn};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, duration, plural};
+use crate::scheduling::pause::{self, PauseProgress};
 use crate::scheduling::retry::RetryOptions;
-use crate::scheduling::trigger::Results;
+use crate::scheduling::trigger::BatchResults;
 
-const DELETIONS_AT_ONCE: usize = 16;
-const ABOUT_ONE_TOPIC: [Code; 3] = [Code::FailedPrecondition, Code::InvalidArgument, Code::Aborted];
+const CONCURRENT_DELETIONS: usize = 16;
+const SINGLE_TOPIC_ERRORS: [Code; 3] = [Code::FailedPrecondition, Code::InvalidArgument, Code::Aborted];
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum TopicSubcommand {
     /// Lists the topics of the namespace.
     List,
     /// Shows the limits and counts of a topic.
@@ -36,7 +33,7 @@ pub enum Verb {
         name: String,
     },
     /// Creates a topic or changes its limits. Omitted settings keep their values.
-    Update(Box<Update>),
+    Update(Box<UpdateOptions>),
     /// Stops dispatching a topic's triggers, including those that have fired.
     ///
     /// Triggers that become due during the pause wait, and can still be cancelled.
@@ -44,7 +41,7 @@ pub enum Verb {
         /// The name of the topic.
         name: String,
         #[command(flatten)]
-        options: pause::Options,
+        options: pause::PauseOptions,
     },
     /// Resumes a topic. Triggers that became due during the pause fire in due order.
     Resume {
@@ -65,7 +62,7 @@ pub enum Verb {
 }
 
 #[derive(clap::Args)]
-pub struct Update {
+pub struct UpdateOptions {
     /// The name of the topic.
     name: String,
     /// How long an executor may work on a delivery unless it extends the lease: 1s to 12h.
@@ -99,23 +96,23 @@ pub struct Update {
     expected: u64,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, subcommand: TopicSubcommand) -> Result<u8, Failure> {
     let client = &context.client;
-    let topic = match verb {
-        Verb::List => return list(context).await,
-        Verb::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
-        Verb::Update(update) => {
-            let target = update.target.map(duration::proto);
+    let topic = match subcommand {
+        TopicSubcommand::List => return list(context).await,
+        TopicSubcommand::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
+        TopicSubcommand::Update(update) => {
+            let target = update.target.map(duration::to_proto);
             let topic = client.update_topic(update.request()).await?;
             let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
             if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
         }
-        Verb::Pause { name, options } => return stop(context, name, options).await,
-        Verb::Delete { names, confirm } => return delete(context, names, confirm).await,
-        Verb::Resume { name } => {
+        TopicSubcommand::Pause { name, options } => return pause_topic(context, name, options).await,
+        TopicSubcommand::Delete { names, confirm } => return delete(context, names, confirm).await,
+        TopicSubcommand::Resume { name } => {
             let topic = client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?;
             show(context, &topic)?;
-            return pause::resumed(context, &topic.unconfirmed);
+            return pause::report_resume(context, &topic.unconfirmed);
         }
     };
     show(context, &topic)?;
@@ -126,65 +123,65 @@ fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
     if context.out.is_json() { context.out.message(topic) } else { context.out.fields(16, &detail(topic)) }
 }
 
-async fn stop(context: &mut Context, name: String, options: pause::Options) -> Result<u8, Failure> {
+async fn pause_topic(context: &mut Context, name: String, options: pause::PauseOptions) -> Result<u8, Failure> {
     let request = PauseDeliveryRequest { name: name.clone(), reason: options.reason, ..Default::default() };
-    let (topic, mut stopped) = match context.client.send(request).await {
-        Ok(answer) => (
-            answer.topic.unwrap_or_default(),
-            Stopped { outstanding: Some(answer.outstanding), unconfirmed: answer.unconfirmed },
+    let (topic, mut progress) = match context.client.send(request).await {
+        Ok(response) => (
+            response.topic.unwrap_or_default(),
+            PauseProgress { outstanding: Some(response.outstanding), unconfirmed: response.unconfirmed },
         ),
-        Err(error) if pause::is_too_new(&error) => {
+        Err(error) if pause::is_unsupported_by_node(&error) => {
             let topic = context.client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?;
-            (topic, Stopped { outstanding: None, unconfirmed: Vec::new() })
+            (topic, PauseProgress { outstanding: None, unconfirmed: Vec::new() })
         }
         Err(error) => return Err(error.into()),
     };
     if topic.counts == Some(Default::default()) && topic.unconfirmed.is_empty() {
-        remark(
+        print_note(
             context.out.format,
             "this topic has no triggers; check its name and -n NAMESPACE with `bosingak topic list`",
         );
     }
     if options.wait {
-        stopped.wait(context, &topic.namespace, &topic.name).await?;
+        progress.wait(context, &topic.namespace, &topic.name).await?;
     }
     if !context.out.is_json() {
         show(context, &topic)?;
     }
-    stopped.print(context, &topic)
+    progress.print(context, &topic)
 }
 
 async fn delete(context: &mut Context, patterns: Vec<String>, confirm: Confirm) -> Result<u8, Failure> {
-    let names = matching(context, patterns).await?;
+    let names = expand_patterns(context, patterns).await?;
     if !names.is_empty() {
         confirm.ask(&format!("deleting {}", plural(names.len(), "topic")))?;
     }
     let client = context.client.clone();
-    let ask = |name: &String| client.send(DeleteTopicRequest { name: name.clone(), ..Default::default() });
-    let mut answers = futures::stream::iter(&names).map(ask).buffered(DELETIONS_AT_ONCE);
-    let mut results = Results::new();
+    let delete_topic = |name: &String| client.send(DeleteTopicRequest { name: name.clone(), ..Default::default() });
+    let mut responses = futures::stream::iter(&names).map(delete_topic).buffered(CONCURRENT_DELETIONS);
+    let mut results = BatchResults::new();
     for name in &names {
-        let Some(answer) = answers.next().await else { break };
+        let Some(response) = responses.next().await else { break };
         // Only these errors are about one topic. Any other would repeat for all, each after a timeout.
-        let concerns_all = answer.as_ref().is_err_and(
-            |error| !matches!(error, client::Error::Refused(refusal) if ABOUT_ONE_TOPIC.contains(&refusal.code)),
+        let concerns_all = response.as_ref().is_err_and(
+            |error| !matches!(error, client::Error::Refused(refusal) if SINGLE_TOPIC_ERRORS.contains(&refusal.code)),
         );
-        results.record(name, answer, |answer| match answer.deleted {
-            true => format!("{} is deleted", clean(name)),
-            false => format!("there is no topic {}", clean(name)),
+        results.record(name, response, |response| match response.deleted {
+            true => format!("{} is deleted", sanitize(name)),
+            false => format!("there is no topic {}", sanitize(name)),
         })?;
         if concerns_all {
             break;
         }
     }
     if names.len() > 1 {
-        remark(context.out.format, &format!("{} of {} topics are gone", results.done, names.len()));
+        print_note(context.out.format, &format!("{} of {} topics are gone", results.succeeded, names.len()));
     }
     results.print(context)
 }
 
 /// Replaces each prefix that ends with `*` by the topics that it matches, without the server's own.
-async fn matching(context: &Context, patterns: Vec<String>) -> Result<BTreeSet<String>, Failure> {
+async fn expand_patterns(context: &Context, patterns: Vec<String>) -> Result<BTreeSet<String>, Failure> {
     let has_prefix = patterns.iter().any(|pattern| pattern.ends_with('*'));
     let topics = if has_prefix { context.client.list_topics(ListTopicsRequest::default()).await? } else { Vec::new() };
     let mut names = BTreeSet::new();
@@ -194,20 +191,20 @@ async fn matching(context: &Context, patterns: Vec<String>) -> Result<BTreeSet<S
             continue;
         };
         let is_match = |name: &&String| name.starts_with(prefix) && !name.starts_with("bosingak.");
-        let found: Vec<String> = topics.iter().map(|topic| &topic.name).filter(is_match).cloned().collect();
-        if found.is_empty() {
-            warn(context.out.format, &format!("no topic matches {}", clean(&pattern)));
+        let matches: Vec<String> = topics.iter().map(|topic| &topic.name).filter(is_match).cloned().collect();
+        if matches.is_empty() {
+            warn(context.out.format, &format!("no topic matches {}", sanitize(&pattern)));
         }
-        names.extend(found);
+        names.extend(matches);
     }
     Ok(names)
 }
 
-impl Update {
+impl UpdateOptions {
     fn request(self) -> UpdateTopicRequest {
         let backoff = self.retry.policy();
-        let any_retry = backoff.is_some() || self.multiplier.is_some() || self.jitter.is_some();
-        let retry = any_retry.then(|| RetryPolicy {
+        let changes_retry = backoff.is_some() || self.multiplier.is_some() || self.jitter.is_some();
+        let retry = changes_retry.then(|| RetryPolicy {
             multiplier_percent: self.multiplier.unwrap_or(0),
             jitter_percent: self.jitter.map_or(0, |percent| if percent == 0 { proto::NONE } else { percent }),
             ..backoff.unwrap_or_default()
@@ -215,12 +212,12 @@ impl Update {
         UpdateTopicRequest {
             name: self.name,
             limits: Some(TopicLimits {
-                max_run_time: self.max_run_time.map(duration::proto),
-                lease: self.lease.map(duration::proto),
+                max_run_time: self.max_run_time.map(duration::to_proto),
+                lease: self.lease.map(duration::to_proto),
                 retry,
                 rate_per_second: self.rate,
                 max_concurrency: self.max_concurrency,
-                retention: self.retention.map(duration::proto),
+                retention: self.retention.map(duration::to_proto),
             }),
             expected_version: self.expected,
             ..UpdateTopicRequest::default()
@@ -233,7 +230,7 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
     context.out.print_list("topics", &topics, table)?;
     if let Some(topic) = topics.iter().find(|topic| !topic.unconfirmed.is_empty()) {
         context.out.flush()?;
-        warn(context.out.format, &format!("the list and its counts are {}", partial(topic)));
+        warn(context.out.format, &format!("the list and its counts are {}", partial_counts_note(topic)));
     }
     Ok(0)
 }
@@ -257,25 +254,25 @@ fn table(topics: &[Topic]) -> Table {
         table.row([
             topic.name.clone(),
             state(topic),
-            count(topic, counts.scheduled),
-            count(topic, counts.fired),
-            count(topic, counts.retrying),
-            count(topic, counts.dead_lettered),
-            count(topic, counts.completed_total),
+            format_count(topic, counts.scheduled),
+            format_count(topic, counts.fired),
+            format_count(topic, counts.retrying),
+            format_count(topic, counts.dead_lettered),
+            format_count(topic, counts.completed_total),
             per_second(limits.rate_per_second),
-            length(limits.lease),
-            count(topic, counts.blocked),
+            format_duration(limits.lease),
+            format_count(topic, counts.blocked),
         ]);
     }
     table
 }
 
 /// Formats a count, with a plus sign if it is partial.
-fn count(topic: &Topic, count: u64) -> String {
+fn format_count(topic: &Topic, count: u64) -> String {
     format!("{count}{}", if topic.unconfirmed.is_empty() { "" } else { "+" })
 }
 
-fn partial(topic: &Topic) -> String {
+fn partial_counts_note(topic: &Topic) -> String {
     format!("partial: partitions {:?} did not respond", topic.unconfirmed)
 }
 
@@ -283,8 +280,8 @@ fn state(topic: &Topic) -> String {
     if topic.paused || topic.pause.is_some() { "PAUSED" } else { "RUNNING" }.to_owned()
 }
 
-fn length(length: Option<prost_types::Duration>) -> String {
-    duration::of_proto(length).map(duration::show).unwrap_or_default()
+fn format_duration(value: Option<prost_types::Duration>) -> String {
+    duration::from_proto(value).map(duration::show).unwrap_or_default()
 }
 
 fn per_second(rate: Option<u32>) -> String {
@@ -293,26 +290,26 @@ fn per_second(rate: Option<u32>) -> String {
 
 /// Formats the configured limit, and the effective limit if that is higher. Release 0.1.0 does not report the effective
 /// limit.
-fn concurrency(set: u32, in_force: u32) -> String {
-    match set {
+fn concurrency(configured: u32, effective: u32) -> String {
+    match configured {
         0 => String::new(),
-        set if in_force > set => format!("{set} in a partition, {in_force} over all"),
-        set => set.to_string(),
+        configured if effective > configured => format!("{configured} in a partition, {effective} over all"),
+        configured => configured.to_string(),
     }
 }
 
 fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
     let limits = topic.limits.unwrap_or_default();
     let mut rows = vec![
-        ("NAME", clean(&topic.name)),
-        ("NAMESPACE", clean(&topic.namespace)),
+        ("NAME", sanitize(&topic.name)),
+        ("NAMESPACE", sanitize(&topic.namespace)),
         ("STATE", state(topic)),
         ("PAUSE", topic.pause.as_ref().map(pause::describe).unwrap_or_default()),
         ("VERSION", topic.version.to_string()),
-        ("LEASE", length(limits.lease)),
-        ("MAX RUN TIME", length(limits.max_run_time)),
-        ("TARGET", length(topic.target)),
-        ("RETENTION", length(limits.retention)),
+        ("LEASE", format_duration(limits.lease)),
+        ("MAX RUN TIME", format_duration(limits.max_run_time)),
+        ("TARGET", format_duration(topic.target)),
+        ("RETENTION", format_duration(limits.retention)),
         ("RATE", per_second(limits.rate_per_second)),
         ("MAX CONCURRENCY", concurrency(limits.max_concurrency.unwrap_or(0), topic.max_concurrency_in_force)),
     ];
@@ -320,23 +317,23 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
         rows.push(("MAX ATTEMPTS", retry.max_attempts.to_string()));
         let growth = format!(
             "{} growing to {} by {} %, {} % jitter",
-            length(retry.initial_backoff),
-            length(retry.max_backoff),
+            format_duration(retry.initial_backoff),
+            format_duration(retry.max_backoff),
             retry.multiplier_percent,
             retry.jitter_percent
         );
         rows.push(("BACKOFF", growth));
     }
     if let Some(counts) = &topic.counts {
-        rows.push(("SCHEDULED", count(topic, counts.scheduled)));
-        rows.extend((counts.blocked > 0).then(|| ("BLOCKED", count(topic, counts.blocked))));
-        rows.push(("FIRED", count(topic, counts.fired)));
-        rows.push(("RETRYING", count(topic, counts.retrying)));
-        rows.push(("DEAD LETTERS", count(topic, counts.dead_lettered)));
-        rows.push(("COMPLETED", count(topic, counts.completed_total)));
+        rows.push(("SCHEDULED", format_count(topic, counts.scheduled)));
+        rows.extend((counts.blocked > 0).then(|| ("BLOCKED", format_count(topic, counts.blocked))));
+        rows.push(("FIRED", format_count(topic, counts.fired)));
+        rows.push(("RETRYING", format_count(topic, counts.retrying)));
+        rows.push(("DEAD LETTERS", format_count(topic, counts.dead_lettered)));
+        rows.push(("COMPLETED", format_count(topic, counts.completed_total)));
     }
     if !topic.unconfirmed.is_empty() {
-        rows.push(("COUNTS", partial(topic)));
+        rows.push(("COUNTS", partial_counts_note(topic)));
     }
     rows
 }

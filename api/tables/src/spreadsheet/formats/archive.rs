@@ -1,4 +1,6 @@
 //! The zip archive of an xlsx, xlsb or ods file. Only the parts that are needed are unpacked.
+//!
+//! A part is a file inside the archive, such as `xl/styles.xml`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -9,15 +11,15 @@ use zip::ZipArchive;
 
 use super::unreadable;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::budget::{Budget, PIECE_BYTES_MAX, check_piece};
+use crate::spreadsheet::budget::{Budget, PIECE_BYTES_MAX, check_piece_size};
 
 const PARTS_MAX: u64 = 65_535;
-/// The work for a compressed byte, which may unpack to nothing.
+/// The work that is charged for a compressed byte. Reading it takes time even if it unpacks to nothing.
 const WORK_PER_PACKED_BYTE: usize = 4;
 
 pub struct Archive<'a> {
     pub budget: &'a Budget,
-    zip: ZipArchive<Source<'a>>,
+    zip: ZipArchive<LimitedSource<'a>>,
     /// The index of each part, by its normalized name.
     parts: BTreeMap<Vec<u8>, usize>,
     file_bytes: u64,
@@ -31,22 +33,22 @@ impl<'a> Archive<'a> {
                 "통합 문서에 든 요소가 {PARTS_MAX}개를 넘습니다. 표만 새 파일에 복사하세요.",
             )
         };
-        // The library reserves memory for any declared number that the file's size does not refute.
-        if declared_counts(bytes).any(|count| count > PARTS_MAX && count <= bytes.len() as u64) {
+        // The zip library reserves memory for the declared number of parts, unless the file is too small for that many.
+        if declared_part_counts(bytes).any(|count| count > PARTS_MAX && count <= bytes.len() as u64) {
             return Err(too_many());
         }
         // An ods file starts with its media type.
         let is_ods = memchr::memmem::find(&bytes[..bytes.len().min(128)], b"opendocument").is_some();
         let format = if is_ods { "ods" } else { "xlsx" };
-        let left = Rc::new(Cell::new(PIECE_BYTES_MAX));
-        let zip = ZipArchive::new(Source { bytes: Cursor::new(bytes), left: left.clone() });
-        if left.replace(usize::MAX) == 0 {
+        let bytes_left = Rc::new(Cell::new(PIECE_BYTES_MAX));
+        let zip = ZipArchive::new(LimitedSource { bytes: Cursor::new(bytes), bytes_left: bytes_left.clone() });
+        if bytes_left.replace(usize::MAX) == 0 {
             return Err(unreadable(format, "the directory of its archive is too large"));
         }
         let zip = zip.map_err(|error| unreadable(format, error))?;
         // The declared sizes may be wrong or missing, so `Part` counts too.
         budget.check_declared(zip.decompressed_size().unwrap_or(0))?;
-        let parts = zip.file_names_raw().map(normalized).zip(0..).collect();
+        let parts = zip.file_names_raw().map(normalize_name).zip(0..).collect();
         Ok(Archive { budget, zip, parts, file_bytes: bytes.len() as u64 })
     }
 
@@ -56,7 +58,7 @@ impl<'a> Archive<'a> {
 
     /// Returns the index of a part.
     pub fn find(&self, name: &str) -> Option<usize> {
-        self.parts.get(&normalized(name.as_bytes())).copied()
+        self.parts.get(&normalize_name(name.as_bytes())).copied()
     }
 
     pub fn require(&self, name: &str) -> Result<usize, Message> {
@@ -77,12 +79,12 @@ impl<'a> Archive<'a> {
 
     pub fn part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, Message> {
         let file = self.zip.by_index(index).map_err(|error| unreadable("a workbook", error))?;
-        self.budget.spend(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
+        self.budget.charge_work(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
         Ok(BufReader::new(Part { file: Box::new(file), budget: self.budget, piece_bytes: 0 }))
     }
 }
 
-/// The unpacked bytes of a part. Its errors are explained by [`explain`].
+/// The unpacked bytes of a part. Its errors are explained by [`read_error_message`].
 pub struct Part<'a> {
     file: Box<dyn Read + 'a>,
     budget: &'a Budget,
@@ -100,59 +102,61 @@ impl Read for Part<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.file.read(buffer)?;
         self.piece_bytes += length;
-        let counted = self.budget.unpack(length).and_then(|()| check_piece(self.piece_bytes, "a text or tag"));
-        counted.map_err(|error| io::Error::new(io::ErrorKind::QuotaExceeded, Exceeded(error)))?;
+        let counted =
+            self.budget.charge_unpacked(length).and_then(|()| check_piece_size(self.piece_bytes, "a text or tag"));
+        counted.map_err(|error| io::Error::new(io::ErrorKind::QuotaExceeded, BudgetExceeded(error)))?;
         Ok(length)
     }
 }
 
 /// The limit that a [`Part`] has exceeded, as the content of an I/O error.
 #[derive(Debug)]
-struct Exceeded(Message);
+struct BudgetExceeded(Message);
 
-impl std::fmt::Display for Exceeded {
+impl std::fmt::Display for BudgetExceeded {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.0.text(Audience::Cli))
     }
 }
 
-impl std::error::Error for Exceeded {}
+impl std::error::Error for BudgetExceeded {}
 
 /// Returns the message for an error of a [`Part`].
-pub fn explain(error: &io::Error) -> Message {
+pub fn read_error_message(error: &io::Error) -> Message {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(Exceeded(message)) => message.clone(),
+        Some(BudgetExceeded(message)) => message.clone(),
         None => unreadable("a workbook", error),
     }
 }
 
-/// The bytes of the file. `left` limits how many of them the library reads, and so keeps, as the archive's directory.
-struct Source<'a> {
+/// The bytes of the file. The zip library keeps the archive's whole directory in memory, so `bytes_left` limits how
+/// much it can read while it opens the archive.
+struct LimitedSource<'a> {
     bytes: Cursor<&'a [u8]>,
-    left: Rc<Cell<usize>>,
+    bytes_left: Rc<Cell<usize>>,
 }
 
-impl Read for Source<'_> {
+impl Read for LimitedSource<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.bytes.by_ref().take(self.left.get() as u64).read(buffer)?;
-        self.left.set(self.left.get() - length);
+        let length = self.bytes.by_ref().take(self.bytes_left.get() as u64).read(buffer)?;
+        self.bytes_left.set(self.bytes_left.get() - length);
         Ok(length)
     }
 }
 
-impl Seek for Source<'_> {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.bytes.seek(to)
+impl Seek for LimitedSource<'_> {
+    fn seek(&mut self, position: SeekFrom) -> io::Result<u64> {
+        self.bytes.seek(position)
     }
 }
 
 /// Returns the two numbers of parts in everything that looks like the end record of a Zip64 archive.
-fn declared_counts(bytes: &[u8]) -> impl Iterator<Item = u64> {
-    let counts = memchr::memmem::find_iter(bytes, b"PK\x06\x06").flat_map(|at| [at + 24, at + 32]);
-    counts.filter_map(|at| bytes.get(at..)?.first_chunk().copied().map(u64::from_le_bytes))
+fn declared_part_counts(bytes: &[u8]) -> impl Iterator<Item = u64> {
+    let offsets = memchr::memmem::find_iter(bytes, b"PK\x06\x06").flat_map(|offset| [offset + 24, offset + 32]);
+    offsets.filter_map(|offset| bytes.get(offset..)?.first_chunk().copied().map(u64::from_le_bytes))
 }
 
 /// Some programs write names in another case, or with backslashes.
-fn normalized(name: &[u8]) -> Vec<u8> {
+fn normalize_name(name: &[u8]) -> Vec<u8> {
     name.iter().map(|byte| if *byte == b'\\' { b'/' } else { byte.to_ascii_lowercase() }).collect()
 }

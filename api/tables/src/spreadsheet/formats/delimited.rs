@@ -6,17 +6,23 @@ use csv_core::ReadFieldResult;
 
 use crate::message::Message;
 use crate::spreadsheet::budget::{Budget, PIECE_BYTES_MAX};
-use crate::spreadsheet::row::{Content, Row, visible};
-use crate::spreadsheet::sheet::{HEAD_ROWS, Score, Sheet};
+use crate::spreadsheet::row::{CellContent, Row, trim_visible};
+use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 
 /// The width of a sheet in Excel, which may save that many empty cells in a line.
 const CELLS_MAX: u16 = 16_384;
 
 /// Reads the text with the separator that gives the best header.
-pub fn read<'a>(text: &str, rows_max: usize, score: Score<'_>, budget: &'a Budget) -> Result<Sheet<'a>, Message> {
-    let head = |separator: u8| rows(text, separator).take(HEAD_ROWS).map_while(Result::ok).collect::<Vec<_>>();
+pub fn read<'a>(
+    text: &str,
+    rows_max: usize,
+    score: HeaderScorer<'_>,
+    budget: &'a Budget,
+) -> Result<Sheet<'a>, Message> {
+    let first_rows =
+        |separator: u8| rows(text, separator).take(HEADER_SEARCH_ROWS).map_while(Result::ok).collect::<Vec<_>>();
     // In a tie the last one wins, so the comma is preferred.
-    let separator = b"|\t;,".iter().copied().max_by_key(|one| score(&head(*one))).unwrap_or(b',');
+    let separator = b"|\t;,".iter().copied().max_by_key(|separator| score(&first_rows(*separator))).unwrap_or(b',');
     let mut sheet = Sheet::new("", rows_max, &|_| 1, budget);
     sheet.is_csv = true;
     rows(text, separator).try_for_each(|row| sheet.push(row?))?;
@@ -25,41 +31,45 @@ pub fn read<'a>(text: &str, rows_max: usize, score: Score<'_>, budget: &'a Budge
 
 fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<Row, Message>> {
     let parser = csv_core::ReaderBuilder::new().delimiter(separator).build();
-    let mut reader = Reader { parser, rest: text.as_bytes(), buffer: vec![0; 256], number: 0 };
-    std::iter::from_fn(move || reader.row().map_err(|error| error.in_row(reader.number)).transpose())
+    let mut reader = RowReader { parser, rest: text.as_bytes(), buffer: vec![0; 256], row_number: 0 };
+    std::iter::from_fn(move || reader.row().map_err(|error| error.in_row(reader.row_number)).transpose())
 }
 
 /// Reads cell by cell, so that a line is rejected at a limit instead of after it is stored.
-struct Reader<'a> {
+struct RowReader<'a> {
     parser: csv_core::Reader,
     rest: &'a [u8],
     buffer: Vec<u8>,
     /// The number of the current row.
-    number: u32,
+    row_number: u32,
 }
 
-impl Reader<'_> {
+impl RowReader<'_> {
     /// Returns the next row that is not empty.
     fn row(&mut self) -> Result<Option<Row>, Message> {
         loop {
             // The parser skips empty lines, but a spreadsheet counts them.
-            self.number += 1 + self.rest.iter().take_while(|byte| **byte == b'\n').count() as u32;
-            let (start, mut row) = (self.rest, Row::new(self.number));
-            let (mut has_text, mut has_lines, mut is_last) = (false, false, false);
-            while !is_last {
-                let Some((length, ends_row)) = self.cell(PIECE_BYTES_MAX - row.size())? else { return Ok(None) };
-                let (cell, column) = (String::from_utf8_lossy(&self.buffer[..length]), row.width() as u16);
+            self.row_number += 1 + self.rest.iter().take_while(|byte| **byte == b'\n').count() as u32;
+            let start = self.rest;
+            let mut row = Row::new(self.row_number);
+            let mut has_text = false;
+            let mut has_line_break = false;
+            let mut is_row_complete = false;
+            while !is_row_complete {
+                let Some((length, ends_row)) = self.cell(PIECE_BYTES_MAX - row.text_bytes())? else { return Ok(None) };
+                let cell = String::from_utf8_lossy(&self.buffer[..length]);
+                let column = row.width() as u16;
                 if column == CELLS_MAX {
                     return Err(message!("expected at most {CELLS_MAX} columns", "열이 {CELLS_MAX}개를 넘습니다."));
                 }
-                has_text = has_text || !visible(&cell).is_empty();
-                has_lines |= cell.contains('\n');
-                row.set(column, Content::Own(visible(&unwrapped(&cell))));
-                is_last = ends_row;
+                has_text = has_text || !trim_visible(&cell).is_empty();
+                has_line_break |= cell.contains('\n');
+                row.set(column, CellContent::Inline(trim_visible(&strip_leftover_quotes(&cell))));
+                is_row_complete = ends_row;
             }
             if has_text {
                 let raw = &start[..start.len() - self.rest.len()];
-                row.has_open_quote = has_lines && raw.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
+                row.has_open_quote = has_line_break && raw.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
                 return Ok(Some(row));
             }
         }
@@ -70,7 +80,8 @@ impl Reader<'_> {
         let mut length = 0;
         loop {
             let (result, read, written) = self.parser.read_field(self.rest, &mut self.buffer[length..]);
-            (self.rest, length) = (&self.rest[read..], length + written);
+            self.rest = &self.rest[read..];
+            length += written;
             if length > length_max {
                 let mib = PIECE_BYTES_MAX >> 20;
                 return Err(message!(
@@ -89,7 +100,7 @@ impl Reader<'_> {
 }
 
 /// Removes the quotes that the parser leaves: after a space, and in `="0123"`, which exports use to keep leading zeros.
-fn unwrapped(cell: &str) -> Cow<'_, str> {
+fn strip_leftover_quotes(cell: &str) -> Cow<'_, str> {
     let inner = cell.strip_prefix("=\"").or_else(|| cell.strip_prefix(" \"")).and_then(|rest| rest.strip_suffix('"'));
     inner.map_or(cell.into(), |inner| inner.replace("\"\"", "\"").into())
 }
@@ -105,6 +116,6 @@ mod tests {
         let found: Vec<_> = rows.map(Result::unwrap).map(|row| (row.number, cells(&row), row.has_open_quote)).collect();
         let expected =
             [(1, "title", false), (4, "a|two\nlines", false), (7, "01||b|", false), (8, "c|open\nd,e", true)];
-        assert_eq!(found, expected.map(|(number, cells, open)| (number, cells.to_owned(), open)));
+        assert_eq!(found, expected.map(|(row_number, cells, open)| (row_number, cells.to_owned(), open)));
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the tables of a web page, which many admin sites export under the name `.xls`. Each table is a sheet.
 
-use super::book::Book;
+use super::chooser::SheetChooser;
 use super::unsupported;
 use super::xml::unescaped;
 use crate::message::Message;
@@ -13,21 +13,23 @@ const ENTITIES: [(&str, &str); 12] = [
     ("&rdquo;", "”"), ("&ndash;", "–"), ("&mdash;", "—"), ("&times;", "×"), ("&copy;", "©"), ("&reg;", "®"),
 ];
 
-pub fn read(page: &str, book: &mut Book<'_>) -> Result<(), Message> {
+pub fn read(page: &str, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
     // The same text at the same offsets, for matching names.
-    let lower = page.to_ascii_lowercase();
-    let (mut at, mut open) = (0, None::<(Sheet<'_>, OpenTable)>);
-    while let Some((start, end)) = next_tag(&lower, at) {
-        if let Some(cell) = open.as_mut().and_then(|(_, table)| table.cell.as_mut()) {
-            push_text(&mut cell.text, &page[at..start]);
+    let lowercase_page = page.to_ascii_lowercase();
+    let mut offset = 0;
+    let mut open_table = None::<(Sheet<'_>, OpenTable)>;
+    while let Some((start, end)) = next_tag(&lowercase_page, offset) {
+        if let Some(cell) = open_table.as_mut().and_then(|(_, table)| table.cell.as_mut()) {
+            push_text(&mut cell.text, &page[offset..start]);
         }
-        let tag = &lower[start + 1..end];
+        let tag = &lowercase_page[start + 1..end];
         let name = tag.split(|c: char| c.is_whitespace() || c == '>').next().unwrap_or_default().trim_end_matches('/');
-        at = end;
-        match (name, &mut open) {
+        offset = end;
+        match (name, &mut open_table) {
             // LibreOffice writes the comment of a cell into it.
             ("script" | "style" | "comment", _) => {
-                at = lower[at..].find(&format!("</{name}")).map_or(page.len(), |to| at + to)
+                offset =
+                    lowercase_page[offset..].find(&format!("</{name}")).map_or(page.len(), |distance| offset + distance)
             }
             ("/script" | "/style" | "/comment", _) => {}
             ("frameset", _) => {
@@ -39,35 +41,37 @@ pub fn read(page: &str, book: &mut Book<'_>) -> Result<(), Message> {
                 return Err(unsupported(message!("a web page with nested tables", "표 안에 표가 있는 웹 페이지")));
             }
             ("table", None) => {
-                let name = format!("table {}", book.count() + 1);
-                open = Some((book.start(&name, false), OpenTable::default()));
+                let name = format!("table {}", chooser.count() + 1);
+                open_table = Some((chooser.start(&name, false), OpenTable::default()));
             }
             ("/table", _) => {
-                if let Some((mut sheet, mut table)) = open.take() {
+                if let Some((mut sheet, mut table)) = open_table.take() {
                     sheet.error = sheet.error.take().or_else(|| table.end_cell(&mut sheet).err());
-                    book.add(sheet)?;
+                    chooser.add(sheet)?;
                 }
             }
             (_, Some((sheet, table))) if sheet.error.is_none() => sheet.error = table.visit(name, tag, sheet).err(),
             _ => {}
         }
     }
-    let cut_off = message!(
+    let truncated = message!(
         "the web page ends inside a table: download it again",
         "파일이 표 중간에서 끊겼습니다. 다시 내려받으세요."
     );
-    open.map_or(Ok(()), |_| Err(cut_off))
+    open_table.map_or(Ok(()), |_| Err(truncated))
 }
 
 /// Returns the offsets of the start and the end of the next tag or comment. A `<` that starts none is text.
 fn next_tag(page: &str, from: usize) -> Option<(usize, usize)> {
-    let is_tag = |at: &usize| page[at + 1..].starts_with(|c: char| c.is_ascii_alphabetic() || "/!?".contains(c));
-    let start = page[from..].match_indices('<').map(|(at, _)| from + at).find(is_tag)?;
+    let is_tag =
+        |offset: &usize| page[offset + 1..].starts_with(|c: char| c.is_ascii_alphabetic() || "/!?".contains(c));
+    let start = page[from..].match_indices('<').map(|(offset, _)| from + offset).find(is_tag)?;
     let rest = &page[start..];
     if rest.starts_with("<!--") {
         return Some((start, start + rest.find("-->")? + 3));
     }
-    let (mut quote, mut previous) = (None, ' ');
+    let mut quote = None;
+    let mut previous = ' ';
     let is_end = |c: char| {
         match quote {
             None if previous == '=' && matches!(c, '"' | '\'') => quote = Some(c),
@@ -104,7 +108,7 @@ struct OpenTable {
     column: u32,
     cell: Option<OpenCell>,
     /// For each column, the first row that no cell from above covers.
-    free_from: Vec<u32>,
+    first_free_rows: Vec<u32>,
 }
 
 struct OpenCell {
@@ -120,14 +124,16 @@ impl OpenTable {
         }
         match (name, &mut self.cell) {
             ("tr", _) => {
-                (self.rows, self.column) = (self.rows + 1, 0);
+                self.rows += 1;
+                self.column = 0;
                 sheet.hides_rows = tag.replace(' ', "").contains("display:none");
             }
             ("td" | "th", _) => self.start_cell(tag, sheet)?,
             ("br" | "/p" | "/div" | "/li", Some(cell)) => cell.text.push('\n'),
             // Exports often forget to escape text such as <VIP>. A browser would hide it.
             (_, Some(cell)) if !is_formatting(name) => {
-                let (row, name) = (cell.position.0 + 1, input::text::cut(name, 20));
+                let row = cell.position.0 + 1;
+                let name = input::text::cut(name, 20);
                 return Err(message!(
                     "row {row}: a cell has the unknown tag <{name}>: write its < as &lt;",
                     "{row}행: 셀에 알 수 없는 태그(<{name}>)가 있습니다. < 기호를 &lt;로 바꾸세요.",
@@ -141,17 +147,19 @@ impl OpenTable {
     fn start_cell(&mut self, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         self.rows = self.rows.max(1);
         let row = self.rows - 1;
-        while self.free_from.get(self.column as usize).is_some_and(|free| *free > row) {
+        while self.first_free_rows.get(self.column as usize).is_some_and(|first_free_row| *first_free_row > row) {
             self.column += 1;
         }
-        let (position, end) = ((row, self.column), self.column.saturating_add(span(tag, "colspan")));
-        if let rows @ 2.. = span(tag, "rowspan") {
-            self.free_from.resize(COLUMNS_MAX as usize, 0);
-            let covered = self.free_from.iter_mut().take(end as usize).skip(self.column as usize);
-            covered.for_each(|free| *free = row + rows);
+        let position = (row, self.column);
+        let end = self.column.saturating_add(span_attribute(tag, "colspan"));
+        if let rows @ 2.. = span_attribute(tag, "rowspan") {
+            self.first_free_rows.resize(COLUMNS_MAX as usize, 0);
+            let covered = self.first_free_rows.iter_mut().take(end as usize).skip(self.column as usize);
+            covered.for_each(|first_free_row| *first_free_row = row + rows);
             sheet.merge(position, row + rows - 1)?;
         }
-        (self.cell, self.column) = (Some(OpenCell { position, text: String::new() }), end);
+        self.cell = Some(OpenCell { position, text: String::new() });
+        self.column = end;
         Ok(())
     }
 
@@ -168,7 +176,8 @@ fn is_formatting(name: &str) -> bool {
     name.starts_with('!') || NAMES.split(' ').any(|known| known == name.trim_start_matches('/'))
 }
 
-fn span(tag: &str, name: &str) -> u32 {
+/// Returns the `colspan` or `rowspan` of a tag. The default is 1.
+fn span_attribute(tag: &str, name: &str) -> u32 {
     let value = tag.split_once(name).map_or("", |(_, rest)| rest.trim_start_matches([' ', '=', '"', '\'']));
     let digits = value.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
     digits.parse::<u16>().map_or(1, u32::from).max(1)

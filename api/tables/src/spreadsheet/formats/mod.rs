@@ -5,7 +5,7 @@
 //! workbooks: a library builds all of those, without a limit.
 
 mod archive;
-mod book;
+mod chooser;
 mod delimited;
 mod excel;
 mod html;
@@ -13,35 +13,35 @@ mod ods;
 mod xml;
 
 use super::budget::Budget;
-use super::sheet::{Score, Sheet};
+use super::sheet::{HeaderScorer, Sheet};
 use crate::message::Message;
 use archive::Archive;
-use book::Book;
+use chooser::SheetChooser;
 
-/// Returns the sheet named `wanted`, or else the only visible one that has a header.
+/// Returns the sheet named `sheet_name`, or else the only visible one that has a header.
 pub fn read<'a>(
     bytes: &[u8],
-    wanted: Option<&'a str>,
+    sheet_name: Option<&'a str>,
     rows_max: usize,
-    score: Score<'a>,
+    score: HeaderScorer<'a>,
     budget: &'a Budget,
 ) -> Result<Sheet<'a>, Message> {
-    let mut book = Book::new(wanted, rows_max, score, budget);
+    let mut chooser = SheetChooser::new(sheet_name, rows_max, score, budget);
     if bytes.starts_with(b"PK\x03\x04") {
         let mut archive = Archive::open(bytes, budget)?;
         if ods::is_encrypted(&mut archive) {
-            return Err(has_password());
+            return Err(password_error());
         } else if archive.has("content.xml") {
-            ods::read(&mut archive, &mut book)?;
+            ods::read(&mut archive, &mut chooser)?;
         } else if archive.has("xl/workbook.bin") {
-            excel::xlsb::read(&mut archive, &mut book)?;
+            excel::xlsb::read(&mut archive, &mut chooser)?;
         } else if let Some(name) = archive.other_format() {
             return Err(unsupported(name));
         } else {
-            excel::xlsx::read(&mut archive, &mut book)?;
+            excel::xlsx::read(&mut archive, &mut chooser)?;
         }
     } else if bytes.starts_with(b"\xd0\xcf\x11\xe0") {
-        excel::xls::read(bytes, &mut book)?;
+        excel::xls::read(bytes, &mut chooser)?;
     } else if bytes.starts_with(b"%PDF-") {
         return Err(unsupported(message!("a PDF file", "PDF")));
     } else {
@@ -58,10 +58,10 @@ pub fn read<'a>(
         } else if start.starts_with("mime-version:") {
             return Err(unsupported(message!("a web archive (MHTML)", "웹 보관 파일, MHTML")));
         } else if is_markup && ["<html", "<table", "<meta", "<style"].iter().any(|tag| start.contains(tag)) {
-            html::read(&text, &mut book)?;
+            html::read(&text, &mut chooser)?;
         } else if start.starts_with("<?xml") {
             return Err(unsupported(message!("an XML file", "XML")));
-        } else if wanted.is_some() {
+        } else if sheet_name.is_some() {
             return Err(message!(
                 cli: "a CSV file has no sheets: leave out --sheet",
                 "a CSV file has no sheets: leave the field ‘Sheet’ empty",
@@ -71,10 +71,10 @@ pub fn read<'a>(
             return delimited::read(&text, rows_max, score, budget);
         }
     }
-    book.choose()
+    chooser.choose()
 }
 
-fn has_password() -> Message {
+fn password_error() -> Message {
     message!(
         cli: "it has a password: save it without one",
         "the file has a password: save it without one",

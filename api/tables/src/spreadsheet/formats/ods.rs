@@ -6,12 +6,12 @@ use jiff::SignedDuration;
 use quick_xml::events::BytesStart;
 
 use super::archive::Archive;
-use super::book::Book;
+use super::chooser::SheetChooser;
 use super::excel::{clock_text, number_text};
-use super::xml::{self, Xml, attribute};
+use super::xml::{self, XmlEvent, attribute};
 use crate::message::Message;
 use crate::spreadsheet::cell::NOT_CALCULATED;
-use crate::spreadsheet::row::visible;
+use crate::spreadsheet::row::trim_visible;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 
 /// The limit on the text of a cell, far above that of a payload. Runs of spaces are stored as a count.
@@ -21,38 +21,49 @@ const STYLE_BYTES: usize = 128;
 
 /// Returns whether an archive is an ods file with a password. Other formats have no manifest.
 pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
-    let (Some(manifest), mut found) = (archive.find("META-INF/manifest.xml"), false) else { return false };
-    // The table does not need a broken manifest.
-    let _ = xml::walk(archive, manifest, |piece| {
-        found |= matches!(piece, Xml::Start("encryption-data", _));
+    let Some(manifest) = archive.find("META-INF/manifest.xml") else { return false };
+    let mut has_encryption_data = false;
+    // Errors are ignored, because the table can be read even if the manifest is damaged.
+    let _ = xml::walk(archive, manifest, |event| {
+        has_encryption_data |= matches!(event, XmlEvent::Start("encryption-data", _));
         Ok(())
     });
-    found
+    has_encryption_data
 }
 
-pub fn read(archive: &mut Archive<'_>, book: &mut Book<'_>) -> Result<(), Message> {
-    let (mut style, mut hidden_styles) = (None, BTreeSet::new());
+pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+    let mut style = None;
+    let mut hidden_styles = BTreeSet::new();
+    let mut open_sheet = None::<(Sheet<'_>, SheetReader)>;
     // A drawing in a sheet may have tables of its own.
-    let (mut open, mut depth) = (None::<(Sheet<'_>, Cells)>, 0);
+    let mut depth = 0;
     let content = archive.require("content.xml")?;
-    xml::walk(archive, content, |piece| {
-        depth += i32::from(matches!(piece, Xml::Start("table", _))) - i32::from(matches!(piece, Xml::End("table")));
-        match piece {
-            Xml::Start("style", element) => style = attribute(element, "name").map(String::from),
-            Xml::Start("table-properties", element) if attribute(element, "display").as_deref() == Some("false") => {
+    xml::walk(archive, content, |event| {
+        depth += i32::from(matches!(event, XmlEvent::Start("table", _)))
+            - i32::from(matches!(event, XmlEvent::End("table")));
+        match event {
+            XmlEvent::Start("style", element) => style = attribute(element, "name").map(String::from),
+            XmlEvent::Start("table-properties", element)
+                if attribute(element, "display").as_deref() == Some("false") =>
+            {
                 if let Some(name) = style.take() {
-                    book.budget.hold(STYLE_BYTES + name.len())?;
+                    chooser.budget.charge_memory(STYLE_BYTES + name.len())?;
                     hidden_styles.insert(name);
                 }
             }
-            Xml::Start("table", element) if depth == 1 => {
+            XmlEvent::Start("table", element) if depth == 1 => {
                 let is_hidden = attribute(element, "style-name").is_some_and(|name| hidden_styles.contains(&*name));
-                open = Some((book.start(&attribute(element, "name").unwrap_or_default(), is_hidden), Cells::default()));
+                open_sheet = Some((
+                    chooser.start(&attribute(element, "name").unwrap_or_default(), is_hidden),
+                    SheetReader::default(),
+                ));
             }
-            Xml::End("table") if depth == 0 => return open.take().map_or(Ok(()), |(sheet, _)| book.add(sheet)),
-            piece => {
-                if let Some((sheet, cells)) = open.as_mut().filter(|(sheet, _)| sheet.error.is_none()) {
-                    sheet.error = cells.visit(piece, sheet).err();
+            XmlEvent::End("table") if depth == 0 => {
+                return open_sheet.take().map_or(Ok(()), |(sheet, _)| chooser.add(sheet));
+            }
+            event => {
+                if let Some((sheet, reader)) = open_sheet.as_mut().filter(|(sheet, _)| sheet.error.is_none()) {
+                    sheet.error = reader.visit(event, sheet).err();
                 }
             }
         }
@@ -62,53 +73,54 @@ pub fn read(archive: &mut Archive<'_>, book: &mut Book<'_>) -> Result<(), Messag
 
 /// The state of reading a sheet.
 #[derive(Default)]
-struct Cells {
+struct SheetReader {
     row: u32,
     row_repeats: u32,
     column: u32,
     cell: Option<BytesStart<'static>>,
     /// The displayed text of the current cell, with a line break after each paragraph.
-    shown: String,
+    displayed_text: String,
     is_in_paragraph: bool,
     /// The depth inside a comment or a drawing, whose text is not the cell's.
-    skipped: u32,
+    skipped_depth: u32,
 }
 
-impl Cells {
-    fn visit(&mut self, piece: Xml<'_>, sheet: &mut Sheet<'_>) -> Result<(), Message> {
-        match piece {
-            Xml::Start(..) if self.skipped > 0 => self.skipped += 1,
-            Xml::End(_) if self.skipped > 0 => self.skipped -= 1,
-            Xml::Start("table-row", row) => {
-                (self.column, self.row_repeats) = (0, count(row, "number-rows-repeated").max(1));
+impl SheetReader {
+    fn visit(&mut self, event: XmlEvent<'_>, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+        match event {
+            XmlEvent::Start(..) if self.skipped_depth > 0 => self.skipped_depth += 1,
+            XmlEvent::End(_) if self.skipped_depth > 0 => self.skipped_depth -= 1,
+            XmlEvent::Start("table-row", row) => {
+                self.column = 0;
+                self.row_repeats = count_attribute(row, "number-rows-repeated").max(1);
                 sheet.hides_rows = attribute(row, "visibility").is_some_and(|value| value != "visible");
             }
-            Xml::End("table-row") => {
+            XmlEvent::End("table-row") => {
                 let end = self.row.saturating_add(self.row_repeats);
                 sheet.repeat(std::mem::replace(&mut self.row, end), end)?;
             }
-            Xml::Start("table-cell" | "covered-table-cell", cell) => {
+            XmlEvent::Start("table-cell" | "covered-table-cell", cell) => {
                 self.cell = Some(cell.clone().into_owned());
-                self.shown.clear();
+                self.displayed_text.clear();
             }
-            Xml::End("table-cell" | "covered-table-cell") => self.end_cell(sheet)?,
-            Xml::Start("p" | "h", _) => self.is_in_paragraph = true,
-            Xml::End("p" | "h") => {
+            XmlEvent::End("table-cell" | "covered-table-cell") => self.end_cell(sheet)?,
+            XmlEvent::Start("p" | "h", _) => self.is_in_paragraph = true,
+            XmlEvent::End("p" | "h") => {
                 self.is_in_paragraph = false;
-                self.shown.push('\n');
+                self.displayed_text.push('\n');
             }
-            Xml::Start("s", spaces) => {
-                let spaces = CELL_BYTES_MAX.min(count(spaces, "c") as usize);
-                sheet.budget.spend(spaces)?;
-                self.shown += &" ".repeat(spaces);
+            XmlEvent::Start("s", spaces) => {
+                let spaces = CELL_BYTES_MAX.min(count_attribute(spaces, "c") as usize);
+                sheet.budget.charge_work(spaces)?;
+                self.displayed_text += &" ".repeat(spaces);
             }
-            Xml::Start("tab", _) => self.shown.push('\t'),
-            Xml::Start("line-break", _) => self.shown.push('\n'),
-            Xml::Start(..) if self.cell.is_some() && !self.is_in_paragraph => self.skipped = 1,
-            Xml::Text(text) if self.is_in_paragraph => self.shown += text,
+            XmlEvent::Start("tab", _) => self.displayed_text.push('\t'),
+            XmlEvent::Start("line-break", _) => self.displayed_text.push('\n'),
+            XmlEvent::Start(..) if self.cell.is_some() && !self.is_in_paragraph => self.skipped_depth = 1,
+            XmlEvent::Text(text) if self.is_in_paragraph => self.displayed_text += text,
             _ => {}
         }
-        if self.shown.len() > CELL_BYTES_MAX {
+        if self.displayed_text.len() > CELL_BYTES_MAX {
             let error = message!("expected at most 1 MiB in a cell", "1 MiB를 넘는 셀이 있습니다.");
             return Err(error.in_row(self.row.saturating_add(1)));
         }
@@ -118,19 +130,20 @@ impl Cells {
     fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         let Some(cell) = self.cell.take() else { return Ok(()) };
         // An empty result has a type or an empty paragraph.
-        let has_result = !self.shown.is_empty() || attribute(&cell, "value-type").is_some();
+        let has_result = !self.displayed_text.is_empty() || attribute(&cell, "value-type").is_some();
         let text = match attribute(&cell, "formula") {
             Some(_) if !has_result => NOT_CALCULATED.to_owned(),
-            _ => value(&cell, self.shown.trim_end_matches('\n')),
+            _ => cell_text(&cell, self.displayed_text.trim_end_matches('\n')),
         };
-        let (text, end) = (visible(&text), self.column.saturating_add(count(&cell, "number-columns-repeated")));
+        let text = trim_visible(&text);
+        let end = self.column.saturating_add(count_attribute(&cell, "number-columns-repeated"));
         if !text.is_empty() {
             if end > COLUMNS_MAX {
                 // This fails with the message for that limit.
                 return sheet.put(self.row, end - 1, text);
             }
             (self.column..end).try_for_each(|column| sheet.put(self.row, column, text))?;
-            let last_row = self.row.saturating_add(count(&cell, "number-rows-spanned").saturating_sub(1));
+            let last_row = self.row.saturating_add(count_attribute(&cell, "number-rows-spanned").saturating_sub(1));
             sheet.merge((self.row, self.column), last_row)?;
         }
         self.column = end;
@@ -138,17 +151,18 @@ impl Cells {
     }
 }
 
-fn count(element: &BytesStart<'_>, name: &str) -> u32 {
+/// Returns the number in an attribute. The default is 1.
+fn count_attribute(element: &BytesStart<'_>, name: &str) -> u32 {
     attribute(element, name).and_then(|text| text.parse().ok()).unwrap_or(1)
 }
 
 /// Returns the value of a cell in the same form as for xlsx.
-fn value(cell: &BytesStart<'_>, shown: &str) -> String {
-    let typed = || match attribute(cell, "value-type")?.as_ref() {
+fn cell_text(cell: &BytesStart<'_>, displayed_text: &str) -> String {
+    let typed_value = || match attribute(cell, "value-type")?.as_ref() {
         "float" | "percentage" | "currency" => {
             let number = number_text(attribute(cell, "value")?.parse().ok()?);
             // A format such as 00000 or 000-0000-0000 shows a code.
-            let is_code = shown.replace('-', "").trim_start_matches('0') == number;
+            let is_code = displayed_text.replace('-', "").trim_start_matches('0') == number;
             (!is_code).then_some(number)
         }
         "date" => Some(attribute(cell, "date-value")?.trim_end_matches("T00:00:00").replace('T', " ")),
@@ -160,8 +174,8 @@ fn value(cell: &BytesStart<'_>, shown: &str) -> String {
         _ => attribute(cell, "string-value").filter(|text| !text.is_empty()).map(String::from),
     };
     // A failed formula may be saved with the value 0.
-    if shown.starts_with("Err:") || shown.starts_with('#') && !shown.starts_with("##") {
-        return shown.to_owned();
+    if displayed_text.starts_with("Err:") || displayed_text.starts_with('#') && !displayed_text.starts_with("##") {
+        return displayed_text.to_owned();
     }
-    typed().unwrap_or_else(|| shown.to_owned())
+    typed_value().unwrap_or_else(|| displayed_text.to_owned())
 }

@@ -4,17 +4,17 @@ use std::borrow::Cow;
 
 use quick_xml::events::{BytesStart, Event};
 
-use super::archive::{Archive, explain};
+use super::archive::{Archive, read_error_message};
 use super::unreadable;
 use crate::message::Message;
 
-/// The parser keeps the name of each open element.
+/// The parser keeps the name of each open element in memory, so the depth and the names are limited.
 const DEPTH_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 1_000;
 
 /// A piece of an XML document. An empty element has a start and an end.
 #[derive(Clone, Copy)]
-pub enum Xml<'a> {
+pub enum XmlEvent<'a> {
     /// The name without its prefix, and the element.
     Start(&'a str, &'a BytesStart<'a>),
     End(&'a str),
@@ -28,22 +28,23 @@ pub enum Xml<'a> {
 pub fn walk(
     archive: &mut Archive<'_>,
     part: usize,
-    mut visit: impl FnMut(Xml<'_>) -> Result<(), Message>,
+    mut visit: impl FnMut(XmlEvent<'_>) -> Result<(), Message>,
 ) -> Result<(), Message> {
     let mut open_choices = 0;
-    let mut visit = |piece: Xml<'_>| {
-        match piece {
-            Xml::Start("Choice", _) => open_choices += 1,
-            Xml::End("Choice") => open_choices -= 1,
-            _ if open_choices == 0 => return visit(piece),
+    let mut visit = |event: XmlEvent<'_>| {
+        match event {
+            XmlEvent::Start("Choice", _) => open_choices += 1,
+            XmlEvent::End("Choice") => open_choices -= 1,
+            _ if open_choices == 0 => return visit(event),
             _ => {}
         }
         Ok(())
     };
-    let broken = |error: &dyn std::fmt::Display| unreadable("a workbook", error);
+    let malformed = |error: &dyn std::fmt::Display| unreadable("a workbook", error);
     let mut reader = quick_xml::Reader::from_reader(archive.part(part)?);
     reader.config_mut().expand_empty_elements = true;
-    let (mut buffer, mut depth) = (Vec::new(), 0);
+    let mut buffer = Vec::new();
+    let mut depth = 0;
     loop {
         buffer.clear();
         reader.get_mut().get_mut().start_piece();
@@ -51,28 +52,28 @@ pub fn walk(
             Ok(Event::Start(element)) => {
                 depth += 1;
                 if depth > DEPTH_MAX || element.name().into_inner().len() > NAME_BYTES_MAX {
-                    return Err(broken(&"its XML is nested too deeply, or has too long a name"));
+                    return Err(malformed(&"its XML is nested too deeply, or has too long a name"));
                 }
-                visit(Xml::Start(element.local_name().into_inner(), &element))?;
+                visit(XmlEvent::Start(element.local_name().into_inner(), &element))?;
             }
             Ok(Event::End(element)) => {
-                visit(Xml::End(element.local_name().into_inner()))?;
+                visit(XmlEvent::End(element.local_name().into_inner()))?;
                 depth -= 1;
                 if depth == 0 {
                     // The checksum is verified at the end of the part.
                     let rest = std::io::copy(reader.get_mut(), &mut std::io::sink());
-                    return rest.map(drop).map_err(|error| explain(&error));
+                    return rest.map(drop).map_err(|error| read_error_message(&error));
                 }
             }
-            Ok(Event::Text(text)) => visit(Xml::Text(&text.xml10_content()))?,
-            Ok(Event::CData(text)) => visit(Xml::Text(&text.xml10_content()))?,
-            Ok(Event::GeneralRef(name)) => visit(Xml::Text(&unescaped(&format!("&{};", &*name))))?,
+            Ok(Event::Text(text)) => visit(XmlEvent::Text(&text.xml10_content()))?,
+            Ok(Event::CData(text)) => visit(XmlEvent::Text(&text.xml10_content()))?,
+            Ok(Event::GeneralRef(name)) => visit(XmlEvent::Text(&unescaped(&format!("&{};", &*name))))?,
             // A program that streams its rows may leave the root element open.
-            Ok(Event::Eof) if depth > 1 => return Err(broken(&"a part ends inside an element")),
+            Ok(Event::Eof) if depth > 1 => return Err(malformed(&"a part ends inside an element")),
             Ok(Event::Eof) => return Ok(()),
             Ok(_) => {}
-            Err(quick_xml::Error::Io(error)) => return Err(explain(&error)),
-            Err(error) => return Err(broken(&error)),
+            Err(quick_xml::Error::Io(error)) => return Err(read_error_message(&error)),
+            Err(error) => return Err(malformed(&error)),
         }
     }
 }
@@ -81,11 +82,11 @@ pub fn walk(
 pub fn attributes<'a, const N: usize>(element: &'a BytesStart<'_>, names: [&str; N]) -> [Option<Cow<'a, str>>; N] {
     let mut values = [const { None }; N];
     // The check for duplicates would keep every name.
-    for found in element.attributes().with_checks(false).flatten() {
-        let name = found.key.local_name().into_inner();
-        if let Some(at) = names.iter().position(|wanted| *wanted == name).filter(|at| values[*at].is_none()) {
-            let has_reference = found.value.contains('&');
-            values[at] = Some(if has_reference { unescaped(&found.value).into() } else { found.value });
+    for attribute in element.attributes().with_checks(false).flatten() {
+        let name = attribute.key.local_name().into_inner();
+        if let Some(index) = names.iter().position(|wanted| *wanted == name).filter(|index| values[*index].is_none()) {
+            let has_reference = attribute.value.contains('&');
+            values[index] = Some(if has_reference { unescaped(&attribute.value).into() } else { attribute.value });
         }
     }
     values

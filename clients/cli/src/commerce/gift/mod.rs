@@ -15,33 +15,31 @@ use proto::gift::v1::{
 };
 use tables::events::english;
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::output::{Format, LABEL_COLUMNS, warn};
-use crate::common::table::{clean, cut};
-use crate::common::{json, money, paging, timestamp, when};
+use crate::common::table::{sanitize, truncate};
+use crate::common::{Confirm, Context, json, money, paging, timestamp, when};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum GiftSubcommand {
     /// Reserves a gift and captures its payment.
     ///
     /// The recipient needs a phone number, Kakao id or e-mail address. Otherwise the sender needs an address, and gets
     /// the link to forward.
     ///
     /// The exit code is 4 if the payment is declined, and 0 if it has no result yet.
-    Reserve(Box<reserve::Options>),
+    Reserve(Box<reserve::ReserveOptions>),
     /// Shows a gift and its history.
     Get {
         /// The id of the gift.
         id: String,
         #[command(flatten)]
-        sender: OfSender,
+        sender: SenderCheck,
     },
     /// Counts the gifts of a day: due, waiting, sent, failed.
     Summary {
         /// The send date in Korean time: 2027-02-14, today, tomorrow or yesterday.
-        #[arg(long, value_name = "DAY", value_parser = day)]
+        #[arg(long, value_name = "DAY", value_parser = parse_day)]
         due: jiff::civil::Date,
     },
     /// Lists gifts, optionally filtered by sender, shop or send date.
@@ -53,7 +51,7 @@ pub enum Verb {
         #[arg(long)]
         shop: Option<String>,
         /// Only gifts with this send date in Korean time, such as 2027-02-14.
-        #[arg(long, value_parser = day)]
+        #[arg(long, value_parser = parse_day)]
         day: Option<jiff::civil::Date>,
         /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
@@ -71,7 +69,7 @@ pub enum Verb {
         /// The id of the gift.
         id: String,
         #[command(flatten)]
-        sender: OfSender,
+        sender: SenderCheck,
         /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
@@ -88,7 +86,7 @@ pub enum Verb {
         /// The id of the gift.
         id: String,
         #[command(flatten)]
-        sender: OfSender,
+        sender: SenderCheck,
         /// Stops after this many updates, counting the initial state; 0 means no limit.
         #[arg(long, default_value_t = 0, value_name = "N")]
         count: u64,
@@ -99,7 +97,7 @@ pub enum Verb {
         link: String,
     },
     /// Redeems a gift's code at a shop.
-    Redeem(redeem::Options),
+    Redeem(redeem::RedeemOptions),
     /// Lists the gifts that need manual review, with the reason.
     Attention {
         /// The maximum number of results; 0 means no limit.
@@ -111,7 +109,7 @@ pub enum Verb {
         /// The id of the gift.
         id: String,
         #[command(flatten)]
-        found: Found,
+        resolution: SendResolution,
         /// Your name, for the audit log.
         #[arg(long, value_name = "NAME")]
         operator: String,
@@ -126,7 +124,7 @@ pub enum Verb {
 
 /// An optional check of the gift's sender.
 #[derive(Args, Debug, Default)]
-pub struct OfSender {
+pub struct SenderCheck {
     /// Fails unless the gift belongs to this sender.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "ID")]
     sender: String,
@@ -135,7 +133,7 @@ pub struct OfSender {
 /// The result of an operator's investigation.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
-pub struct Found {
+pub struct SendResolution {
     /// The recipient received the gift.
     #[arg(long)]
     sent: bool,
@@ -152,9 +150,9 @@ pub struct EditOptions {
     /// The id of the gift.
     id: String,
     #[command(flatten)]
-    sender: OfSender,
+    sender: SenderCheck,
     #[command(flatten)]
-    recipient: people::Recipient,
+    recipient: people::RecipientOptions,
     /// The new message to the recipient.
     #[arg(long)]
     message: Option<String>,
@@ -166,37 +164,38 @@ pub struct EditOptions {
     expected: u64,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Reserve(options) => reserve::run(context, *options).await,
-        Verb::Get { id, sender } => {
+pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        GiftSubcommand::Reserve(options) => reserve::run(context, *options).await,
+        GiftSubcommand::Get { id, sender } => {
             let request = GetGiftRequest { gift_id: id, sender_id: sender.sender, ..Default::default() };
             let gift = context.client.get_gift(request).await?;
-            whole(context, &gift)
+            print_with_history(context, &gift)
         }
-        Verb::Summary { due } => summary::run(context, due).await,
+        GiftSubcommand::Summary { due } => summary::run(context, due).await,
         // Nodes of release 0.1.0 support this call too.
-        Verb::List { sender: Some(sender_id), shop: None, day: None, limit } => {
+        GiftSubcommand::List { sender: Some(sender_id), shop: None, day: None, limit } => {
             let request = ListGiftsRequest { sender_id, page_size: paging::page_size(limit), ..Default::default() };
-            let found = context.client.list_all_gifts(request);
-            paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
+            let gifts = context.client.list_all_gifts(request);
+            paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
         }
-        Verb::List { sender, shop, day, limit } => {
-            let at = |time: &str| day.map(|day| when::resolved("--day", &format!("{day} {time}"))).transpose();
+        GiftSubcommand::List { sender, shop, day, limit } => {
+            let time_on_day =
+                |time: &str| day.map(|day| when::resolve_timestamp("--day", &format!("{day} {time}"))).transpose();
             let request = SearchGiftsRequest {
                 sender_id: sender.unwrap_or_default(),
                 shop: shop.unwrap_or_default(),
-                send_from: at("00:00")?,
-                send_to: at("24:00")?,
+                send_from: time_on_day("00:00")?,
+                send_to: time_on_day("24:00")?,
                 page_size: paging::page_size(limit),
                 ..Default::default()
             };
-            let found = context.client.search_all_gifts(request);
-            paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
+            let gifts = context.client.search_all_gifts(request);
+            paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
         }
-        Verb::Find(options) => support::find(context, options).await,
-        Verb::Edit(options) => edit(context, *options).await,
-        Verb::Cancel { id, sender, expected, reason } => {
+        GiftSubcommand::Find(options) => support::find(context, options).await,
+        GiftSubcommand::Edit(options) => edit(context, *options).await,
+        GiftSubcommand::Cancel { id, sender, expected, reason } => {
             let request = CancelGiftRequest {
                 gift_id: id,
                 sender_id: sender.sender,
@@ -204,48 +203,39 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 reason: reason.unwrap_or_default(),
                 ..Default::default()
             };
-            let answer = context.client.cancel_gift(request).await?;
-            let gift = answer.gift.clone().unwrap_or_default();
-            let price = money::price(gift.product.as_ref().map_or(0, |product| product.price_won));
-            let (id, decided) = (clean(&gift.id), decided(answer.receipt));
-            let line = match gift.state() {
-                GiftState::PendingPayment => {
-                    format!("{id} is cancelled; if its payment was captured, {price} will be refunded{decided}")
-                }
-                _ => format!("{id} is cancelled in time, {price} will be refunded{decided}"),
-            };
-            context.out.print(&answer, &line)?;
-            Ok(0)
+            cancel(context, request).await
         }
-        Verb::Resend(options) => support::resend(context, options).await,
-        Verb::Refund(options) => support::refund(context, options).await,
-        Verb::Watch { id, sender, count } => watch(context, id, sender, count).await,
-        Verb::Erase(options) => privacy::erase(context, options).await,
-        Verb::Retention(options) => privacy::retention(context, options).await,
-        Verb::Open { link } => open(context, &link).await,
-        Verb::Redeem(options) => redeem::run(context, options).await,
-        Verb::Attention { limit } => {
+        GiftSubcommand::Resend(options) => support::resend(context, options).await,
+        GiftSubcommand::Refund(options) => support::refund(context, options).await,
+        GiftSubcommand::Watch { id, sender, count } => watch(context, id, sender, count).await,
+        GiftSubcommand::Erase(options) => privacy::erase(context, options).await,
+        GiftSubcommand::Retention(options) => privacy::retention(context, options).await,
+        GiftSubcommand::Open { link } => open(context, &link).await,
+        GiftSubcommand::Redeem(options) => redeem::run(context, options).await,
+        GiftSubcommand::Attention { limit } => {
             let request = ListAttentionRequest { page_size: paging::page_size(limit), ..Default::default() };
-            let found = context.client.list_all_attention(request);
-            paging::print_stream(&mut context.out, "gifts", found, limit, show::attention).await.map(|()| 0)
+            let gifts = context.client.list_all_attention(request);
+            paging::print_stream(&mut context.out, "gifts", gifts, limit, show::review_table).await.map(|()| 0)
         }
-        Verb::Resolve { id, found, operator, confirm } => {
-            let (shop, was_sent) = (found.used_at.unwrap_or_default(), !found.not_sent);
-            let what = match (was_sent, shop.is_empty()) {
+        GiftSubcommand::Resolve { id, resolution, operator, confirm } => {
+            let shop = resolution.used_at.unwrap_or_default();
+            let was_sent = !resolution.not_sent;
+            let outcome = match (was_sent, shop.is_empty()) {
                 (true, true) => "was sent",
                 (true, false) => "was used",
                 (false, _) => "was not sent, which refunds it,",
             };
-            confirm.ask(&format!("recording that {} {what}", clean(&id)))?;
+            confirm.ask(&format!("recording that {} {outcome}", sanitize(&id)))?;
             let request = ResolveGiftRequest { gift_id: id, was_sent, operator, shop, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
-            context.out.print(&gift, &format!("{} is {}", clean(&gift.id), show::state(&gift)))?;
+            context.out.print(&gift, &format!("{} is {}", sanitize(&gift.id), show::state(&gift)))?;
             Ok(0)
         }
     }
 }
 
-fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
+/// Parses a date. Words such as "today" refer to Korean time.
+fn parse_day(text: &str) -> Result<jiff::civil::Date, &'static str> {
     let today = jiff::tz::offset(9).to_datetime(jiff::Timestamp::now()).date();
     let day = match text.trim() {
         "yesterday" | "어제" => today.yesterday().ok(),
@@ -256,8 +246,24 @@ fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
     day.ok_or("expected a day such as 2027-02-14")
 }
 
+async fn cancel(context: &mut Context, request: CancelGiftRequest) -> Result<u8, Failure> {
+    let response = context.client.cancel_gift(request).await?;
+    let gift = response.gift.clone().unwrap_or_default();
+    let price = money::price(gift.product.as_ref().map_or(0, |product| product.price_won));
+    let id = sanitize(&gift.id);
+    let log_position = log_position(response.receipt);
+    let line = match gift.state() {
+        GiftState::PendingPayment => {
+            format!("{id} is cancelled; if its payment was captured, {price} will be refunded{log_position}")
+        }
+        _ => format!("{id} is cancelled in time, {price} will be refunded{log_position}"),
+    };
+    context.out.print(&response, &line)?;
+    Ok(0)
+}
+
 async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure> {
-    let recipient = options.recipient.party();
+    let recipient = options.recipient.into_party();
     let send = options.at.as_deref().map(people::send_time).transpose()?;
     if recipient.is_none() && options.message.is_none() && send.is_none() {
         let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER";
@@ -272,34 +278,38 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
         send,
         ..EditGiftRequest::default()
     };
-    let answer = context.client.edit_gift(request).await?;
-    let gift = answer.gift.clone().unwrap_or_default();
-    let line =
-        format!("{} will be sent {}, version {}", clean(&gift.id), timestamp::with_korean(gift.send_at), gift.version);
-    context.out.print(&answer, &line)?;
-    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
+    let response = context.client.edit_gift(request).await?;
+    let gift = response.gift.clone().unwrap_or_default();
+    let line = format!(
+        "{} will be sent {}, version {}",
+        sanitize(&gift.id),
+        timestamp::with_korean(gift.send_at),
+        gift.version
+    );
+    context.out.print(&response, &line)?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
     Ok(0)
 }
 
-async fn watch(context: &mut Context, id: String, sender: OfSender, count: u64) -> Result<u8, Failure> {
+async fn watch(context: &mut Context, id: String, sender: SenderCheck, count: u64) -> Result<u8, Failure> {
     let request = WatchGiftRequest { gift_id: id, sender_id: sender.sender, ..Default::default() };
     let mut watch = context.client.watch_gift(request);
-    let mut seen = 0;
-    while count == 0 || seen < count {
+    let mut updates = 0;
+    while count == 0 || updates < count {
         let gift = tokio::select! {
             gift = watch.next() => gift?,
             // Ctrl-C is the normal way to end a watch.
             _ = tokio::signal::ctrl_c() => break,
         };
         let Some(gift) = gift else { break };
-        seen += 1;
+        updates += 1;
         if context.out.format != Format::Table {
             context.out.event(&json::value(&gift)?)?;
             continue;
         }
-        let last = gift.events.last().cloned().unwrap_or_default();
-        let what = cut(&clean(&english(&last.what)), 100);
-        let line = format!("{:<20} {:<15} {what}", timestamp::show(last.at), show::state(&gift));
+        let last_event = gift.events.last().cloned().unwrap_or_default();
+        let event_text = truncate(&sanitize(&english(&last_event.what)), 100);
+        let line = format!("{:<20} {:<15} {event_text}", timestamp::show(last_event.at), show::state(&gift));
         context.out.line(line.trim_end())?;
         context.out.flush()?;
     }
@@ -307,7 +317,7 @@ async fn watch(context: &mut Context, id: String, sender: OfSender, count: u64) 
 }
 
 async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
-    let token = token(link)?;
+    let token = link_token(link)?;
     let page = context.client.open_gift(OpenGiftRequest { token, ..Default::default() }).await?;
     if context.out.is_json() {
         context.out.message(&page)?;
@@ -319,12 +329,12 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
     }
     let gift = page.gift.unwrap_or_default();
     context.out.fields(LABEL_COLUMNS, &show::detail(&gift))?;
-    context.out.fields(LABEL_COLUMNS, &[("CODE", clean(&page.code))])?;
+    context.out.fields(LABEL_COLUMNS, &[("CODE", sanitize(&page.code))])?;
     Ok(0)
 }
 
 /// Returns the token at the end of a link.
-fn token(link: &str) -> Result<String, Failure> {
+fn link_token(link: &str) -> Result<String, Failure> {
     let token = input::link::token(link);
     if token.is_empty() {
         return Err(Failure::usage("LINK", "expected a link to a gift, or its last part", "https://…/g/…"));
@@ -333,18 +343,19 @@ fn token(link: &str) -> Result<String, Failure> {
 }
 
 /// Prints a gift with its history.
-fn whole(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
+fn print_with_history(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
     context.out.print_fields(gift, &show::detail(gift))?;
     if !context.out.is_json() {
-        context.out.section(&show::events(&gift.events))?;
+        context.out.section(&show::history_table(&gift.events))?;
     }
     Ok(0)
 }
 
 /// Formats the position of the log entry that decided the request.
-fn decided(receipt: Option<GiftReceipt>) -> String {
-    let of = |receipt: GiftReceipt| format!(" (partition {}, log index {})", receipt.partition, receipt.log_index);
-    receipt.map(of).unwrap_or_default()
+fn log_position(receipt: Option<GiftReceipt>) -> String {
+    let describe =
+        |receipt: GiftReceipt| format!(" (partition {}, log index {})", receipt.partition, receipt.log_index);
+    receipt.map(describe).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -354,8 +365,8 @@ mod tests {
     #[test]
     fn a_link_and_its_last_part_are_the_same() {
         for link in ["AbC-_1", "http://127.0.0.1:7300/g/AbC-_1", " https://gift.example.com/g/AbC-_1/ "] {
-            assert_eq!(token(link).ok().as_deref(), Some("AbC-_1"), "{link}");
+            assert_eq!(link_token(link).ok().as_deref(), Some("AbC-_1"), "{link}");
         }
-        assert!(token(" / ").is_err());
+        assert!(link_token(" / ").is_err());
     }
 }

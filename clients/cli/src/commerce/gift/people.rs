@@ -9,7 +9,7 @@ use crate::common::when as due;
 
 /// The recipient. If there is no phone number, Kakao id or e-mail address, the sender gets the link to forward.
 #[derive(Args, Clone, Debug, Default)]
-pub struct Recipient {
+pub struct RecipientOptions {
     /// Name of the recipient.
     #[arg(long, value_name = "NAME")]
     to_name: Option<String>,
@@ -30,11 +30,11 @@ pub struct Recipient {
     to_language: Option<String>,
 }
 
-impl Recipient {
+impl RecipientOptions {
     /// Returns the protocol message, or `None` if no option was given.
-    pub fn party(self) -> Option<Party> {
-        let given = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
-        if given.iter().all(|one| one.is_none()) {
+    pub fn into_party(self) -> Option<Party> {
+        let values = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
+        if values.iter().all(|value| value.is_none()) {
             return None;
         }
         Some(Party {
@@ -51,7 +51,7 @@ impl Recipient {
 
 /// Parses a send time: a timestamp, a local time or a date. The default zone is the recipient's.
 pub fn send_time(text: &str) -> Result<SendTime, Failure> {
-    let when = match due::moment_or_local("--at", text)? {
+    let when = match due::parse_timestamp_or_local("--at", text)? {
         when::When::At(at) => send_time::When::At(at),
         when::When::Local(local) => send_time::When::Local(local),
         when::When::After(_) => {
@@ -87,8 +87,8 @@ mod tests {
 
     #[test]
     fn a_recipient_needs_at_least_one_option() {
-        assert_eq!(Recipient::default().party(), None);
-        let one = Recipient { to_phone: Some("010-1234-5678".into()), ..Recipient::default() };
-        assert_eq!(one.party().map(|party| party.phone).as_deref(), Some("010-1234-5678"));
+        assert_eq!(RecipientOptions::default().into_party(), None);
+        let value = RecipientOptions { to_phone: Some("010-1234-5678".into()), ..RecipientOptions::default() };
+        assert_eq!(value.into_party().map(|party| party.phone).as_deref(), Some("010-1234-5678"));
     }
 }

@@ -3,14 +3,13 @@
 use clap::Args;
 use proto::gift::v1::{EraseGiftDataRequest, EraseGiftDataResponse, GetGiftRetentionRequest, SetGiftRetentionRequest};
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
+use crate::common::{Confirm, Context};
 
 #[derive(Args)]
 pub struct EraseOptions {
     #[command(flatten)]
-    person: Person,
+    person: PersonSelector,
     /// The reason, for the audit log. Do not put a name or an address into it.
     #[arg(long)]
     reason: Option<String>,
@@ -20,7 +19,7 @@ pub struct EraseOptions {
 
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-struct Person {
+struct PersonSelector {
     /// The person's id. It is erased from gifts whose sender or recipient has it.
     #[arg(long, value_name = "ID")]
     sender: Option<String>,
@@ -76,16 +75,16 @@ pub async fn retention(context: &mut Context, options: RetentionOptions) -> Resu
         options.confirm.ask(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
     }
     if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {
-        let answer = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
-        context.out.print(&answer, &describe(keep_days))?;
+        let response = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
+        context.out.print(&response, &describe_retention(keep_days))?;
     } else {
-        let answer = context.client.send(GetGiftRetentionRequest::default()).await?;
-        context.out.print(&answer, &describe(answer.keep_days))?;
+        let response = context.client.send(GetGiftRetentionRequest::default()).await?;
+        context.out.print(&response, &describe_retention(response.keep_days))?;
     }
     Ok(0)
 }
 
-fn describe(keep_days: u32) -> String {
+fn describe_retention(keep_days: u32) -> String {
     match keep_days {
         0 => "ended gifts are kept forever".to_owned(),
         days => format!("gifts are deleted {days} days after they have ended"),

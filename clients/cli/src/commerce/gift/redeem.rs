@@ -5,17 +5,16 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use proto::gift::v1::RedeemGiftRequest;
 
-use super::decided;
-use crate::common::context::Context;
+use super::log_position;
 use crate::common::failure::Failure;
-use crate::common::money;
-use crate::common::table::clean;
+use crate::common::table::sanitize;
+use crate::common::{Context, money};
 
 /// The environment variable that holds the terminal's secret if no file is given.
 const SECRET_VARIABLE: &str = "BOSINGAK_TERMINAL_SECRET";
 
 #[derive(Args)]
-pub struct Options {
+pub struct RedeemOptions {
     /// The code, as it was typed or scanned.
     code: String,
     /// The name of the shop. With --terminal, the id of the shop.
@@ -30,9 +29,9 @@ pub struct Options {
     terminal_secret_file: Option<PathBuf>,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: RedeemOptions) -> Result<u8, Failure> {
     let terminal_secret = match &options.terminal {
-        Some(_) => secret(options.terminal_secret_file.as_deref(), std::env::var(SECRET_VARIABLE).ok())?,
+        Some(_) => read_terminal_secret(options.terminal_secret_file.as_deref(), std::env::var(SECRET_VARIABLE).ok())?,
         None => String::new(),
     };
     let request = RedeemGiftRequest {
@@ -42,33 +41,33 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         terminal_secret,
         ..RedeemGiftRequest::default()
     };
-    let answer = context.client.redeem_gift(request).await?;
-    let product = answer.gift.clone().unwrap_or_default().product.unwrap_or_default();
-    let what = clean(&format!("{} {}", product.brand, product.name));
-    let line = format!("{what} for {}{}", money::price(product.price_won), decided(answer.receipt));
-    context.out.print(&answer, &line)?;
+    let response = context.client.redeem_gift(request).await?;
+    let product = response.gift.clone().unwrap_or_default().product.unwrap_or_default();
+    let product_name = sanitize(&format!("{} {}", product.brand, product.name));
+    let line = format!("{product_name} for {}{}", money::price(product.price_won), log_position(response.receipt));
+    context.out.print(&response, &line)?;
     Ok(0)
 }
 
 /// Returns the terminal's secret from the file, or else from the environment variable.
-fn secret(file: Option<&Path>, variable: Option<String>) -> Result<String, Failure> {
-    let refused = |argument: &str, message: String| {
+fn read_terminal_secret(file: Option<&Path>, from_environment: Option<String>) -> Result<String, Failure> {
+    let usage_error = |argument: &str, message: String| {
         Failure::usage(argument, message, "the secret that `bosingak shop add-terminal SHOP TERMINAL` printed")
     };
-    let (argument, text) = match (file, variable) {
+    let (argument, text) = match (file, from_environment) {
         (Some(file), _) => {
             let argument = "--terminal-secret-file";
-            let read = input::file::read(file);
-            (argument, read.map_err(|error| refused(argument, format!("{}: {error}", file.display())))?)
+            let content = input::file::read(file);
+            (argument, content.map_err(|error| usage_error(argument, format!("{}: {error}", file.display())))?)
         }
         (None, Some(text)) => (SECRET_VARIABLE, text),
         (None, None) => {
             let message = format!("its secret is needed too: --terminal-secret-file FILE, or {SECRET_VARIABLE}");
-            return Err(refused("--terminal", message));
+            return Err(usage_error("--terminal", message));
         }
     };
     match input::text::plain(&text).as_str() {
-        "" => Err(refused(argument, "there is no secret in it".to_owned())),
+        "" => Err(usage_error(argument, "there is no secret in it".to_owned())),
         secret => Ok(secret.to_owned()),
     }
 }
@@ -81,7 +80,7 @@ mod tests {
     fn the_file_overrides_the_environment_and_an_empty_secret_is_rejected() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), "0123abcd\n").expect("written");
-        let of = |file: Option<&Path>, variable: Option<&str>| secret(file, variable.map(str::to_owned));
+        let of = |file: Option<&Path>, variable: Option<&str>| read_terminal_secret(file, variable.map(str::to_owned));
         assert_eq!(of(Some(file.path()), Some("other")).ok().as_deref(), Some("0123abcd"));
         assert_eq!(of(None, Some(" 0123abcd ")).ok().as_deref(), Some("0123abcd"));
         std::fs::write(file.path(), "\n").expect("written");

@@ -5,14 +5,13 @@ use proto::gift::v1::{GiftState, Party, PaymentRequest, ReserveRequest};
 use proto::product::v1::GetProductRequest;
 
 use super::{people, show};
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{remark, warn};
-use crate::common::table::clean;
-use crate::common::{money, timestamp};
+use crate::common::output::{print_note, warn};
+use crate::common::table::sanitize;
+use crate::common::{Context, money, timestamp};
 
 #[derive(Args)]
-pub struct Options {
+pub struct ReserveOptions {
     /// An id of your choice: up to 64 characters of `[A-Za-z0-9_-]`; Toss Payments needs at least 6. It is the
     /// idempotency key, and the order id at the payment provider.
     id: String,
@@ -32,7 +31,7 @@ pub struct Options {
     #[arg(long, default_value = "", hide_default_value = true, value_name = "ADDRESS")]
     sender_email: String,
     #[command(flatten)]
-    recipient: people::Recipient,
+    recipient: people::RecipientOptions,
     /// The message to the recipient, at most 500 characters.
     #[arg(long, default_value = "", hide_default_value = true)]
     message: String,
@@ -52,8 +51,8 @@ pub struct Options {
     provider: String,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
-    let send = people::send_time(&options.at)?;
+pub async fn run(context: &mut Context, options: ReserveOptions) -> Result<u8, Failure> {
+    let send_time = people::send_time(&options.at)?;
     let amount_won = match options.amount {
         Some(amount) => amount,
         None => {
@@ -74,36 +73,36 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         amount_won,
         ..PaymentRequest::default()
     };
-    let answer = context
+    let response = context
         .client
         .reserve_gift(ReserveRequest {
             gift_id: options.id,
             product_id: options.product,
             sender: Some(sender),
-            recipient: options.recipient.party(),
+            recipient: options.recipient.into_party(),
             message: options.message,
-            send: Some(send),
+            send: Some(send_time),
             payment: Some(payment),
             ..ReserveRequest::default()
         })
         .await?;
-    let gift = answer.gift.clone().unwrap_or_default();
-    let payment = answer.payment.clone().unwrap_or_default();
+    let gift = response.gift.clone().unwrap_or_default();
+    let payment = response.payment.clone().unwrap_or_default();
     let line = match gift.state() {
-        GiftState::Failed => format!("{} was not paid: {}", clean(&gift.id), clean(&payment.error)),
+        GiftState::Failed => format!("{} was not paid: {}", sanitize(&gift.id), sanitize(&payment.error)),
         _ => format!(
             "{} is {}, {} captured, to be sent {}",
-            clean(&gift.id),
+            sanitize(&gift.id),
             show::state(&gift),
             money::price(payment.captured_won),
             timestamp::with_korean(gift.send_at),
         ),
     };
-    context.out.print(&answer, &line)?;
-    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
+    context.out.print(&response, &line)?;
+    response.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
     if gift.state() == GiftState::PendingPayment {
-        let id = clean(&gift.id);
-        remark(
+        let id = sanitize(&gift.id);
+        print_note(
             context.out.format,
             &format!("the payment has no result yet; follow it with `bosingak gift watch {id}`"),
         );

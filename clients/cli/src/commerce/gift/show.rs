@@ -3,8 +3,8 @@
 use proto::gift::v1::{Gift, GiftEvent, Party};
 use tables::events::english;
 
-use crate::commerce::channel;
-use crate::common::table::{Table, clean, cut};
+use crate::commerce::channel_name;
+use crate::common::table::{Table, sanitize, truncate};
 use crate::common::{money, timestamp};
 
 /// Returns the name of the state without its protocol prefix.
@@ -20,9 +20,9 @@ pub fn table(gifts: &[Gift]) -> Table {
         table.row([
             gift.id.clone(),
             state(gift),
-            cut(&clean(&product.name), 30),
+            truncate(&sanitize(&product.name), 30),
             money::price(product.price_won),
-            cut(&person(gift.recipient.as_ref()), 40),
+            truncate(&describe_party(gift.recipient.as_ref()), 40),
             timestamp::show(gift.send_at),
             timestamp::show(gift.expires_at),
             timestamp::korean(gift.send_at),
@@ -32,7 +32,7 @@ pub fn table(gifts: &[Gift]) -> Table {
 }
 
 /// Returns a table of gifts that need manual review, with the reason.
-pub fn attention(gifts: &[Gift]) -> Table {
+pub fn review_table(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRICE", "CHANNEL", "TROUBLE"]);
     for gift in gifts {
         let price = gift.product.as_ref().map_or(0, |product| product.price_won);
@@ -40,8 +40,8 @@ pub fn attention(gifts: &[Gift]) -> Table {
             gift.id.clone(),
             state(gift),
             money::price(price),
-            channel(gift.channel().as_str_name()),
-            cut(&clean(&english(&gift.trouble)), 100),
+            channel_name(gift.channel().as_str_name()),
+            truncate(&sanitize(&english(&gift.trouble)), 100),
         ]);
     }
     table
@@ -50,50 +50,51 @@ pub fn attention(gifts: &[Gift]) -> Table {
 /// Returns the fields of a gift as pairs of label and value.
 pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
     let product = gift.product.clone().unwrap_or_default();
-    let local = gift.send_at_local.as_ref().map(|local| format!("{} {}", local.date_time, local.time_zone));
+    let local_time =
+        gift.send_at_local.as_ref().map(|local_time| format!("{} {}", local_time.date_time, local_time.time_zone));
     vec![
-        ("ID", clean(&gift.id)),
+        ("ID", sanitize(&gift.id)),
         ("STATE", state(gift)),
-        ("PRODUCT", clean(&format!("{} {}", product.brand, product.name))),
+        ("PRODUCT", sanitize(&format!("{} {}", product.brand, product.name))),
         ("PRICE", money::price(product.price_won)),
-        ("FROM", person(gift.sender.as_ref())),
-        ("TO", person(gift.recipient.as_ref())),
-        ("MESSAGE", clean(&gift.message)),
+        ("FROM", describe_party(gift.sender.as_ref())),
+        ("TO", describe_party(gift.recipient.as_ref())),
+        ("MESSAGE", sanitize(&gift.message)),
         ("SEND AT", timestamp::with_korean(gift.send_at)),
-        ("LOCAL TIME", clean(&local.unwrap_or_default())),
-        ("CHANNEL", channel(gift.channel().as_str_name())),
+        ("LOCAL TIME", sanitize(&local_time.unwrap_or_default())),
+        ("CHANNEL", channel_name(gift.channel().as_str_name())),
         ("EXPIRES", timestamp::with_korean(gift.expires_at)),
         ("PASSED ON", if gift.transferred { "yes".to_owned() } else { String::new() }),
-        ("SHOP", clean(&gift.shop)),
-        ("TROUBLE", clean(&english(&gift.trouble))),
+        ("SHOP", sanitize(&gift.shop)),
+        ("TROUBLE", sanitize(&english(&gift.trouble))),
         ("CREATED", timestamp::show(gift.created)),
         ("VERSION", gift.version.to_string()),
     ]
 }
 
 /// Returns a gift's history as a table. The last column has the API's text, which scripts may search for.
-pub fn events(events: &[GiftEvent]) -> Table {
+pub fn history_table(events: &[GiftEvent]) -> Table {
     let mut table = Table::new(&["AT", "STATE", "WHAT", "LOG INDEX", "STORED AS"]);
     for event in events {
         table.row([
             timestamp::show(event.at),
             event.state().as_str_name().trim_start_matches("GIFT_STATE_").to_owned(),
-            cut(&clean(&english(&event.what)), 100),
+            truncate(&sanitize(&english(&event.what)), 100),
             event.log_index.to_string(),
-            cut(&clean(&event.what), 60),
+            truncate(&sanitize(&event.what), 60),
         ]);
     }
     table
 }
 
 /// Formats the first two of a party's name, address and id that are set.
-fn person(party: Option<&Party>) -> String {
+fn describe_party(party: Option<&Party>) -> String {
     let Some(party) = party else { return String::new() };
     let addresses = [&party.phone, &party.kakao, &party.email];
     let address = addresses.into_iter().find(|address| !address.is_empty());
-    let words = [Some(&party.name), address, Some(&party.id)];
-    let words: Vec<&str> = words.into_iter().flatten().map(String::as_str).filter(|word| !word.is_empty()).collect();
-    clean(&words[..words.len().min(2)].join(" "))
+    let parts = [Some(&party.name), address, Some(&party.id)];
+    let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).filter(|part| !part.is_empty()).collect();
+    sanitize(&parts[..parts.len().min(2)].join(" "))
 }
 
 #[cfg(test)]

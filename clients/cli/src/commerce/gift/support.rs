@@ -3,12 +3,10 @@
 use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
 
-use super::{decided, show};
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
-use crate::common::failure::{Failure, UPGRADE};
-use crate::common::table::clean;
-use crate::common::{money, paging};
+use super::{log_position, show};
+use crate::common::failure::{Failure, UPGRADE_HINT};
+use crate::common::table::sanitize;
+use crate::common::{Confirm, Context, money, paging};
 
 #[derive(Args)]
 pub struct FindOptions {
@@ -51,40 +49,42 @@ pub struct RefundOptions {
 
 pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {
     let request = FindGiftsRequest { phone, page_size: paging::page_size(limit), ..Default::default() };
-    let found = context.client.find_all_gifts(request);
-    paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
+    let gifts = context.client.find_all_gifts(request);
+    paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
 }
 
 pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8, Failure> {
     let ResendOptions { id, phone, reason, request_id } = options;
-    let corrects = phone.is_some();
+    let corrects_phone = phone.is_some();
     let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
     let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
-    let answer = context.client.resend_gift(request).await?;
-    if corrects && !answer.corrected {
+    let response = context.client.resend_gift(request).await?;
+    if corrects_phone && !response.corrected {
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
-        return Err(failure.or_hint(UPGRADE));
+        return Err(failure.or_hint(UPGRADE_HINT));
     }
-    let what = match (corrects, answer.replayed) {
+    let outcome = match (corrects_phone, response.replayed) {
         (true, true) => "was already directed to this number by this request",
         (true, false) => "will be sent to the new number",
         (false, true) => "was already sent again by this request",
         (false, false) => "will be sent again",
     };
-    context.out.print(&answer, &format!("the link of {} {what}{}", clean(&id), decided(answer.receipt)))?;
+    context
+        .out
+        .print(&response, &format!("the link of {} {outcome}{}", sanitize(&id), log_position(response.receipt)))?;
     Ok(0)
 }
 
 pub async fn refund(context: &mut Context, options: RefundOptions) -> Result<u8, Failure> {
     let RefundOptions { id, expected, reason, confirm } = options;
-    let shown_id = clean(&id);
+    let shown_id = sanitize(&id);
     confirm.ask(&format!("taking {shown_id} back from its recipient and refunding it"))?;
     let reason = reason.unwrap_or_default();
     let request = RefundGiftRequest { gift_id: id, expected_version: expected, reason, ..Default::default() };
-    let answer = context.client.refund_gift(request).await?;
-    let product = answer.gift.as_ref().and_then(|gift| gift.product.as_ref());
+    let response = context.client.refund_gift(request).await?;
+    let product = response.gift.as_ref().and_then(|gift| gift.product.as_ref());
     let price = money::price(product.map_or(0, |product| product.price_won));
-    let line = format!("{shown_id} is cancelled, {price} will be refunded{}", decided(answer.receipt));
-    context.out.print(&answer, &line)?;
+    let line = format!("{shown_id} is cancelled, {price} will be refunded{}", log_position(response.receipt));
+    context.out.print(&response, &line)?;
     Ok(0)
 }

@@ -2,14 +2,13 @@
 
 use proto::payment::v1::{ListPaymentsRequest, Payment, PaymentState};
 
-use super::{refund, state};
-use crate::common::context::Context;
+use super::{refund_state, state};
 use crate::common::failure::Failure;
-use crate::common::table::{Table, clean, cut};
-use crate::common::{money, paging};
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Context, money, paging};
 
 #[derive(clap::Args, Debug)]
-pub struct Options {
+pub struct ListOptions {
     /// Only payments whose result is UNKNOWN.
     #[arg(long)]
     unknown: bool,
@@ -24,7 +23,7 @@ pub struct Options {
     limit: usize,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let state = match (options.unknown, options.in_progress) {
         (true, _) => PaymentState::Unknown,
         (_, true) => PaymentState::InProgress,
@@ -55,8 +54,8 @@ fn table(payments: &[Payment]) -> Table {
             payment.payment_key.clone(),
             money::price(payment.amount_won),
             state(payment).to_owned(),
-            refund(payment).unwrap_or_default().to_owned(),
-            cut(&clean(&payment.error), 60),
+            refund_state(payment).unwrap_or_default().to_owned(),
+            truncate(&sanitize(&payment.error), 60),
         ]);
     }
     table

@@ -14,21 +14,19 @@ use proto::payment::v1::{
     ResolveRefundRequest, RetryRefundRequest,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::{self, Failure};
-use crate::common::table::{Table, clean};
-use crate::common::{money, timestamp, when};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, money, timestamp, when};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum PaymentSubcommand {
     /// Shows the payment of a gift or an order.
     Get {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,
     },
     /// Lists the payments of gifts and orders.
-    List(list::Options),
+    List(list::ListOptions),
     /// Shows the ledger's balances. Exits with 5 if they do not add up.
     Reconcile {
         /// The time of the report, or a day for its start. The default time zone is Asia/Seoul. Without this option,
@@ -41,7 +39,7 @@ pub enum Verb {
     },
     /// Compares the provider's list of payments with the ledger, for example after a restore. Exits with 5 if they
     /// differ.
-    Compare(compare::Options),
+    Compare(compare::CompareOptions),
     /// Records a payment's result manually, after it has been unknown for a day (gifts) or ten minutes (orders).
     ///
     /// A payment in the state UNKNOWN that is listed for manual review needs no wait. For an order whose payment is
@@ -50,7 +48,7 @@ pub enum Verb {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,
         #[command(flatten)]
-        found: Found,
+        resolution: CaptureResolution,
         /// The captured amount in won (default: the price). If it differs from the price, all of it is refunded.
         #[arg(
             long,
@@ -95,7 +93,7 @@ pub enum Verb {
 /// The result of an operator's investigation.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
-pub struct Found {
+pub struct CaptureResolution {
     /// The provider captured the payment. The value is the payment key in the provider's records.
     #[arg(long, value_name = "PAYMENT_KEY")]
     captured: Option<String>,
@@ -104,24 +102,27 @@ pub struct Found {
     not_captured: bool,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Get { id } => {
+pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        PaymentSubcommand::Get { id } => {
             let payment = context.client.get_payment(GetPaymentRequest { id, ..Default::default() }).await?;
             context.out.print_fields(&payment, &detail(&payment))?;
             Ok(0)
         }
-        Verb::List(options) => list::run(context, options).await,
-        Verb::Compare(options) => compare::run(context, &options).await,
-        Verb::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
-        Verb::Resolve { id, found, captured_won, operator, confirm } => {
-            let what =
-                if found.not_captured { "was not captured, which ends its gift or order," } else { "was captured" };
-            confirm.ask(&format!("recording that the payment of {} {what}", clean(&id)))?;
+        PaymentSubcommand::List(options) => list::run(context, options).await,
+        PaymentSubcommand::Compare(options) => compare::run(context, &options).await,
+        PaymentSubcommand::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
+        PaymentSubcommand::Resolve { id, resolution, captured_won, operator, confirm } => {
+            let outcome = if resolution.not_captured {
+                "was not captured, which ends its gift or order,"
+            } else {
+                "was captured"
+            };
+            confirm.ask(&format!("recording that the payment of {} {outcome}", sanitize(&id)))?;
             let request = ResolvePaymentRequest {
                 id,
-                was_captured: !found.not_captured,
-                payment_key: found.captured.unwrap_or_default(),
+                was_captured: !resolution.not_captured,
+                payment_key: resolution.captured.unwrap_or_default(),
                 captured_won,
                 operator,
                 ..Default::default()
@@ -131,25 +132,25 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                             (an order), or after a day (a gift)";
                 if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
             })?;
-            decided(context, &payment)
+            print_state(context, &payment)
         }
-        Verb::ResolveRefund { id, note, operator, confirm } => {
+        PaymentSubcommand::ResolveRefund { id, note, operator, confirm } => {
             let request = ResolveRefundRequest { id, note, operator, ..Default::default() };
             let payment = resolve_refund::run(context, request, confirm).await?;
-            decided(context, &payment)
+            print_state(context, &payment)
         }
-        Verb::RetryRefund { id, operator } => {
+        PaymentSubcommand::RetryRefund { id, operator } => {
             let request = RetryRefundRequest { id, operator, ..Default::default() };
             let payment = context.client.retry_refund(request).await?;
-            decided(context, &payment)
+            print_state(context, &payment)
         }
     }
 }
 
 /// Prints the state of a payment after an operator's decision.
-fn decided(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
-    let refund = refund(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
-    context.out.print(payment, &format!("the payment of {} is {}{refund}", clean(&payment.id), state(payment)))?;
+fn print_state(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
+    let refund = refund_state(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
+    context.out.print(payment, &format!("the payment of {} is {}{refund}", sanitize(&payment.id), state(payment)))?;
     Ok(0)
 }
 
@@ -158,34 +159,34 @@ fn state(payment: &Payment) -> &'static str {
 }
 
 /// Returns the name of the refund's state, or `None` if no refund was requested.
-fn refund(payment: &Payment) -> Option<&'static str> {
+fn refund_state(payment: &Payment) -> Option<&'static str> {
     let name = payment.refund().as_str_name().trim_start_matches("REFUND_STATE_");
     (name != "UNSPECIFIED").then_some(name)
 }
 
-async fn reconcile(context: &mut Context, as_of: Option<String>, days: bool) -> Result<u8, Failure> {
-    let as_of = as_of.map(|text| when::resolved("--as-of", &text)).transpose()?;
+async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: bool) -> Result<u8, Failure> {
+    let as_of = as_of.map(|text| when::resolve_timestamp("--as-of", &text)).transpose()?;
     let mut report = context.client.reconcile(ReconcileRequest { as_of, ..Default::default() }).await?;
-    if !days {
+    if !shows_days {
         report.days.clear();
     }
     if context.out.is_json() {
         context.out.message(&report)?;
     } else {
         context.out.line(&format!("as of {}, in won", timestamp::show(report.as_of)))?;
-        context.out.table(&table(&report))?;
+        context.out.table(&balance_table(&report))?;
         if report.difference_won != 0 {
-            let words = format!("it does not add up: {} too much was captured", money::won(report.difference_won));
-            let words = context.out.alarming(&words);
-            context.out.line(&words)?;
+            let alarm = format!("it does not add up: {} too much was captured", money::won(report.difference_won));
+            let alarm = context.out.in_red(&alarm);
+            context.out.line(&alarm)?;
         }
     }
     Ok(if report.difference_won == 0 { 0 } else { failure::PARTIAL })
 }
 
-fn table(report: &ReconcileResponse) -> Table {
+fn balance_table(report: &ReconcileResponse) -> Table {
     let mut table = Table::new(&["DAY", "CAPTURED", "HELD", "IN TRANSIT", "DELIVERED", "REFUNDED", "IN WALLETS"]);
-    let mut row = |label: String, balance: &Balance| {
+    let mut add_row = |label: String, balance: &Balance| {
         let [captured, held, in_transit, delivered, refunded, wallet] = [
             balance.captured_won,
             balance.held_won,
@@ -198,30 +199,30 @@ fn table(report: &ReconcileResponse) -> Table {
         table.row([label, captured, held, in_transit, delivered, refunded, wallet]);
     };
     for day in &report.days {
-        row(day.date.clone(), &day.change.unwrap_or_default());
+        add_row(day.date.clone(), &day.change.unwrap_or_default());
     }
-    row("in all".to_owned(), &report.total.unwrap_or_default());
+    add_row("in all".to_owned(), &report.total.unwrap_or_default());
     table
 }
 
 fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
-    let if_any = |won: u64| if won == 0 { String::new() } else { money::price(won) };
+    let price_unless_zero = |won: u64| if won == 0 { String::new() } else { money::price(won) };
     vec![
-        ("ID", clean(&payment.id)),
-        ("PROVIDER", clean(&payment.provider)),
-        ("ORDER", clean(&payment.order_id)),
+        ("ID", sanitize(&payment.id)),
+        ("PROVIDER", sanitize(&payment.provider)),
+        ("ORDER", sanitize(&payment.order_id)),
         ("AMOUNT", money::price(payment.amount_won)),
         ("STATE", state(payment).to_owned()),
         ("CAPTURED", money::price(payment.captured_won)),
-        ("CAPTURED AT", timestamp::both(payment.captured_at)),
-        ("METHOD", clean(&payment.method)),
+        ("CAPTURED AT", timestamp::with_relative(payment.captured_at)),
+        ("METHOD", sanitize(&payment.method)),
         ("REFUNDABLE", if payment.whole_refund_only { "only as a whole" } else { "" }.to_owned()),
-        ("REFUND BY", timestamp::both(payment.refundable_until)),
-        ("REFUND", refund(payment).unwrap_or_default().to_owned()),
-        ("OWED", if_any(payment.owed_won)),
-        ("OWED NEXT", if_any(payment.owed_next_won)),
-        ("REFUNDED AT", timestamp::both(payment.refunded_at)),
-        ("ERROR", clean(&payment.error)),
+        ("REFUND BY", timestamp::with_relative(payment.refundable_until)),
+        ("REFUND", refund_state(payment).unwrap_or_default().to_owned()),
+        ("OWED", price_unless_zero(payment.owed_won)),
+        ("OWED NEXT", price_unless_zero(payment.owed_next_won)),
+        ("REFUNDED AT", timestamp::with_relative(payment.refunded_at)),
+        ("ERROR", sanitize(&payment.error)),
     ]
 }
 
@@ -235,7 +236,7 @@ mod tests {
         let change = Balance { captured_won: 4_500, delivered_won: -4_500, refunded_won: 9_000, ..Balance::default() };
         let days = vec![DayBalance { date: "2027-02-14".into(), change: Some(change) }];
         let report = ReconcileResponse { total: Some(change), days, ..ReconcileResponse::default() };
-        let text = table(&report).to_string();
+        let text = balance_table(&report).to_string();
         let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).collect();
         assert_eq!(lines[1], ["2027-02-14", "4,500", "0", "0", "-4,500", "9,000", "0"]);
         assert_eq!(lines[2], ["in", "all", "4,500", "0", "0", "-4,500", "9,000", "0"]);

@@ -1,21 +1,22 @@
 //! Chooses the command that records a refund which the provider has made and the ledger lacks.
 //!
-//! The command must work in the state of the gift or order, and must owe exactly the missing amount. An executor then
-//! finds the provider's balance already reduced, and completes the refund without a second one.
+//! The ledger learns of a refund only by making it. So the advice is a command that is allowed in the state of the gift
+//! or order, and refunds exactly the missing amount. The executor then finds the provider's balance already reduced,
+//! and completes the refund without paying twice.
 
-use client::{Client, Reason};
+use client::Client;
 use proto::gift::v1::{GetGiftRequest, Gift, GiftState};
 use proto::payment::v1::{Payment, PaymentState, RefundState};
 use proto::sale::v1::{GetOrderRequest, Order, QuoteCancelRequest};
 
-use crate::common::failure::Failure;
+use crate::common::failure::{Failure, none_if_not_found};
 
-const LOOK_UP: &str = "look it up at the provider: it was refunded there manually";
-const FINISH_PAYMENT: &str = "resume payment.confirm and payment.query, and compare again";
+const LOOK_UP_ADVICE: &str = "look it up at the provider: it was refunded there manually";
+const FINISH_PAYMENT_ADVICE: &str = "resume payment.confirm and payment.query, and compare again";
 /// The part of an event's text that `payment resolve-refund` stores after the operator's name.
-const RESOLVED: &str = " gave the money back";
+const MANUAL_REFUND_EVENT: &str = " gave the money back";
 /// The shell inserts the operator's name.
-const OPERATOR: &str = "--operator \"$USER\"";
+const OPERATOR_OPTION: &str = "--operator \"$USER\"";
 
 /// Returns what to do about a payment of which the provider has refunded `refunded_won`, or `None` if executors will
 /// record that by themselves.
@@ -25,18 +26,18 @@ pub async fn advice(
     payment: &Payment,
     refunded_won: u64,
 ) -> Result<Option<String>, Failure> {
-    let case = Case { namespace, payment, refunded_won };
-    let failure = |error| Failure::from(error).about(&payment.id);
-    let order = match owner(client, &payment.id).await? {
-        Owner::Gift(gift) => return Ok(case.gift(gift.state())),
-        Owner::Order(order) => order,
-        Owner::Deleted => return Ok(Some(LOOK_UP.to_owned())),
+    let missing_refund = MissingRefund { namespace, payment, refunded_won };
+    let to_failure = |error| Failure::from(error).with_subject(&payment.id);
+    let order = match find_owner(client, &payment.id).await? {
+        PaymentOwner::Gift(gift) => return Ok(missing_refund.gift_advice(gift.state())),
+        PaymentOwner::Order(order) => order,
+        PaymentOwner::Deleted => return Ok(Some(LOOK_UP_ADVICE.to_owned())),
     };
-    let cancellation = match case.missing_won(&order) {
+    let cancellation = match missing_refund.missing_won(&order) {
         0 => None,
-        won => cancellation(client, &order, won).await.map_err(failure)?,
+        won => matching_cancel_options(client, &order, won).await.map_err(to_failure)?,
     };
-    Ok(case.order(&order, cancellation))
+    Ok(missing_refund.order_advice(&order, cancellation))
 }
 
 /// Returns whether an operator has recorded a refund of this payment, which the provider then may not know.
@@ -45,41 +46,41 @@ pub async fn was_refunded_manually(client: &Client, payment: &Payment) -> Result
         return Ok(true);
     }
     // Before release 0.4.0, only the history recorded it.
-    Ok(match owner(client, &payment.id).await? {
-        Owner::Gift(gift) => gift.events.iter().any(|event| event.what.contains(RESOLVED)),
-        Owner::Order(order) => order.events.iter().any(|event| event.what.contains(RESOLVED)),
-        Owner::Deleted => false,
+    Ok(match find_owner(client, &payment.id).await? {
+        PaymentOwner::Gift(gift) => gift.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
+        PaymentOwner::Order(order) => order.events.iter().any(|event| event.what.contains(MANUAL_REFUND_EVENT)),
+        PaymentOwner::Deleted => false,
     })
 }
 
 /// The gift or order to which a payment belongs.
-enum Owner {
+enum PaymentOwner {
     Gift(Box<Gift>),
     Order(Box<Order>),
     /// Its retention has ended, and only the ledger remembers the payment.
     Deleted,
 }
 
-async fn owner(client: &Client, id: &str) -> Result<Owner, Failure> {
-    let found = if let Some((sale, order)) = id.split_once('=') {
+async fn find_owner(client: &Client, id: &str) -> Result<PaymentOwner, Failure> {
+    let result = if let Some((sale, order)) = id.split_once('=') {
         let request = GetOrderRequest { sale_id: sale.into(), order_id: order.into(), ..Default::default() };
-        client.send(request).await.map(|found| Owner::Order(Box::new(found.order.unwrap_or_default())))
+        client.send(request).await.map(|result| PaymentOwner::Order(Box::new(result.order.unwrap_or_default())))
     } else {
         let request = GetGiftRequest { gift_id: id.into(), ..Default::default() };
-        client.get_gift(request).await.map(|gift| Owner::Gift(Box::new(gift)))
+        client.get_gift(request).await.map(|gift| PaymentOwner::Gift(Box::new(gift)))
     };
-    match found {
-        Err(error) if matches!(error.reason(), Some(Reason::NotFound)) => Ok(Owner::Deleted),
-        found => found.map_err(|error| Failure::from(error).about(id)),
-    }
+    Ok(none_if_not_found(result)
+        .map_err(|error| Failure::from(error).with_subject(id))?
+        .unwrap_or(PaymentOwner::Deleted))
 }
 
 /// Returns the options of an `order cancel` that would refund exactly this amount now.
-async fn cancellation(client: &Client, order: &Order, won: u64) -> Result<Option<String>, client::Error> {
+async fn matching_cancel_options(client: &Client, order: &Order, won: u64) -> Result<Option<String>, client::Error> {
     for in_full in [false, true] {
         // 0 selects all units that are left.
         for units in 0..order.units - order.cancelled_units {
-            let (sale_id, order_id) = (order.sale_id.clone(), order.id.clone());
+            let sale_id = order.sale_id.clone();
+            let order_id = order.id.clone();
             match client.send(QuoteCancelRequest { sale_id, order_id, units, in_full, ..Default::default() }).await {
                 Ok(quote) if quote.refund_won == won => {
                     let units = if units == 0 { String::new() } else { format!("--units {units} ") };
@@ -94,44 +95,50 @@ async fn cancellation(client: &Client, order: &Order, won: u64) -> Result<Option
 }
 
 /// A payment of which the provider has refunded more than the ledger shows.
-struct Case<'a> {
+struct MissingRefund<'a> {
     namespace: &'a str,
     payment: &'a Payment,
     refunded_won: u64,
 }
 
-impl Case<'_> {
-    fn gift(&self, state: GiftState) -> Option<String> {
+impl MissingRefund<'_> {
+    fn gift_advice(&self, state: GiftState) -> Option<String> {
         let id = [self.payment.id.as_str()];
         match state {
-            _ if self.is_refunding() => self.open_refund(self.payment.captured_won),
+            _ if self.is_refunding() => self.open_refund_advice(self.payment.captured_won),
             // The cluster never refunds a part of a gift.
-            _ if self.refunded_won < self.payment.amount_won => Some(LOOK_UP.to_owned()),
+            _ if self.refunded_won < self.payment.amount_won => Some(LOOK_UP_ADVICE.to_owned()),
             GiftState::Sent | GiftState::Accepted => Some(self.command("gift refund", "--reason restore", &id)),
             GiftState::PendingPayment | GiftState::Reserved | GiftState::Sending | GiftState::SendUnknown => {
                 Some(self.command("gift cancel", "--reason restore", &id))
             }
-            _ => Some(LOOK_UP.to_owned()),
+            _ => Some(LOOK_UP_ADVICE.to_owned()),
         }
     }
 
-    /// `cancellation` holds the options of one that refunds the missing amount.
-    fn order(&self, order: &Order, cancellation: Option<String>) -> Option<String> {
+    /// Returns the advice for an order. `cancel_options` are those of an `order cancel` that refunds exactly the
+    /// missing amount, if there is one.
+    fn order_advice(&self, order: &Order, cancel_options: Option<String>) -> Option<String> {
         if matches!(self.payment.state(), PaymentState::InProgress | PaymentState::Unknown) {
-            return Some(FINISH_PAYMENT.to_owned());
+            return Some(FINISH_PAYMENT_ADVICE.to_owned());
         }
         let won = self.missing_won(order);
         if won == 0 {
-            return self.open_refund(self.owed_won(order));
+            return self.open_refund_advice(self.owed_won(order));
         }
         // With this id, a second run of the command changes nothing.
-        let (id, ids) = (format!("restore-{}", self.refunded_won), [order.sale_id.as_str(), &order.id]);
-        if let Some(options) = cancellation {
-            return Some(self.command("order cancel", &format!("{options} --request-id {id} --reason restore"), &ids));
+        let request_id = format!("restore-{}", self.refunded_won);
+        let ids = [order.sale_id.as_str(), &order.id];
+        if let Some(options) = cancel_options {
+            return Some(self.command(
+                "order cancel",
+                &format!("{options} --request-id {request_id} --reason restore"),
+                &ids,
+            ));
         }
         let has_cards = order.units > 1 && order.vouchers.iter().any(|voucher| voucher.value_won > 0);
-        let card = if has_cards { " --voucher NUMBER" } else { "" };
-        let options = format!("--amount {won}{card} --id {id} --reason restore {OPERATOR}");
+        let voucher_option = if has_cards { " --voucher NUMBER" } else { "" };
+        let options = format!("--amount {won}{voucher_option} --id {request_id} --reason restore {OPERATOR_OPTION}");
         let refund = self.command("order refund", &options, &ids);
         Some(match order.cancelled_units < order.units {
             true => format!("repeat its cancellation and compare again; if it had none: {refund}"),
@@ -154,14 +161,14 @@ impl Case<'_> {
     }
 
     /// Returns the advice for a payment whose refunds the ledger already owes.
-    fn open_refund(&self, owed_won: u64) -> Option<String> {
+    fn open_refund_advice(&self, owed_won: u64) -> Option<String> {
         let id = [self.payment.id.as_str()];
         (self.payment.refund() == RefundState::Failed).then(|| match self.refunded_won >= owed_won {
             true => {
-                let resolve = self.command("payment resolve-refund", &format!("--note restore {OPERATOR}"), &id);
+                let resolve = self.command("payment resolve-refund", &format!("--note restore {OPERATOR_OPTION}"), &id);
                 format!("already paid, so pay nothing: {resolve}")
             }
-            false => self.command("payment retry-refund", OPERATOR, &id),
+            false => self.command("payment retry-refund", OPERATOR_OPTION, &id),
         })
     }
 
@@ -201,14 +208,14 @@ mod tests {
             (GiftState::Reserved, RefundState::Unspecified, 9, Some("bosingak gift cancel g ")),
             (GiftState::SendUnknown, RefundState::Unspecified, 9, Some("bosingak gift cancel g ")),
             (GiftState::Accepted, RefundState::Unspecified, 9, Some("bosingak gift refund g ")),
-            (GiftState::Accepted, RefundState::Unspecified, 4, Some(LOOK_UP)),
-            (GiftState::Used, RefundState::Unspecified, 9, Some(LOOK_UP)),
+            (GiftState::Accepted, RefundState::Unspecified, 4, Some(LOOK_UP_ADVICE)),
+            (GiftState::Used, RefundState::Unspecified, 9, Some(LOOK_UP_ADVICE)),
             (GiftState::Expired, RefundState::Requested, 9, None),
             (GiftState::Expired, RefundState::Failed, 9, Some("already paid, so pay nothing: bosingak")),
             (GiftState::Expired, RefundState::Failed, 4, Some("bosingak payment retry-refund g ")),
         ] {
-            let case = Case { namespace: "default", payment: &payment("g", refund), refunded_won };
-            assert_begins(case.gift(state), expected);
+            let case = MissingRefund { namespace: "default", payment: &payment("g", refund), refunded_won };
+            assert_begins(case.gift_advice(state), expected);
         }
     }
 
@@ -226,14 +233,18 @@ mod tests {
             (&cancelled, RefundState::Failed, 3, Some("bosingak payment retry-refund s=o ")),
             (&unpaid, RefundState::Requested, 9, None),
         ] {
-            let case = Case { namespace: "default", payment: &payment("s=o", refund), refunded_won };
-            assert_begins(case.order(order, None), expected);
+            let case = MissingRefund { namespace: "default", payment: &payment("s=o", refund), refunded_won };
+            assert_begins(case.order_advice(order, None), expected);
         }
     }
 
     #[test]
     fn a_command_names_its_namespace_and_protects_an_id_with_a_hyphen() {
-        let case = Case { namespace: "shop", payment: &payment("-g", RefundState::Unspecified), refunded_won: 9 };
-        assert_eq!(case.gift(GiftState::Sent).unwrap(), "bosingak gift refund --reason restore --namespace=shop -- -g");
+        let case =
+            MissingRefund { namespace: "shop", payment: &payment("-g", RefundState::Unspecified), refunded_won: 9 };
+        assert_eq!(
+            case.gift_advice(GiftState::Sent).unwrap(),
+            "bosingak gift refund --reason restore --namespace=shop -- -g"
+        );
     }
 }

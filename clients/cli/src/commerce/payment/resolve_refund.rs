@@ -2,33 +2,35 @@
 
 use proto::payment::v1::{GetPaymentRequest, Payment, ResolveRefundRequest};
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::{self, Failure};
-use crate::common::money;
-use crate::common::output::{remark, warn};
-use crate::common::table::clean;
+use crate::common::output::{print_note, warn};
+use crate::common::table::sanitize;
+use crate::common::{Confirm, Context, money};
 
 pub(super) async fn run(
     context: &Context,
     request: ResolveRefundRequest,
     confirm: Confirm,
 ) -> Result<Payment, Failure> {
-    let (id, format) = (clean(&request.id), context.out.format);
+    let id = sanitize(&request.id);
+    let format = context.out.format;
     let before = context.client.get_payment(GetPaymentRequest { id: request.id.clone(), ..Default::default() }).await?;
     // Nodes of release 0.3.0 report no amount.
-    let sum = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::price(before.owed_won) };
-    confirm.ask(&format!("recording that you pay {sum} of {id} by other means"))?;
+    let amount = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::price(before.owed_won) };
+    confirm.ask(&format!("recording that you pay {amount} of {id} by other means"))?;
     let after = context.client.resolve_refund(request).await.map_err(Failure::from).map_err(|failure| {
         let hint = "`bosingak payment get ID`, and pay nothing: the refund may be in progress, or recorded already";
         if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
     })?;
     if let won @ 1.. = after.refunded_won.saturating_sub(before.refunded_won) {
-        remark(format, &format!("{} are recorded: pay exactly that, unless it is paid already", money::price(won)));
+        print_note(format, &format!("{} are recorded: pay exactly that, unless it is paid already", money::price(won)));
     }
     if after.owed_won > 0 {
-        let rest = money::price(after.owed_won);
-        warn(format, &format!("a further refund of {rest} goes to the provider; if it fails, record it separately"));
+        let still_owed = money::price(after.owed_won);
+        warn(
+            format,
+            &format!("a further refund of {still_owed} goes to the provider; if it fails, record it separately"),
+        );
     }
     Ok(after)
 }

@@ -1,10 +1,13 @@
-//! A provider's list of payments or of transactions, as a file.
+//! Reads a statement: a provider's list of payments or of transactions, as a file.
+//!
+//! A row of a payment has its captured amount, and its refunded or remaining amount. A transaction is a single capture
+//! or refund, so several of them make up one payment.
 
 use std::collections::BTreeMap;
 
-use tables::spreadsheet::{Choices, Field, Record, Table, key};
+use tables::spreadsheet::{Choices, Field, Record, Table, normalize_header};
 
-use super::transactions::{self, Row};
+use super::transactions::{self, TransactionRow};
 
 pub const FILE_MIB_MAX: u64 = 1_024;
 /// The states of Toss Payments in which a payment was requested but not captured.
@@ -19,11 +22,11 @@ pub struct Amounts {
 
 /// The information that a list has about one payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Listed {
+pub enum ListedPayment {
     /// The capture and all refunds.
-    Whole(Amounts),
+    Complete(Amounts),
     /// Refunds of a payment that was captured before the list starts. `is_full` means that nothing is left of it.
-    Refunds { won: u64, is_full: bool },
+    RefundsOnly { won: u64, is_full: bool },
     /// A payment that is not in won and has not been refunded in full.
     OtherCurrency,
 }
@@ -32,9 +35,9 @@ pub enum Listed {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Statement {
     /// The payments by order id.
-    pub payments: BTreeMap<String, Listed>,
+    pub payments: BTreeMap<String, ListedPayment>,
     /// Whether it is a list of transactions, which covers the whole merchant account.
-    pub is_of_account: bool,
+    pub covers_whole_account: bool,
     /// Whether it ends with a full page, so that more pages probably exist.
     pub may_be_truncated: bool,
     /// The parts of the file that were not read.
@@ -42,7 +45,7 @@ pub struct Statement {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Column {
+enum StatementField {
     Order,
     Captured,
     Refunded,
@@ -53,16 +56,16 @@ enum Column {
     Currency,
 }
 
-impl Field for Column {
-    const HEADERS: &'static [(Column, &'static [&'static str])] = &[
-        (Column::Order, &["order_id", "주문번호"]),
-        (Column::Captured, &["captured_won", "totalAmount", "결제금액", "결제액"]),
-        (Column::Refunded, &["refunded_won", "cancelAmount", "취소금액", "취소액"]),
-        (Column::Balance, &["balanceAmount", "잔액"]),
-        (Column::Status, &["status"]),
-        (Column::Amount, &["amount"]),
-        (Column::Key, &["transactionKey"]),
-        (Column::Currency, &["currency"]),
+impl Field for StatementField {
+    const HEADERS: &'static [(StatementField, &'static [&'static str])] = &[
+        (StatementField::Order, &["order_id", "주문번호"]),
+        (StatementField::Captured, &["captured_won", "totalAmount", "결제금액", "결제액"]),
+        (StatementField::Refunded, &["refunded_won", "cancelAmount", "취소금액", "취소액"]),
+        (StatementField::Balance, &["balanceAmount", "잔액"]),
+        (StatementField::Status, &["status"]),
+        (StatementField::Amount, &["amount"]),
+        (StatementField::Key, &["transactionKey"]),
+        (StatementField::Currency, &["currency"]),
     ];
     const ROWS_MAX: usize = 5_000_000;
 }
@@ -72,84 +75,95 @@ pub fn parse(bytes: &[u8], sheet: Option<&str>) -> Result<Statement, String> {
     let json = input::file::decode(bytes).ok().filter(|text| text.trim_start().starts_with(['[', '{']));
     let json_error = match json.map(|text| transactions::parse_json(&text)) {
         Some(Ok(statement)) => return Ok(statement),
-        other => other.and_then(Result::err),
+        result => result.and_then(Result::err),
     };
     // The title of a table may start with a bracket too.
-    let table = Table::<Column>::from_bytes(bytes, &Choices::sheet(sheet)).map_err(String::from);
-    let table = table.and_then(|table| table.require(&[Column::Order]).map(|()| table));
+    let table = Table::<StatementField>::from_bytes(bytes, &Choices::sheet(sheet)).map_err(String::from);
+    let table = table.and_then(|table| table.require(&[StatementField::Order]).map(|()| table));
     let table = table.map_err(|error| json_error.unwrap_or(error))?;
 
-    let has = |field| table.columns.of(field).is_some();
-    let back = if has(Column::Balance) && !has(Column::Refunded) { Column::Balance } else { Column::Refunded };
-    let (amounts, others, statement) = if !has(Column::Captured) && has(Column::Amount) && has(Column::Status) {
-        (vec![Column::Amount], vec![Column::Key, Column::Currency], of_transactions(&table)?)
+    let has_column = |field| table.columns.for_field(field).is_some();
+    let refund_field = if has_column(StatementField::Balance) && !has_column(StatementField::Refunded) {
+        StatementField::Balance
     } else {
-        table.require(&[Column::Captured, back])?;
-        (vec![Column::Captured, back], Vec::new(), of_payments(&table, back)?)
+        StatementField::Refunded
     };
-    for column in amounts.iter().filter_map(|field| table.columns.of(*field)).filter(|column| column.has_note) {
-        let note = key(column.header.split_once(['(', '[']).unwrap_or_default().1);
+    let (amount_fields, other_fields, statement) = if !has_column(StatementField::Captured)
+        && has_column(StatementField::Amount)
+        && has_column(StatementField::Status)
+    {
+        (vec![StatementField::Amount], vec![StatementField::Key, StatementField::Currency], read_transactions(&table)?)
+    } else {
+        table.require(&[StatementField::Captured, refund_field])?;
+        (vec![StatementField::Captured, refund_field], Vec::new(), read_payments(&table, refund_field)?)
+    };
+    for column in
+        amount_fields.iter().filter_map(|field| table.columns.for_field(*field)).filter(|column| column.has_note)
+    {
+        let note = normalize_header(column.header.split_once(['(', '[']).unwrap_or_default().1);
         if !["원", "won", "krw"].contains(&note.as_str()) {
             return Err(format!("expected amounts in won, got the header {:?}: remove its remark", column.header));
         }
     }
-    let used = [vec![Column::Order, Column::Status], amounts, others].concat();
-    let warnings = table.warnings(|column| column.field.is_some_and(|field| used.contains(&field)));
+    let used_fields = [vec![StatementField::Order, StatementField::Status], amount_fields, other_fields].concat();
+    let warnings = table.warnings(|column| column.field.is_some_and(|field| used_fields.contains(&field)));
     Ok(Statement { warnings, ..statement })
 }
 
-fn of_transactions(table: &Table<Column>) -> Result<Statement, String> {
+fn read_transactions(table: &Table<StatementField>) -> Result<Statement, String> {
     let rows = table.parse(|row| {
-        let is_won =
-            table.columns.of(Column::Currency).is_none() || text(&row, Column::Currency)?.eq_ignore_ascii_case("KRW");
-        Ok(Row {
+        let is_won = table.columns.for_field(StatementField::Currency).is_none()
+            || text(&row, StatementField::Currency)?.eq_ignore_ascii_case("KRW");
+        Ok(TransactionRow {
             order_id: order_id(&row)?,
-            key: text(&row, Column::Key)?.to_owned(),
-            status: text(&row, Column::Status)?.to_uppercase(),
-            won: is_won.then(|| won(&row, Column::Amount)).transpose()?,
+            key: text(&row, StatementField::Key)?.to_owned(),
+            status: text(&row, StatementField::Status)?.to_uppercase(),
+            won: is_won.then(|| won(&row, StatementField::Amount)).transpose()?,
         })
     })?;
-    transactions::add_up(rows)
+    transactions::sum_by_order(rows)
 }
 
-/// `back` is the column of the refunded or the remaining amount.
-fn of_payments(table: &Table<Column>, back: Column) -> Result<Statement, String> {
+/// `refund_field` is the column of the refunded or the remaining amount.
+fn read_payments(table: &Table<StatementField>, refund_field: StatementField) -> Result<Statement, String> {
     let mut payments = BTreeMap::<String, Amounts>::new();
     table.parse(|row| {
         let sum = payments.entry(order_id(&row)?).or_default();
-        if NOT_CAPTURED.contains(&text(&row, Column::Status)?.to_uppercase().as_str()) {
+        if NOT_CAPTURED.contains(&text(&row, StatementField::Status)?.to_uppercase().as_str()) {
             return Ok(());
         }
         let won = |field| if matches!(text(&row, field)?, "" | "-") { Ok(0) } else { won(&row, field) };
-        let (captured, other) = (won(Column::Captured)?, won(back)?);
-        let refunded = if back == Column::Balance { captured.saturating_sub(other) } else { other };
+        let captured = won(StatementField::Captured)?;
+        let other_amount = won(refund_field)?;
+        let refunded =
+            if refund_field == StatementField::Balance { captured.saturating_sub(other_amount) } else { other_amount };
         sum.captured = sum.captured.saturating_add(captured);
         sum.refunded = sum.refunded.saturating_add(refunded);
         Ok(())
     })?;
-    let payments = payments.into_iter().map(|(id, amounts)| (id, Listed::Whole(amounts))).collect();
+    let payments = payments.into_iter().map(|(id, amounts)| (id, ListedPayment::Complete(amounts))).collect();
     Ok(Statement { payments, ..Statement::default() })
 }
 
 /// Returns the text of a field. A line that was cut off must not look like one without a refund.
-fn text<'a>(row: &Record<'a, Column>, field: Column) -> Result<&'a str, String> {
+fn text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
     if row.ends_before(field) { Err("it has fewer cells than the header".to_owned()) } else { row.text(field) }
 }
 
-fn order_id(row: &Record<'_, Column>) -> Result<String, String> {
+fn order_id(row: &Record<'_, StatementField>) -> Result<String, String> {
     let is_id = |id: &String| (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
-    row.value(Column::Order, "the id of a gift or SALE=ORDER", |id| Some(input::text::plain(id)).filter(is_id))
+    row.value(StatementField::Order, "the id of a gift or SALE=ORDER", |id| Some(input::text::plain(id)).filter(is_id))
 }
 
-fn won(row: &Record<'_, Column>, field: Column) -> Result<u64, String> {
+fn won(row: &Record<'_, StatementField>, field: StatementField) -> Result<u64, String> {
     // An amount that is merged over several rows counts once.
     if row.is_merged(field) {
         return Ok(0);
     }
     // Spreadsheets show refunds with a minus.
     row.value(field, "whole won, such as 4500 or 4,500", |text| {
-        let text = if field == Column::Captured { text } else { text.trim_start_matches('-') };
-        input::number::won(&tables::spreadsheet::cell::expanded(text))
+        let text = if field == StatementField::Captured { text } else { text.trim_start_matches('-') };
+        input::number::won(&tables::spreadsheet::cell::expand_scientific(text))
     })
 }
 
@@ -170,7 +184,7 @@ mod tests {
         ] {
             assert_eq!(
                 parse(text.as_bytes(), None).map(|statement| statement.payments),
-                Ok([("g".to_owned(), Listed::Whole(Amounts { captured: 4_500, refunded: 500 }))].into()),
+                Ok([("g".to_owned(), ListedPayment::Complete(Amounts { captured: 4_500, refunded: 500 }))].into()),
                 "{text}"
             );
         }

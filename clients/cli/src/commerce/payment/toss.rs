@@ -8,16 +8,16 @@ use executor::providers::payment::{PaymentProvider, PaymentRef, QueryOutcome};
 use executor::providers::toss::{Config, Toss, Transaction};
 use futures::{StreamExt, TryStreamExt};
 
-use super::statement::{Amounts, Listed, Statement};
-use super::transactions::{self, Row};
+use super::statement::{Amounts, ListedPayment, Statement};
+use super::transactions::{self, TransactionRow};
 use crate::common::failure::Failure;
 
 /// Toss Payments can take 60 seconds for a page.
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The pauses before the retries of a failed call.
-const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 /// The number of payments that are queried concurrently.
-const QUERIES: usize = 4;
+const CONCURRENT_QUERIES: usize = 4;
 
 /// Returns the current amounts of every payment that has had a transaction since that time.
 pub async fn fetch(key_file: &Path, url: &str, since: SystemTime) -> Result<Statement, Failure> {
@@ -28,43 +28,47 @@ pub async fn fetch(key_file: &Path, url: &str, since: SystemTime) -> Result<Stat
         "secret_key_file" => Failure::usage("--toss-key-file", error.message, "a file with the secret key"),
         _ => Failure::usage("--toss-url", error.message, "leave this option out"),
     })?;
-    statement(&toss, since).await.map_err(|error| Failure::error(format!("Toss Payments: {error}")))
+    fetch_statement(&toss, since).await.map_err(|error| Failure::error(format!("Toss Payments: {error}")))
 }
 
-async fn statement(toss: &Toss, since: SystemTime) -> Result<Statement, String> {
-    let all = all_pages(toss, since).await?;
+async fn fetch_statement(toss: &Toss, since: SystemTime) -> Result<Statement, String> {
+    let transactions = fetch_transactions(toss, since).await?;
     // The capture and earlier refunds may be older than the list, so the totals come from the payment itself.
-    let refunded: BTreeMap<String, String> = all
+    let partly_refunded: BTreeMap<String, String> = transactions
         .iter()
-        .filter(|one| one.status == "PARTIAL_CANCELED" && one.currency == "KRW")
-        .map(|one| (one.order_id.clone(), one.payment_key.clone()))
+        .filter(|transaction| transaction.status == "PARTIAL_CANCELED" && transaction.currency == "KRW")
+        .map(|transaction| (transaction.order_id.clone(), transaction.payment_key.clone()))
         .collect();
-    let mut statement = transactions::add_up(all.into_iter().map(Row::from))?;
-    let mut totals = futures::stream::iter(refunded)
-        .map(async |(id, key)| retried(|| amounts(toss, &id, &key)).await.map(|amounts| (id.clone(), amounts)))
-        .buffer_unordered(QUERIES);
+    let mut statement = transactions::sum_by_order(transactions.into_iter().map(TransactionRow::from))?;
+    let mut totals = futures::stream::iter(partly_refunded)
+        .map(async |(id, key)| {
+            with_retries(|| query_amounts(toss, &id, &key)).await.map(|amounts| (id.clone(), amounts))
+        })
+        .buffer_unordered(CONCURRENT_QUERIES);
     while let Some((id, amounts)) = totals.try_next().await? {
-        statement.payments.insert(id, Listed::Whole(amounts));
+        statement.payments.insert(id, ListedPayment::Complete(amounts));
     }
     Ok(statement)
 }
 
-async fn all_pages(toss: &Toss, since: SystemTime) -> Result<Vec<Transaction>, String> {
-    let (mut all, mut cursors, now) = (Vec::<Transaction>::new(), HashSet::new(), SystemTime::now());
+async fn fetch_transactions(toss: &Toss, since: SystemTime) -> Result<Vec<Transaction>, String> {
+    let mut transactions = Vec::<Transaction>::new();
+    let mut seen_cursors = HashSet::new();
+    let now = SystemTime::now();
     loop {
-        let after = all.last().map(|last| last.transaction_key.clone());
-        if !cursors.insert(after.clone()) {
+        let cursor = transactions.last().map(|last| last.transaction_key.clone());
+        if !seen_cursors.insert(cursor.clone()) {
             return Err("the list of transactions repeats a page".to_owned());
         }
-        let page = retried(|| toss.transactions(since, now, after.as_deref())).await?;
+        let page = with_retries(|| toss.transactions(since, now, cursor.as_deref())).await?;
         if page.is_empty() {
-            return Ok(all);
+            return Ok(transactions);
         }
-        all.extend(page);
+        transactions.extend(page);
     }
 }
 
-async fn amounts(toss: &Toss, id: &str, payment_key: &str) -> Result<Amounts, String> {
+async fn query_amounts(toss: &Toss, id: &str, payment_key: &str) -> Result<Amounts, String> {
     match PaymentProvider::query(toss, PaymentRef::Key(payment_key.to_owned())).await {
         QueryOutcome::Cancelled { captured, refunded_won, .. } => {
             Ok(Amounts { captured: captured.amount_won, refunded: refunded_won })
@@ -76,12 +80,12 @@ async fn amounts(toss: &Toss, id: &str, payment_key: &str) -> Result<Amounts, St
     }
 }
 
-async fn retried<T, F: Future<Output = Result<T, String>>>(call: impl Fn() -> F) -> Result<T, String> {
-    for pause in PAUSES {
-        if let Ok(found) = call().await {
-            return Ok(found);
+async fn with_retries<T, F: Future<Output = Result<T, String>>>(call: impl Fn() -> F) -> Result<T, String> {
+    for delay in RETRY_DELAYS {
+        if let Ok(value) = call().await {
+            return Ok(value);
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(delay).await;
     }
     call().await
 }

@@ -1,16 +1,16 @@
-//! Adds up the transactions of Toss Payments, one for each capture and each refund, to payments.
+//! Sums the transactions of Toss Payments into payments. Each capture and each refund is one transaction.
 
 use std::collections::{BTreeMap, HashSet};
 
 use executor::providers::toss::Transaction;
 
-use super::statement::{Amounts, Listed, NOT_CAPTURED, Statement};
+use super::statement::{Amounts, ListedPayment, NOT_CAPTURED, Statement};
 
 /// The default and the maximum size of a page of `GET /v1/transactions`.
 const PAGE_SIZES: [usize; 2] = [100, 5_000];
 
 /// One transaction.
-pub struct Row {
+pub struct TransactionRow {
     /// The transaction key, or empty if the list has none.
     pub key: String,
     pub order_id: String,
@@ -19,15 +19,20 @@ pub struct Row {
     pub won: Option<u64>,
 }
 
-impl From<Transaction> for Row {
-    fn from(one: Transaction) -> Self {
-        let won = (one.currency == "KRW").then_some(one.amount.abs() as u64);
-        Row { key: one.transaction_key, order_id: one.order_id, status: one.status, won }
+impl From<Transaction> for TransactionRow {
+    fn from(transaction: Transaction) -> Self {
+        let won = (transaction.currency == "KRW").then_some(transaction.amount.abs() as u64);
+        TransactionRow {
+            key: transaction.transaction_key,
+            order_id: transaction.order_id,
+            status: transaction.status,
+            won,
+        }
     }
 }
 
 #[derive(Default)]
-struct Sum {
+struct OrderTotals {
     amounts: Amounts,
     is_cancelled: bool,
     is_other_currency: bool,
@@ -38,20 +43,21 @@ pub fn parse_json(text: &str) -> Result<Statement, String> {
     let pages: Result<Vec<Vec<Transaction>>, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
     let pages = pages.map_err(|error| format!("expected lists of transactions: {error}"))?;
     let may_be_truncated = pages.last().is_some_and(|page| PAGE_SIZES.contains(&page.len()));
-    Ok(Statement { may_be_truncated, ..add_up(pages.into_iter().flatten().map(Row::from))? })
+    Ok(Statement { may_be_truncated, ..sum_by_order(pages.into_iter().flatten().map(TransactionRow::from))? })
 }
 
 /// Adds up the rows of each order, in any sequence. A transaction key that is listed twice counts once.
-pub fn add_up(rows: impl IntoIterator<Item = Row>) -> Result<Statement, String> {
-    let (mut sums, mut seen) = (BTreeMap::<String, Sum>::new(), HashSet::new());
-    for Row { key, order_id, status, won } in rows {
+pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<Statement, String> {
+    let mut sums = BTreeMap::<String, OrderTotals>::new();
+    let mut seen_keys = HashSet::new();
+    for TransactionRow { key, order_id, status, won } in rows {
         let is_capture = match status.as_str() {
             "DONE" => true,
             "CANCELED" | "PARTIAL_CANCELED" => false,
             status if NOT_CAPTURED.contains(&status) => continue,
             status => return Err(format!("the order {order_id:?} has a transaction of the unknown status {status:?}")),
         };
-        if !key.is_empty() && !seen.insert((key, is_capture)) {
+        if !key.is_empty() && !seen_keys.insert((key, is_capture)) {
             continue;
         }
         let sum = sums.entry(order_id).or_default();
@@ -60,16 +66,18 @@ pub fn add_up(rows: impl IntoIterator<Item = Row>) -> Result<Statement, String> 
         sum.is_cancelled |= status == "CANCELED";
         sum.is_other_currency |= won.is_none();
     }
-    let payments = sums.into_iter().map(|(id, sum)| (id, listed(&sum))).collect();
-    Ok(Statement { payments, is_of_account: true, ..Statement::default() })
+    let payments = sums.into_iter().map(|(id, sum)| (id, to_payment(&sum))).collect();
+    Ok(Statement { payments, covers_whole_account: true, ..Statement::default() })
 }
 
-fn listed(sum: &Sum) -> Listed {
+fn to_payment(sum: &OrderTotals) -> ListedPayment {
     match sum.amounts {
-        _ if sum.is_other_currency && !sum.is_cancelled => Listed::OtherCurrency,
-        Amounts { captured: 0, refunded } => Listed::Refunds { won: refunded, is_full: sum.is_cancelled },
-        Amounts { captured, .. } if sum.is_cancelled => Listed::Whole(Amounts { captured, refunded: captured }),
-        amounts => Listed::Whole(amounts),
+        _ if sum.is_other_currency && !sum.is_cancelled => ListedPayment::OtherCurrency,
+        Amounts { captured: 0, refunded } => ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_cancelled },
+        Amounts { captured, .. } if sum.is_cancelled => {
+            ListedPayment::Complete(Amounts { captured, refunded: captured })
+        }
+        amounts => ListedPayment::Complete(amounts),
     }
 }
 
@@ -91,18 +99,23 @@ mod tests {
 
     #[test]
     fn transactions_add_up_to_a_payment() {
-        let whole = |captured, refunded| Some(Listed::Whole(Amounts { captured, refunded }));
-        let (capture, part) = (("a", "DONE", "KRW", 900.0), ("b", "PARTIAL_CANCELED", "KRW", 200.0));
-        let (rest, dollars) = (("c", "CANCELED", "KRW", 700.0), ("d", "DONE", "USD", 9.5));
+        let whole = |captured, refunded| Some(ListedPayment::Complete(Amounts { captured, refunded }));
+        let capture = ("a", "DONE", "KRW", 900.0);
+        let part = ("b", "PARTIAL_CANCELED", "KRW", 200.0);
+        let rest = ("c", "CANCELED", "KRW", 700.0);
+        let dollars = ("d", "DONE", "USD", 9.5);
         for (text, expected) in [
             (page(&[capture]), whole(900, 0)),
             (page(&[part, capture]), whole(900, 200)),
             (page(&[capture, part]) + "\n" + &page(&[part]), whole(900, 200)),
             (page(&[capture, part, rest]), whole(900, 900)),
-            (page(&[part]), Some(Listed::Refunds { won: 200, is_full: false })),
-            (page(&[rest]), Some(Listed::Refunds { won: 700, is_full: true })),
-            (page(&[dollars]), Some(Listed::OtherCurrency)),
-            (page(&[dollars, ("e", "CANCELED", "USD", 9.5)]), Some(Listed::Refunds { won: 0, is_full: true })),
+            (page(&[part]), Some(ListedPayment::RefundsOnly { won: 200, is_full: false })),
+            (page(&[rest]), Some(ListedPayment::RefundsOnly { won: 700, is_full: true })),
+            (page(&[dollars]), Some(ListedPayment::OtherCurrency)),
+            (
+                page(&[dollars, ("e", "CANCELED", "USD", 9.5)]),
+                Some(ListedPayment::RefundsOnly { won: 0, is_full: true }),
+            ),
             (page(&[("f", "WAITING_FOR_DEPOSIT", "KRW", 900.0)]), None),
         ] {
             assert_eq!(parse_json(&text).unwrap().payments.get("order-1").copied(), expected, "{text}");

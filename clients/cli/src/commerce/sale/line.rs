@@ -5,13 +5,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use proto::sale::v1::{EnterLineRequest, GetPlaceRequest, JoinLineRequest, LeaveLineRequest, Line, Place, PlaceState};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::table::clean;
-use crate::common::{duration, timestamp};
+use crate::common::table::sanitize;
+use crate::common::{Context, duration, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum LineSubcommand {
     /// Adds a user to the line, and prints the token for the user's browser. Joining again keeps the position.
     Join {
         #[command(flatten)]
@@ -38,45 +37,47 @@ pub struct EntryKey {
     user: String,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, subcommand: LineSubcommand) -> Result<u8, Failure> {
     let Context { client, out, .. } = context;
-    let place = match verb {
-        Verb::Join { key: EntryKey { sale, user }, priority } => {
+    let entry = match subcommand {
+        LineSubcommand::Join { key: EntryKey { sale, user }, priority } => {
             let joined =
                 client.send(JoinLineRequest { sale_id: sale, user_id: user, priority, ..Default::default() }).await?;
-            let place = describe(&joined.place.clone().unwrap_or_default());
-            return out.print(&joined, &format!("{place}\ntoken: {}", clean(&joined.token))).map(|()| 0);
+            let entry = describe(&joined.place.clone().unwrap_or_default());
+            return out.print(&joined, &format!("{entry}\ntoken: {}", sanitize(&joined.token))).map(|()| 0);
         }
-        Verb::Get(EntryKey { sale, user }) => {
+        LineSubcommand::Get(EntryKey { sale, user }) => {
             client.send(GetPlaceRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
-        Verb::Enter(EntryKey { sale, user }) => {
+        LineSubcommand::Enter(EntryKey { sale, user }) => {
             client.send(EnterLineRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
-        Verb::Leave(EntryKey { sale, user }) => {
+        LineSubcommand::Leave(EntryKey { sale, user }) => {
             client.send(LeaveLineRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
     };
-    let place = place.unwrap_or_default();
-    out.print(&place, &describe(&place))?;
+    let entry = entry.unwrap_or_default();
+    out.print(&entry, &describe(&entry))?;
     Ok(0)
 }
 
-fn describe(place: &Place) -> String {
-    let what = match place.state() {
+fn describe(entry: &Place) -> String {
+    let status = match entry.state() {
         PlaceState::Completed => "has bought, and is out of the line".to_owned(),
         PlaceState::Expired | PlaceState::Unspecified => "is out of the line".to_owned(),
-        _ if place.sale_closed => return format!("{} is in the line, and the sale is closed", clean(&place.user_id)),
-        PlaceState::Active => format!("can order until {}", timestamp::both(place.ends_at)),
-        PlaceState::Waiting if place.may_enter => "may enter now".to_owned(),
+        _ if entry.sale_closed => {
+            return format!("{} is in the line, and the sale is closed", sanitize(&entry.user_id));
+        }
+        PlaceState::Active => format!("can order until {}", timestamp::with_relative(entry.ends_at)),
+        PlaceState::Waiting if entry.may_enter => "may enter now".to_owned(),
         PlaceState::Waiting => {
-            let wait = duration::show(Duration::from_secs(place.wait_seconds.into()));
-            let again = if place.rejoins > 0 { " again" } else { "" };
-            format!("waits{again} at position {}, for about {wait}", place.position)
+            let wait = duration::show(Duration::from_secs(entry.wait_seconds.into()));
+            let again = if entry.rejoins > 0 { " again" } else { "" };
+            format!("waits{again} at position {}, for about {wait}", entry.position)
         }
     };
-    let units = if place.free == 1 { "unit is" } else { "units are" };
-    format!("{} {what}; {} {units} free, {} held", clean(&place.user_id), place.free, place.held)
+    let units = if entry.free == 1 { "unit is" } else { "units are" };
+    format!("{} {status}; {} {units} free, {} held", sanitize(&entry.user_id), entry.free, entry.held)
 }
 
 /// Formats the number of users in a line, by state.

@@ -23,13 +23,13 @@ use proto::sale::v1::{
     CloseSaleRequest, GetSaleRequest, ListOrdersRequest, ListSalesRequest, OpenSaleRequest, Order, Sale,
 };
 
-use crate::common::context::Context;
+use crate::common::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
-use crate::common::paging::pages;
+use crate::common::output::print_note;
+use crate::common::paging::collect_pages;
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum SaleSubcommand {
     /// Creates a sale, or replaces all its settings. To change only some, use `sale update`.
     Put(Box<put::PutOptions>),
     /// Changes the named settings of a sale and keeps all others, also while it is open.
@@ -68,9 +68,9 @@ pub enum Verb {
     ///
     /// Ctrl-C ends it. With -o json or jsonl, or if standard output is not a terminal, it prints one snapshot after one
     /// interval.
-    Top(top::Options),
+    Top(top::TopOptions),
     /// Takes items off sale and refunds all their orders in full, as when a show is cancelled. It is safe to run again.
-    RefundAll(refund_all::Options),
+    RefundAll(refund_all::RefundAllOptions),
     /// Opens a sale now. A sale that has closed needs --closes.
     Open {
         /// The id of the sale.
@@ -86,22 +86,24 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let sale = match verb {
-        Verb::Put(options) => Some(put::run(context, *options).await?),
-        Verb::Update(options) => Some(update::run(context, *options).await?),
-        Verb::Get { id } => Some(get(&context.client, &id).await?),
-        Verb::Open { id, closes } => {
-            let (closes_at, closes_at_local) = settings::time("--closes", closes.as_deref())?;
+pub async fn run(context: &mut Context, subcommand: SaleSubcommand) -> Result<u8, Failure> {
+    let sale = match subcommand {
+        SaleSubcommand::Put(options) => Some(put::run(context, *options).await?),
+        SaleSubcommand::Update(options) => Some(update::run(context, *options).await?),
+        SaleSubcommand::Get { id } => Some(get(&context.client, &id).await?),
+        SaleSubcommand::Open { id, closes } => {
+            let (closes_at, closes_at_local) = settings::parse_time("--closes", closes.as_deref())?;
             let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
             context.client.send(request).await?.sale
         }
-        Verb::Close { id } => context.client.send(CloseSaleRequest { sale_id: id, ..Default::default() }).await?.sale,
-        Verb::Shows { id, available } => return shows::run(context, id, available).await,
-        Verb::Seats { id, item, names } => return seats::run(context, id, item, names).await,
-        Verb::Top(options) => return top::run(context, options).await,
-        Verb::RefundAll(options) => return refund_all::run(context, options).await,
-        Verb::List { limit } => return list(context, limit).await,
+        SaleSubcommand::Close { id } => {
+            context.client.send(CloseSaleRequest { sale_id: id, ..Default::default() }).await?.sale
+        }
+        SaleSubcommand::Shows { id, available } => return shows::run(context, id, available).await,
+        SaleSubcommand::Seats { id, item, names } => return seats::run(context, id, item, names).await,
+        SaleSubcommand::Top(options) => return top::run(context, options).await,
+        SaleSubcommand::RefundAll(options) => return refund_all::run(context, options).await,
+        SaleSubcommand::List { limit } => return list(context, limit).await,
     };
     let sale = sale.unwrap_or_default();
     view::print(&mut context.out, &sale)?;
@@ -113,7 +115,7 @@ async fn get(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
 }
 
 /// Streams the orders of a sale, page by page.
-fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
+fn order_pages(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
     futures::stream::try_unfold(Some(String::new()), move |token| async move {
         let Some(page_token) = token else { return Ok(None) };
         let page = client
@@ -125,10 +127,10 @@ fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<
 
 /// Returns the ids of `--item`. Fails if there are none, or if the sale lacks one of them.
 fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
-    let all: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
-    let message = match ids.iter().find(|id| !all.contains(&id.as_str())) {
+    let item_ids: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
+    let message = match ids.iter().find(|id| !item_ids.contains(&id.as_str())) {
         Some(id) => format!("the sale has no item {id:?}"),
-        None if ids.is_empty() => format!("expected one or more of {}", all.join(", ")),
+        None if ids.is_empty() => format!("expected one or more of {}", item_ids.join(", ")),
         None => return Ok(ids.to_vec()),
     };
     Err(Failure::usage("--item", message, "`bosingak sale get ID` lists the items"))
@@ -136,8 +138,8 @@ fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
 
 /// Returns the ids of the items of a show. As in `sale shows`, an item without a show counts as a show by itself.
 fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>, Failure> {
-    let classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
-    let mut ids: Vec<String> = classes.map(|item| item.id.clone()).collect();
+    let price_classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
+    let mut ids: Vec<String> = price_classes.map(|item| item.id.clone()).collect();
     if ids.is_empty() && sale.items.iter().any(|item| item.show.is_empty() && item.id == show) {
         ids.push(show.to_owned());
     }
@@ -150,19 +152,20 @@ fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>,
 
 async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
     let client = context.client.clone();
-    let found = pages(limit, async |page_size, page_token| {
+    let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListSalesRequest { page_size, page_token, ..Default::default() };
         let page = client.send(request).await?;
         Ok((page.sales, page.next_page_token))
     });
-    let (sales, more) = found.await?;
+    let (sales, has_more) = listing.await?;
     context.out.print_list("sales", &sales, view::table)?;
-    remark_more(context, more);
+    note_if_more(context, has_more);
     Ok(0)
 }
 
-fn remark_more(context: &Context, more: bool) {
-    if more {
-        remark(context.out.format, "there may be more: --limit 0 for all");
+/// Prints a note if `--limit` may have left items out.
+fn note_if_more(context: &Context, has_more: bool) {
+    if has_more {
+        print_note(context.out.format, "there may be more: --limit 0 for all");
     }
 }

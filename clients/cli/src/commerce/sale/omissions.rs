@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::settings::{ItemOptions, SaleOptions};
 use crate::common::failure::Failure;
-use crate::common::omissions::{self, Omission, Rules};
+use crate::common::omissions::{self, Omission, OmissionRules};
 
-const RULES: Rules = Rules {
+const OMISSION_RULES: OmissionRules = OmissionRules {
     ignored: &[
         "state",
         "version",
@@ -46,7 +46,7 @@ const RULES: Rules = Rules {
 };
 
 /// The settings whose option has another name than their field.
-const OPTIONS: &[(&str, &str)] = &[
+const OPTIONS_BY_PATH: &[(&str, &str)] = &[
     ("line.activeMax", "--line"),
     ("line.rejoinMax", "--line-rejoin"),
     ("priceWon", "--price"),
@@ -58,7 +58,8 @@ const OPTIONS: &[(&str, &str)] = &[
     ("cancelTerms.notCancellable", "--not-cancellable"),
 ];
 
-/// The settings that protect money or stock. Add no setting of a release: a put that has worked would then fail.
+/// The settings that protect money or stock. Dropping one from a sale in use needs a confirmation. Do not add a setting
+/// that is already released, because a put that worked before would then fail.
 const SAFEGUARDS: &[&str] = &[
     "line",
     "line.restrictReads",
@@ -78,23 +79,23 @@ const SAFEGUARDS: &[&str] = &[
     "onSale",
 ];
 
-/// The settings that a put names.
-pub(super) enum Given {
+/// The settings that the user wrote explicitly, as options or in a JSON file.
+pub(super) enum ExplicitSettings {
     Options(Vec<&'static str>),
     File(Value),
 }
 
 /// A setting that a put leaves out.
-pub(super) struct Omitted {
+pub(super) struct OmittedSetting {
     text: String,
     /// A sale that is in use loses this setting only after a confirmation.
     pub(super) is_safeguard: bool,
 }
 
 /// Returns the settings that `stored` has and `request` leaves out.
-pub(super) fn find(stored: &Sale, request: &Sale, given: &Given) -> Result<Vec<Omitted>, Failure> {
-    let found = omissions::find(&without_derived(stored.clone(), request), request, &RULES)?;
-    Ok(found.iter().filter_map(|omission| given.omitted(omission)).collect())
+pub(super) fn find(stored: &Sale, request: &Sale, explicit: &ExplicitSettings) -> Result<Vec<OmittedSetting>, Failure> {
+    let all_omissions = omissions::find(&without_derived(stored.clone(), request), request, &OMISSION_RULES)?;
+    Ok(all_omissions.iter().filter_map(|omission| explicit.describe_omission(omission)).collect())
 }
 
 /// Clears the values that follow from other settings, and those that the request gives in another way.
@@ -115,35 +116,41 @@ fn without_derived(mut stored: Sale, request: &Sale) -> Sale {
     stored
 }
 
-impl Given {
+impl ExplicitSettings {
     /// Describes an omission, unless the put sets the default on purpose.
-    fn omitted(&self, omission: &Omission) -> Option<Omitted> {
-        let (item, path) = (omission.item.as_deref(), omission.path.as_str());
+    fn describe_omission(&self, omission: &Omission) -> Option<OmittedSetting> {
+        let item = omission.item.as_deref();
+        let path = omission.path.as_str();
         let field = path.split('.').next().unwrap_or(path);
-        // A file that has an item's terms may leave out their parts.
-        let is_part = item.is_some() && !(matches!(self, Given::File(_)) && self.names(item, field));
-        let is_safeguard = SAFEGUARDS.contains(&path) || (is_part && SAFEGUARDS.contains(&field));
-        if self.names(item, path) || (path == "validUntil" && self.names(item, "validDays")) {
+        // A part of an item's safeguard, such as `cancelTerms.feeWon`, is a safeguard too, unless a file names the
+        // enclosing field.
+        let inherits_safeguard =
+            item.is_some() && !(matches!(self, ExplicitSettings::File(_)) && self.mentions(item, field));
+        let is_safeguard = SAFEGUARDS.contains(&path) || (inherits_safeguard && SAFEGUARDS.contains(&field));
+        if self.mentions(item, path) || (path == "validUntil" && self.mentions(item, "validDays")) {
             return None;
         }
-        let option = option(path).filter(|_| matches!(self, Given::Options(_)));
+        let option = option_for(path).filter(|_| matches!(self, ExplicitSettings::Options(_)));
         let option = option.map(|option| format!(" ({option})")).unwrap_or_default();
-        Some(Omitted { text: format!("{omission}{option}"), is_safeguard })
+        Some(OmittedSetting { text: format!("{omission}{option}"), is_safeguard })
     }
 
-    fn names(&self, item: Option<&str>, path: &str) -> bool {
+    /// Returns whether the user wrote this setting explicitly, even if with its default value.
+    fn mentions(&self, item: Option<&str>, path: &str) -> bool {
         match self {
             // These two are compared only if their options were given.
-            Given::Options(_) if matches!(path, "stock" | "line.activeMax") => true,
-            Given::Options(options) => option(path).is_some_and(|option| options.contains(&option.as_str())),
-            Given::File(file) => has_path(file, item, path),
+            ExplicitSettings::Options(_) if matches!(path, "stock" | "line.activeMax") => true,
+            ExplicitSettings::Options(options) => {
+                option_for(path).is_some_and(|option| options.contains(&option.as_str()))
+            }
+            ExplicitSettings::File(file) => has_path(file, item, path),
         }
     }
 }
 
 /// Returns the option of a setting, if it has one.
-fn option(path: &str) -> Option<String> {
-    if let Some((_, option)) = OPTIONS.iter().find(|(other, _)| *other == path) {
+fn option_for(path: &str) -> Option<String> {
+    if let Some((_, option)) = OPTIONS_BY_PATH.iter().find(|(other, _)| *other == path) {
         return Some((*option).to_owned());
     }
     let command = ItemOptions::augment_args(SaleOptions::augment_args(Command::new("put")));
@@ -169,7 +176,7 @@ fn has_path(file: &Value, item: Option<&str>, path: &str) -> bool {
     value.is_some()
 }
 
-impl fmt::Display for Omitted {
+impl fmt::Display for OmittedSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -184,7 +191,7 @@ mod tests {
     /// Returns the omissions of a file. Safeguards are marked with `!`.
     fn omitted(stored: &Value, file: &Value) -> Vec<String> {
         let sale = |value: &Value| crate::common::json::message::<Sale>(value.clone()).expect("a sale");
-        let found = find(&sale(stored), &sale(file), &Given::File(file.clone())).expect("compared");
+        let found = find(&sale(stored), &sale(file), &ExplicitSettings::File(file.clone())).expect("compared");
         found.iter().map(|one| format!("{}{one}", if one.is_safeguard { "!" } else { "" })).collect()
     }
 
@@ -212,7 +219,8 @@ mod tests {
 
     #[test]
     fn a_setting_that_is_given_in_another_form_is_not_omitted() {
-        let (at, local) = ("2028-01-01T00:00:00Z", "2028-01-01T09:00 Asia/Seoul");
+        let at = "2028-01-01T00:00:00Z";
+        let local = "2028-01-01T09:00 Asia/Seoul";
         let stored = json!({ "items": [{ "id": "a", "stock": 3, "startsAt": at, "validUntil": at }] });
         let item = json!({ "id": "a", "seats": [{ "seatsPerRow": 3 }], "startsAt": local, "validDays": 9 });
         assert_eq!(omitted(&stored, &json!({ "items": [item] })), [""; 0]);

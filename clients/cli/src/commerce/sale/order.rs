@@ -8,16 +8,15 @@ use proto::sale::v1::{
 use tables::events::english;
 pub(super) use tables::orders::{is_used, order_state};
 
-use super::{export, refund, remark_more};
-use crate::common::context::Context;
+use super::{export, note_if_more, refund};
 use crate::common::failure::Failure;
-use crate::common::output::{remark, warn};
-use crate::common::paging::pages;
-use crate::common::table::{Table, clean};
-use crate::common::{json, money, timestamp};
+use crate::common::output::{print_note, warn};
+use crate::common::paging::collect_pages;
+use crate::common::table::{Table, sanitize};
+use crate::common::{Context, json, money, timestamp};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum OrderSubcommand {
     /// Places an order for a user, and prints its vouchers unless it needs approval or payment. It is safe to run
     /// again.
     Place {
@@ -109,10 +108,11 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Place { sale, id, item, user, units, seats, given_by } => {
-            let (units, given_by) = (units.unwrap_or_default(), given_by.unwrap_or_default());
+pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        OrderSubcommand::Place { sale, id, item, user, units, seats, given_by } => {
+            let units = units.unwrap_or_default();
+            let given_by = given_by.unwrap_or_default();
             let request = PlaceOrderRequest {
                 sale_id: sale,
                 id,
@@ -123,16 +123,16 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 given_by,
                 ..Default::default()
             };
-            let answer = context.client.send(request).await?;
-            print_answer(context, &answer, answer.order.as_ref())?;
+            let response = context.client.send(request).await?;
+            print_response(context, &response, response.order.as_ref())?;
         }
-        Verb::Pay { sale, id, payment_key, amount, wallet } => {
+        OrderSubcommand::Pay { sale, id, payment_key, amount, wallet } => {
             let amount = match amount {
                 Some(amount) => amount,
                 None => get(context, sale.clone(), id.clone()).await?.price_won,
             };
-            let (provider, payment_key) =
-                (if wallet { "wallet" } else { "" }.to_owned(), payment_key.unwrap_or_default());
+            let provider = if wallet { "wallet" } else { "" }.to_owned();
+            let payment_key = payment_key.unwrap_or_default();
             let request = PayOrderRequest {
                 sale_id: sale,
                 order_id: id,
@@ -141,32 +141,36 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 provider,
                 ..Default::default()
             };
-            let answer = context.client.send(request).await?;
-            let state = answer.order.as_ref().map(Order::state);
+            let response = context.client.send(request).await?;
+            let state = response.order.as_ref().map(Order::state);
             if state == Some(OrderState::Pending) {
                 let text = "the payment has no result yet, and the order is not paid; the same command asks again";
                 warn(context.out.format, text);
             }
-            print_answer(context, &answer, answer.order.as_ref())?;
+            print_response(context, &response, response.order.as_ref())?;
             return Ok(u8::from(state == Some(OrderState::Failed)));
         }
-        Verb::Cancel(options) => {
+        OrderSubcommand::Cancel(options) => {
             let order = refund::cancel(context, options).await?;
             print(context, &order)?;
         }
-        Verb::Quote(cancellation) => refund::quote(context, cancellation).await?,
-        Verb::Refund(options) => {
+        OrderSubcommand::Quote(cancellation) => refund::quote(context, cancellation).await?,
+        OrderSubcommand::Refund(options) => {
             let order = refund::refund(context, options).await?;
             print(context, &order)?;
         }
-        Verb::Get { sale, id } => {
+        OrderSubcommand::Get { sale, id } => {
             let order = get(context, sale, id).await?;
             print(context, &order)?;
         }
-        Verb::Watch { sale, id } => watch(context, sale, id).await?,
-        Verb::Export { sale } if context.out.is_json() => return list(context, String::new(), sale, false, 0).await,
-        Verb::Export { sale } => return export::run(context, &sale).await,
-        Verb::List { user, sale, attention, limit } => return list(context, user, sale, attention, limit).await,
+        OrderSubcommand::Watch { sale, id } => watch(context, sale, id).await?,
+        OrderSubcommand::Export { sale } if context.out.is_json() => {
+            return list(context, String::new(), sale, false, 0).await;
+        }
+        OrderSubcommand::Export { sale } => return export::run(context, &sale).await,
+        OrderSubcommand::List { user, sale, attention, limit } => {
+            return list(context, user, sale, attention, limit).await;
+        }
     }
     Ok(0)
 }
@@ -186,10 +190,11 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
         if context.out.is_json() {
             context.out.event(&json::value(&order)?)?;
         } else {
-            let (at, what) = order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
+            let (time, event_text) =
+                order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
             let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
-            let what = clean(&format!("{}{reason}", english(what)));
-            context.out.line(&format!("{} {}: {what}", timestamp::show(at), order_state(&order)))?;
+            let event_text = sanitize(&format!("{}{reason}", english(event_text)));
+            context.out.line(&format!("{} {}: {event_text}", timestamp::show(time), order_state(&order)))?;
             context.out.flush()?;
         }
     }
@@ -198,34 +203,44 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
 
 /// Prints an order in the chosen format.
 pub(super) fn print(context: &mut Context, order: &Order) -> Result<(), Failure> {
-    print_answer(context, order, Some(order))
+    print_response(context, order, Some(order))
 }
 
 /// Prints a response as JSON, or its order as text.
-fn print_answer(context: &mut Context, answer: &impl prost::Name, order: Option<&Order>) -> Result<(), Failure> {
-    if context.out.is_json() { context.out.message(answer) } else { show(context, order.unwrap_or(&Order::default())) }
+fn print_response(context: &mut Context, response: &impl prost::Name, order: Option<&Order>) -> Result<(), Failure> {
+    if context.out.is_json() {
+        context.out.message(response)
+    } else {
+        print_text(context, order.unwrap_or(&Order::default()))
+    }
 }
 
-fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
-    let (id, user, item) = (clean(&order.id), clean(&order.user_id), clean(&order.item_id));
-    let (units, number) = (order.units, order.number);
-    let what = match order.state() {
+fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
+    let id = sanitize(&order.id);
+    let user = sanitize(&order.user_id);
+    let item = sanitize(&order.item_id);
+    let units = order.units;
+    let number = order.number;
+    let summary = match order.state() {
         OrderState::Completed | OrderState::Unspecified => {
             format!("{user} has {} of {item}, order number {number}", units.saturating_sub(order.cancelled_units))
         }
         OrderState::Pending if order.awaits_approval => {
-            format!("{units} of {item} for {user} awaiting approval until {}", timestamp::both(order.expires_at))
+            format!(
+                "{units} of {item} for {user} awaiting approval until {}",
+                timestamp::with_relative(order.expires_at)
+            )
         }
         OrderState::Failed if !order.rejection.is_empty() => {
-            format!("{units} of {item} for {user}: rejected: {}", clean(&order.rejection))
+            format!("{units} of {item} for {user}: rejected: {}", sanitize(&order.rejection))
         }
         OrderState::Pending => {
-            let until = timestamp::both(order.expires_at);
+            let until = timestamp::with_relative(order.expires_at);
             format!("{units} of {item} for {user} to be paid until {until}: {}", money::price(order.price_won))
         }
         _ => format!("{units} of {item} for {user}: {}", order_state(order)),
     };
-    context.out.line(&format!("{id}: {what}"))?;
+    context.out.line(&format!("{id}: {summary}"))?;
     if order.refund_won > 0 {
         context.out.line(&format!(
             "Refunds: {} of {}",
@@ -234,18 +249,18 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
         ))?;
     }
     if order.awaits_approval {
-        remark(
+        print_note(
             context.out.format,
-            &format!("`bosingak order watch {} {id}` shows the decision", clean(&order.sale_id)),
+            &format!("`bosingak order watch {} {id}` shows the decision", sanitize(&order.sale_id)),
         );
     } else if order.state() == OrderState::Pending {
-        context.out.line(&format!("Its id at the payment provider: {}", clean(&order.payment_order_id)))?;
+        context.out.line(&format!("Its id at the payment provider: {}", sanitize(&order.payment_order_id)))?;
     }
-    context.out.section(&events(&order.events))?;
-    context.out.section(&vouchers(&order.vouchers))
+    context.out.section(&history_table(&order.events))?;
+    context.out.section(&voucher_table(&order.vouchers))
 }
 
-fn events(events: &[OrderEvent]) -> Table {
+fn history_table(events: &[OrderEvent]) -> Table {
     let mut table = Table::new(&["AT", "WHAT"]);
     for event in events {
         table.row([timestamp::show(event.at), english(&event.what)]);
@@ -253,49 +268,55 @@ fn events(events: &[OrderEvent]) -> Table {
     table
 }
 
-fn vouchers(vouchers: &[Voucher]) -> Table {
+fn voucher_table(vouchers: &[Voucher]) -> Table {
     let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL", "FOR"]);
     for voucher in vouchers {
         let code = match voucher.holder_id.as_str() {
-            "" => grouped(&voucher.code),
+            "" => grouped_code(&voucher.code),
             holder => format!("passed to {holder}"),
         };
-        table.row([code, state(voucher), timestamp::both(voucher.expires_at), worth(voucher)]);
+        table.row([
+            code,
+            voucher_state(voucher),
+            timestamp::with_relative(voucher.expires_at),
+            seat_or_balance(voucher),
+        ]);
     }
     table
 }
 
 /// Formats the seat of a ticket or the balance of a gift card. Empty for other vouchers.
-pub(super) fn worth(voucher: &Voucher) -> String {
+pub(super) fn seat_or_balance(voucher: &Voucher) -> String {
     match (voucher.seat.as_str(), voucher.value_won) {
         ("", 0) => String::new(),
         ("", value) => format!("{} of {}", money::price(voucher.balance_won), money::price(value)),
-        (seat, _) => format!("seat {}", clean(seat)),
+        (seat, _) => format!("seat {}", sanitize(seat)),
     }
 }
 
 /// Splits a code into groups of four, which are easier to read aloud.
-pub(super) fn grouped(code: &str) -> String {
+pub(super) fn grouped_code(code: &str) -> String {
     let letters: Vec<char> = code.chars().collect();
     letters.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the state of a voucher as a lowercase word.
-pub(super) fn state(voucher: &Voucher) -> String {
+pub(super) fn voucher_state(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }
 
 async fn list(context: &mut Context, user: String, sale: String, attention: bool, limit: usize) -> Result<u8, Failure> {
     let client = context.client.clone();
-    let found = pages(limit, async |page_size, page_token| {
-        let (user_id, sale_id) = (user.clone(), sale.clone());
+    let listing = collect_pages(limit, async |page_size, page_token| {
+        let user_id = user.clone();
+        let sale_id = sale.clone();
         let request = ListOrdersRequest { user_id, sale_id, page_size, page_token, attention, ..Default::default() };
         let page = client.send(request).await?;
         Ok((page.orders, page.next_page_token))
     });
-    let (orders, more) = found.await?;
+    let (orders, has_more) = listing.await?;
     context.out.print_list("orders", &orders, table)?;
-    remark_more(context, more);
+    note_if_more(context, has_more);
     Ok(0)
 }
 

@@ -1,48 +1,55 @@
-//! Asks before sold tickets get a later start or expiry. Their buyers keep it once it has stood for an hour.
+//! Asks for confirmation before sold tickets get a later start or expiry.
+//!
+//! A later date extends the buyers' refunds or validity. Once it has been in force for an hour, the buyers keep the
+//! extension even if the date is changed back.
 
 use prost_types::Timestamp;
 use proto::sale::v1::{Item, Sale};
 use proto::v1::LocalTime;
 
-use crate::common::confirm::Confirm;
 use crate::common::failure::Failure;
 use crate::common::output::Format;
-use crate::common::table::clean;
-use crate::common::{timestamp, when};
+use crate::common::table::sanitize;
+use crate::common::{Confirm, timestamp, when};
 
 /// Asks only on a terminal. A script gets the server's warning afterwards.
 pub(super) fn ask(confirm: Confirm, format: Format, before: &Sale, after: &Sale) -> Result<(), Failure> {
-    let found = find(before, after);
-    if found.is_empty() || !confirm.is_interactive(format) {
+    let postponements = describe_postponements(before, after);
+    if postponements.is_empty() || !confirm.is_interactive(format) {
         return Ok(());
     }
-    confirm.ask(&format!("after an hour, extending the refunds or the validity of sold tickets ({})", found.join("; ")))
+    confirm.ask(&format!(
+        "after an hour, extending the refunds or the validity of sold tickets ({})",
+        postponements.join("; ")
+    ))
 }
 
-fn find(before: &Sale, after: &Sale) -> Vec<String> {
+fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
     let is_ticket = |item: &Item| item.starts_at.is_some() || !item.seats.is_empty() || !item.show.is_empty();
-    let mut found = Vec::new();
+    let mut postponements = Vec::new();
     for old in before.items.iter().filter(|old| is_ticket(old) && old.sold + old.held > 0) {
         let Some(new) = after.items.iter().find(|new| new.id == old.id) else { continue };
-        let id = clean(&old.id);
-        for (verb, was, will_be) in [
+        let id = sanitize(&old.id);
+        for (event, old_time, new_time) in [
             ("starts", old.starts_at, resolved(new.starts_at, new.starts_at_local.as_ref())),
             ("expires", old.valid_until, resolved(new.valid_until, new.valid_until_local.as_ref())),
         ] {
-            if will_be.map(|at| at.seconds) > was.map(|at| at.seconds) {
-                found.push(format!("{id} {verb} {}", timestamp::both(will_be)));
+            if new_time.map(|at| at.seconds) > old_time.map(|at| at.seconds) {
+                postponements.push(format!("{id} {event} {}", timestamp::with_relative(new_time)));
             }
         }
         if old.valid_days != 0 && new.valid_days > old.valid_days {
-            found.push(format!("{id} is valid for {} days", new.valid_days));
+            postponements.push(format!("{id} is valid for {} days", new.valid_days));
         }
     }
-    found
+    postponements
 }
 
 /// Returns `None` for a local time that cannot be resolved, which the server rejects.
 fn resolved(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
-    at.or_else(|| local.and_then(|it| when::resolved("", &format!("{} {}", it.date_time, it.time_zone)).ok()))
+    at.or_else(|| {
+        local.and_then(|time| when::resolve_timestamp("", &format!("{} {}", time.date_time, time.time_zone)).ok())
+    })
 }
 
 #[cfg(test)]
@@ -65,7 +72,11 @@ mod tests {
             (1, json!({ "id": "a", "validDays": 400 }), 1),
             (1, json!({ "id": "a", "validUntil": "2028-01-01T00:00:00Z" }), 1),
         ] {
-            assert_eq!(find(&before(sold), &sale(item.clone())).len(), questions, "{sold} sold, {item}");
+            assert_eq!(
+                describe_postponements(&before(sold), &sale(item.clone())).len(),
+                questions,
+                "{sold} sold, {item}"
+            );
         }
     }
 }

@@ -3,17 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use client::Reason;
 use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
-use super::omissions::{Given, find};
+use super::omissions::{ExplicitSettings, find};
 use super::settings::{ItemOptions, SaleOptions};
-use super::update::warn_if_reopened;
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
-use crate::common::failure::Failure;
+use super::update::warn_about_change;
+use crate::common::failure::{Failure, none_if_not_found};
 use crate::common::output::Format;
-use crate::common::{omissions, text_file};
+use crate::common::{Confirm, Context, omissions, text_file};
 
 #[derive(Args)]
 #[command(
@@ -31,9 +28,9 @@ pub struct PutOptions {
     #[arg(long, value_name = "ID", required_unless_present = "file")]
     item: Option<String>,
     #[command(flatten)]
-    of_sale: SaleOptions,
+    sale_options: SaleOptions,
     #[command(flatten)]
-    of_item: ItemOptions,
+    item_options: ItemOptions,
     /// Fails if the sale has another version.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
@@ -41,26 +38,24 @@ pub struct PutOptions {
     #[arg(long, conflicts_with = "expected")]
     create_only: bool,
     /// Removes the settings that are left out without asking, even if the sale has orders.
-    // Not `Confirm`, which a CI environment answers: a deployment script must not give tickets away.
+    // This is not `Confirm`, which the variable CI answers with yes. A deployment script that omits the price would
+    // then give tickets away.
     #[arg(short, long)]
     yes: bool,
 }
 
 pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, Failure> {
     let PutOptions { expected, create_only, yes, .. } = options;
-    let (sale, given) = sale(options, context.out.format)?;
-    let before = match super::get(&context.client, &sale.id).await {
-        Err(error) if error.reason() == Some(&Reason::NotFound) => Sale::default(),
-        found => found?,
-    };
+    let (sale, given) = build_sale(options, context.out.format)?;
+    let before = none_if_not_found(super::get(&context.client, &sale.id).await)?.unwrap_or_default();
     let omitted = if create_only { Vec::new() } else { find(&before, &sale, &given)? };
-    let update = "`bosingak sale update`, which changes only what it names";
-    let dropped = omissions::ask(Confirm::new(yes), context.out.format, &omitted, update)?;
+    let update_hint = "`bosingak sale update`, which changes only what it names";
+    let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
     let expected_version = dropped.expected_version(expected, before.version);
-    if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|one| one.is_safeguard) {
+    if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|setting| setting.is_safeguard) {
         let lost = omissions::list(&omitted);
         let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
-        let hint = format!("{update}, or the same with --yes to remove them");
+        let hint = format!("{update_hint}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
     }
     if !create_only {
@@ -69,7 +64,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
     dropped.warn(context.out.format);
-    warn_if_reopened(context, &before, &after);
+    warn_about_change(context, &before, &after);
     Ok(after)
 }
 
@@ -81,26 +76,31 @@ fn is_in_use(sale: &Sale) -> bool {
 }
 
 /// Returns the sale that the options describe, and the settings that they name.
-fn sale(mut options: PutOptions, format: Format) -> Result<(Sale, Given), Failure> {
+fn build_sale(mut options: PutOptions, format: Format) -> Result<(Sale, ExplicitSettings), Failure> {
     if let Some(file) = &options.file {
-        let (read, given) = from_file(file)?;
-        return Ok((Sale { id: options.id, ..read }, given));
+        let (parsed, given) = from_file(file)?;
+        return Ok((Sale { id: options.id, ..parsed }, given));
     }
     let mut item = Item { id: options.item.unwrap_or_default(), ..Item::default() };
-    options.of_item.read_files(format)?;
-    options.of_item.apply(&mut item)?;
+    options.item_options.read_files(format)?;
+    options.item_options.apply(&mut item)?;
     let mut sale = Sale { id: options.id, items: vec![item], ..Sale::default() };
-    options.of_sale.apply(&mut sale)?;
-    Ok((sale, Given::Options([options.of_sale.given(), options.of_item.given()].concat())))
+    options.sale_options.apply(&mut sale)?;
+    Ok((
+        sale,
+        ExplicitSettings::Options(
+            [options.sale_options.explicit_options(), options.item_options.explicit_options()].concat(),
+        ),
+    ))
 }
 
-fn from_file(file: &Path) -> Result<(Sale, Given), Failure> {
-    let wrong = |error: String| Failure::usage("--file", error, "what `bosingak sale get ID -o json` prints");
-    let text = text_file::read(file).map_err(wrong)?;
-    let document = protojson::Document::parse(&text).map_err(|error| wrong(error.to_string()))?;
+fn from_file(file: &Path) -> Result<(Sale, ExplicitSettings), Failure> {
+    let usage_error = |error: String| Failure::usage("--file", error, "what `bosingak sale get ID -o json` prints");
+    let text = text_file::read(file).map_err(usage_error)?;
+    let document = protojson::Document::parse(&text).map_err(|error| usage_error(error.to_string()))?;
     let text = document.json().to_string();
-    let sale = protojson::parse(&text).map_err(|error| wrong(error.to_string()))?;
-    Ok((sale, Given::File(serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?)))
+    let sale = protojson::parse(&text).map_err(|error| usage_error(error.to_string()))?;
+    Ok((sale, ExplicitSettings::File(serde_json::from_str(&text).map_err(|error| usage_error(error.to_string()))?)))
 }
 
 #[cfg(test)]
@@ -109,10 +109,10 @@ mod tests {
 
     use super::*;
 
-    fn parsed(options: &str) -> (Sale, Given) {
+    fn parsed(options: &str) -> (Sale, ExplicitSettings) {
         let line =
             format!("put s --item a --stock 1 --opens 2027-01-01T00:00:00Z --closes 2028-01-01T00:00:00Z {options}");
-        sale(crate::common::options::parse(line.split_whitespace()), Format::Table).expect(options)
+        build_sale(crate::common::options::parse(line.split_whitespace()), Format::Table).expect(options)
     }
 
     #[test]
@@ -137,7 +137,7 @@ mod tests {
         ] {
             let (after, given) = parsed(new);
             let omitted = find(&parsed(old).0, &after, &given).expect("compared");
-            let lost: Vec<_> = omitted.iter().filter(|one| one.is_safeguard).map(ToString::to_string).collect();
+            let lost: Vec<_> = omitted.iter().filter(|setting| setting.is_safeguard).map(ToString::to_string).collect();
             let is_expected = lost.iter().zip(expected).all(|(text, option)| text.contains(option));
             assert!(is_expected && lost.len() == expected.len(), "{old} -> {new}: {lost:?}");
         }
@@ -156,7 +156,8 @@ mod tests {
             ("--line-rejoin", "2"),
             ("--line-restrict-reads", ""),
         ] {
-            let ((stored, same), (bare, given)) = (parsed(&format!("--line 9 {option} {value}")), parsed("--line 9"));
+            let (stored, same) = parsed(&format!("--line 9 {option} {value}"));
+            let (bare, given) = parsed("--line 9");
             let lost = omissions::list(&find(&stored, &bare, &given).expect("compared"));
             assert!(lost.ends_with(&format!("({option})")) && !lost.contains(", "), "{option}: {lost}");
             assert!(find(&stored, &stored, &same).expect("compared").is_empty(), "{option}");

@@ -7,13 +7,11 @@ use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
 use super::order;
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::money;
-use crate::common::operation_id::{OperationId, warn_of_repeat};
+use crate::common::operation_id::{OperationId, warn_of_reused_id};
 use crate::common::output::warn;
-use crate::common::table::clean;
+use crate::common::table::sanitize;
+use crate::common::{Confirm, Context, money};
 
 /// The units to cancel, and the terms to apply.
 #[derive(Args)]
@@ -98,7 +96,7 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
     let units = units.unwrap_or_default();
     let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
     let quote = context.client.send(request).await?;
-    warn_of(context, quote.refund_obstacle());
+    warn_of_obstacle(context, quote.refund_obstacle());
     if context.out.is_json() {
         return context.out.message(&quote);
     }
@@ -107,11 +105,12 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
     }
     let numbers = quote.vouchers.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
     let noun = if quote.vouchers.len() == 1 { "voucher" } else { "vouchers" };
-    let (refund, fee) = (money::price(quote.refund_won), money::price(quote.fee_won));
+    let refund = money::price(quote.refund_won);
+    let fee = money::price(quote.fee_won);
     context.out.line(&format!("cancelling {noun} {numbers} now refunds {refund}; the fee is {fee}"))
 }
 
-fn warn_of(context: &Context, obstacle: RefundObstacle) {
+fn warn_of_obstacle(context: &Context, obstacle: RefundObstacle) {
     let cause = match obstacle {
         RefundObstacle::Unspecified => return,
         RefundObstacle::WholeOnly => "the provider refunds this payment only as a whole, and not this part",
@@ -121,7 +120,7 @@ fn warn_of(context: &Context, obstacle: RefundObstacle) {
 }
 
 /// Returns the reason why the provider would reject a refund of a chosen amount, for which there is no quote.
-async fn obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle {
+async fn refund_obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle {
     let request = GetPaymentRequest { id: order.payment_order_id.clone(), ..Default::default() };
     // The refund itself reports an order without a payment.
     let payment = context.client.get_payment(request).await.unwrap_or_default();
@@ -139,9 +138,12 @@ async fn obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle 
 pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
     let RefundOptions { sale, order: order_id, amount, voucher, reason, operator, id, confirm } = options;
     let before = order::get(context, sale.clone(), order_id.clone()).await?;
-    warn_of(context, obstacle(context, &before, amount).await);
-    let [sum, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
-    confirm.ask(&format!("refunding {sum} to {} (price {price}, refunded {refunded})", clean(&before.user_id)))?;
+    warn_of_obstacle(context, refund_obstacle(context, &before, amount).await);
+    let [amount_text, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
+    confirm.ask(&format!(
+        "refunding {amount_text} to {} (price {price}, refunded {refunded})",
+        sanitize(&before.user_id)
+    ))?;
     let voucher = voucher.unwrap_or_default();
     let request = RefundOrderRequest {
         request_id: id.request_id.clone(),
@@ -155,7 +157,7 @@ pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<
     };
     let after = context.client.send(request).await?.order.unwrap_or_default();
     if after.refund_won == before.refund_won {
-        warn_of_repeat(context.out.format, &id.request_id, "refunded");
+        warn_of_reused_id(context.out.format, &id.request_id, "refunded");
     }
     Ok(after)
 }

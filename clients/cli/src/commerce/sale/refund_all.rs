@@ -10,20 +10,17 @@ use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, Vouc
 
 use super::order::is_used;
 use super::update;
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::money;
-use crate::common::output::{remark, warn};
-use crate::common::plural::plural;
+use crate::common::output::{print_note, warn};
+use crate::common::{Confirm, Context, money, plural};
 
 /// The number of cancellations in flight.
-const AT_ONCE: usize = 16;
+const CONCURRENT_CANCELLATIONS: usize = 16;
 /// The pause before orders are listed again.
-const PAUSE: Duration = Duration::from_millis(500);
+const RELIST_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct RefundAllOptions {
     /// The id of the sale.
     id: String,
     /// The items, separated by commas.
@@ -41,100 +38,111 @@ pub struct Options {
 
 /// A count of orders, and the sum of their refunds.
 #[derive(Default)]
-struct Total {
+struct RefundTotal {
     orders: u64,
     refund_won: u64,
 }
 
 /// The effect that the command would have now.
 #[derive(Default)]
-struct Preview {
-    total: Total,
+struct RefundPreview {
+    total: RefundTotal,
     /// The number of used vouchers that it would revoke.
-    used: usize,
+    used_vouchers: usize,
 }
 
-pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
-    let (client, Options { id, item, show, reason, confirm }) = (&context.client, options);
+pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Result<u8, Failure> {
+    let client = &context.client;
+    let RefundAllOptions { id, item, show, reason, confirm } = options;
     let sale = super::get(client, &id).await?;
     let items = match show {
         Some(show) => super::items_of_show(&sale, "--show", &show)?,
         None => super::named_items(&sale, &item)?,
     };
-    let names = items.join(", ");
+    let item_names = items.join(", ");
     if let Some(show) = partly_covered_show(&sale, &items) {
         warn(context.out.format, &format!("the show has other items too; --show {show} covers them all"));
     }
-    let Preview { total: Total { orders, refund_won }, used } = preview(client, &id, &items).await?;
+    let RefundPreview { total: RefundTotal { orders, refund_won }, used_vouchers } =
+        preview(client, &id, &items).await?;
     let sum = money::price(refund_won);
-    let (orders, used) = (plural(orders, "order"), plural(used, "used voucher"));
-    confirm.ask(&format!("cancelling all {orders} of {names}, with {used}, and refunding {sum}"))?;
+    let orders = plural(orders, "order");
+    let used_vouchers = plural(used_vouchers, "used voucher");
+    confirm.ask(&format!("cancelling all {orders} of {item_names}, with {used_vouchers}, and refunding {sum}"))?;
     let take_off_sale = |sale: &mut Sale| {
         sale.items.iter_mut().filter(|item| items.contains(&item.id)).for_each(|item| item.on_sale = Some(false));
         Ok(())
     };
-    update::change(client, &id, take_off_sale).await?;
-    let Total { orders, refund_won } = cancel_all(context, &id, &items, &reason.unwrap_or_default()).await?;
+    update::read_modify_write(client, &id, take_off_sale).await?;
+    let RefundTotal { orders, refund_won } = cancel_all(context, &id, &items, &reason.unwrap_or_default()).await?;
     if context.out.is_json() {
         return context.out.json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won })).map(|()| 0);
     }
-    let verb = if items.len() == 1 { "is" } else { "are" };
+    let is_or_are = if items.len() == 1 { "is" } else { "are" };
     let orders = if orders == 1 { "1 order was".to_owned() } else { format!("{orders} orders were") };
-    context.out.line(&format!("{names} {verb} off sale, and {orders} cancelled in full. None is left."))?;
+    context.out.line(&format!("{item_names} {is_or_are} off sale, and {orders} cancelled in full. None is left."))?;
     context.out.line(&format!("The refunds amount to {}.", money::price(refund_won)))?;
-    remark(context.out.format, "refunds that the provider rejects show up in `bosingak order list --attention`");
+    print_note(context.out.format, "refunds that the provider rejects show up in `bosingak order list --attention`");
     Ok(0)
 }
 
 /// Returns a show that has items both among `items` and outside them.
 fn partly_covered_show<'a>(sale: &'a Sale, items: &[String]) -> Option<&'a str> {
     let shows = |is_covered: bool| {
-        let found = sale.items.iter().filter(|item| !item.show.is_empty() && items.contains(&item.id) == is_covered);
-        found.map(|item| item.show.as_str()).collect::<Vec<_>>()
+        let matching = sale.items.iter().filter(|item| !item.show.is_empty() && items.contains(&item.id) == is_covered);
+        matching.map(|item| item.show.as_str()).collect::<Vec<_>>()
     };
-    let others = shows(false);
-    shows(true).into_iter().find(|show| others.contains(show))
+    let uncovered_shows = shows(false);
+    shows(true).into_iter().find(|show| uncovered_shows.contains(show))
 }
 
-async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Preview, client::Error> {
-    let mut preview = Preview::default();
-    let mut pages = std::pin::pin!(super::orders(client, sale));
+async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<RefundPreview, client::Error> {
+    let mut preview = RefundPreview::default();
+    let mut pages = std::pin::pin!(super::order_pages(client, sale));
     while let Some(page) = pages.try_next().await? {
-        for order in page.iter().filter(|order| is_to_cancel(order, items)) {
+        for order in page.iter().filter(|order| must_cancel(order, items)) {
             preview.total.orders += 1;
             preview.total.refund_won += full_refund(order);
-            preview.used += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.used_vouchers += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
         }
     }
     Ok(preview)
 }
 
-async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &str) -> Result<Total, Failure> {
-    let (client, mut total, mut progressed) = (&context.client, Total::default(), Instant::now());
+/// Cancels orders until none is left. Fails if it makes no progress within the timeout.
+async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &str) -> Result<RefundTotal, Failure> {
+    let client = &context.client;
+    let mut total = RefundTotal::default();
+    let mut last_progress = Instant::now();
     // An order that is being paid can be cancelled only when its payment has a result.
-    while let left @ 1.. = live_orders(&super::get(client, sale).await?, items) {
-        if progressed.elapsed() > client.policy().total {
+    while let left @ 1.. = count_orders_to_cancel(&super::get(client, sale).await?, items) {
+        if last_progress.elapsed() > client.policy().total {
             let cancelled = total.orders;
             let message =
                 format!("{cancelled} orders were cancelled; {left} are left, whose payments have no result yet");
             return Err(Failure::error(message).or_hint("the same command again later"));
         }
-        let mut pages = std::pin::pin!(super::orders(client, sale));
+        let mut pages = std::pin::pin!(super::order_pages(client, sale));
         while let Some(mut page) = pages.try_next().await? {
-            page.retain(|order| is_to_cancel(order, items));
+            page.retain(|order| must_cancel(order, items));
             let before = total.orders;
             cancel(client, page, reason, &mut total).await?;
             if total.orders > before {
-                progressed = Instant::now();
-                remark(context.out.format, &format!("{} cancelled", total.orders));
+                last_progress = Instant::now();
+                print_note(context.out.format, &format!("{} cancelled", total.orders));
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RELIST_DELAY).await;
     }
     Ok(total)
 }
 
-async fn cancel(client: &Client, orders: Vec<Order>, reason: &str, total: &mut Total) -> Result<(), client::Error> {
+async fn cancel(
+    client: &Client,
+    orders: Vec<Order>,
+    reason: &str,
+    total: &mut RefundTotal,
+) -> Result<(), client::Error> {
     let calls = futures::stream::iter(orders).map(|order| async move {
         let request = CancelOrderRequest {
             sale_id: order.sale_id,
@@ -146,24 +154,28 @@ async fn cancel(client: &Client, orders: Vec<Order>, reason: &str, total: &mut T
         let after = client.send(request).await?.order.unwrap_or_default();
         Ok::<_, client::Error>(after.refund_won.saturating_sub(order.refund_won))
     });
-    let mut answers = calls.buffer_unordered(AT_ONCE);
-    while let Some(answer) = answers.next().await {
-        match answer {
-            Ok(won) => (total.orders, total.refund_won) = (total.orders + 1, total.refund_won + won),
+    let mut responses = calls.buffer_unordered(CONCURRENT_CANCELLATIONS);
+    while let Some(response) = responses.next().await {
+        match response {
+            Ok(won) => {
+                total.orders += 1;
+                total.refund_won += won;
+            }
             // It is being paid, has just failed, or its gift card was just used. The next round reads it again.
-            Err(error) if matches!(error.reason().map(|it| it.as_str()), Some("WRONG_STATE" | "REFUND_CHANGED")) => {}
+            Err(error)
+                if matches!(error.reason().map(|code| code.as_str()), Some("WRONG_STATE" | "REFUND_CHANGED")) => {}
             Err(error) => return Err(error),
         }
     }
     Ok(())
 }
 
-fn live_orders(sale: &Sale, items: &[String]) -> u64 {
+fn count_orders_to_cancel(sale: &Sale, items: &[String]) -> u64 {
     let results = sale.items.iter().filter(|item| items.contains(&item.id)).filter_map(|item| item.results.as_ref());
     results.map(|results| results.pending + results.completed).sum()
 }
 
-fn is_to_cancel(order: &Order, items: &[String]) -> bool {
+fn must_cancel(order: &Order, items: &[String]) -> bool {
     items.contains(&order.item_id) && matches!(order.state(), OrderState::Pending | OrderState::Completed)
 }
 
@@ -171,11 +183,12 @@ fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
     order.vouchers.iter().filter(|voucher| voucher.state() != VoucherState::Revoked)
 }
 
-/// Returns the refund of a cancellation in full, which saves a call of QuoteCancel for every order.
+/// Returns the refund of a cancellation in full. Computing it here avoids one QuoteCancel call per order.
 fn full_refund(order: &Order) -> u64 {
     let unit_won = order.price_won / u64::from(order.units.max(1));
-    let of_unit = |voucher: &Voucher| if voucher.value_won > 0 { voucher.balance_won.min(unit_won) } else { unit_won };
-    valid_vouchers(order).map(of_unit).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))
+    let unit_refund =
+        |voucher: &Voucher| if voucher.value_won > 0 { voucher.balance_won.min(unit_won) } else { unit_won };
+    valid_vouchers(order).map(unit_refund).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))
 }
 
 #[cfg(test)]
@@ -186,10 +199,11 @@ mod tests {
     fn a_full_refund_is_what_is_left_of_the_price() {
         let ticket = |state: VoucherState| Voucher { state: state.into(), ..Voucher::default() };
         let card = |balance_won| Voucher { value_won: 500, balance_won, ..ticket(VoucherState::Issued) };
-        let [issued, used, revoked] = [VoucherState::Issued, VoucherState::Used, VoucherState::Revoked].map(ticket);
+        let [issued, used_vouchers, revoked] =
+            [VoucherState::Issued, VoucherState::Used, VoucherState::Revoked].map(ticket);
         for (what, price_won, refund_won, vouchers, expected) in [
             ("unpaid", 1_000, 0, vec![], 0),
-            ("a used ticket", 1_000, 0, vec![issued.clone(), used], 1_000),
+            ("a used ticket", 1_000, 0, vec![issued.clone(), used_vouchers], 1_000),
             ("an earlier fee is kept", 1_000, 400, vec![issued.clone(), revoked], 500),
             ("an operator has refunded a part", 1_000, 300, vec![issued.clone(), issued], 700),
             ("a spent card", 1_000, 0, vec![card(500), card(50)], 550),

@@ -2,12 +2,12 @@
 
 use proto::sale::v1::{ListSeatsRequest, SeatBlock};
 
-use crate::common::context::Context;
+use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::table::Table;
 
 /// Parses a block of seats: `50`, `A:50` or `A:10x20`.
-pub(super) fn block(text: &str) -> Result<SeatBlock, String> {
+pub(super) fn parse_block(text: &str) -> Result<SeatBlock, String> {
     let (section, size) = text.split_once(':').unwrap_or(("", text));
     let (rows, seats) = size.split_once(['x', 'X', '×', '*']).unwrap_or(("0", size));
     match (rows.trim().parse(), seats.trim().parse()) {
@@ -18,31 +18,40 @@ pub(super) fn block(text: &str) -> Result<SeatBlock, String> {
     }
 }
 
-pub(super) async fn run(context: &mut Context, sale_id: String, item_id: String, names: bool) -> Result<u8, Failure> {
-    let plan = context.client.send(ListSeatsRequest { sale_id, item_id, names, ..Default::default() }).await?;
+pub(super) async fn run(
+    context: &mut Context,
+    sale_id: String,
+    item_id: String,
+    lists_names: bool,
+) -> Result<u8, Failure> {
+    let seat_map =
+        context.client.send(ListSeatsRequest { sale_id, item_id, names: lists_names, ..Default::default() }).await?;
     if context.out.is_json() {
-        return context.out.message(&plan).map(|()| 0);
+        return context.out.message(&seat_map).map(|()| 0);
     }
-    if plan.blocks.is_empty() {
+    if seat_map.blocks.is_empty() {
         return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
     }
-    let obstacle = super::view::obstacle(plan.availability()).filter(|_| plan.seats.contains('.'));
-    if names {
+    let obstacle = super::view::unavailable_reason(seat_map.availability()).filter(|_| seat_map.seats.contains('.'));
+    if lists_names {
         // Uses the separator that `order place --seat` accepts.
         let mut table = Table::new(&["STATE", "SEATS"]);
-        for (state, seats) in
-            [(obstacle.unwrap_or("free"), &plan.free_seats), ("held", &plan.held_seats), ("sold", &plan.sold_seats)]
-        {
+        for (state, seats) in [
+            (obstacle.unwrap_or("free"), &seat_map.free_seats),
+            ("held", &seat_map.held_seats),
+            ("sold", &seat_map.sold_seats),
+        ] {
             table.row([state.to_owned(), seats.join(",")]);
         }
         return context.out.table(&table).map(|()| 0);
     }
     let (legend, seats) = match obstacle {
-        Some(_) => ("SEATS (x not on sale, h held, s sold)", plan.seats.replace('.', "x")),
-        None => ("SEATS (. free, h held, s sold)", plan.seats.clone()),
+        Some(_) => ("SEATS (x not on sale, h held, s sold)", seat_map.seats.replace('.', "x")),
+        None => ("SEATS (. free, h held, s sold)", seat_map.seats.clone()),
     };
-    let (mut table, mut seats) = (Table::new(&["ROW", legend]), seats.chars());
-    for block in &plan.blocks {
+    let mut table = Table::new(&["ROW", legend]);
+    let mut seats = seats.chars();
+    for block in &seat_map.blocks {
         for row in (block.first_row..).take(block.rows.max(1) as usize) {
             let name = if row == 0 { block.section.clone() } else { format!("{}-{row}", block.section) };
             table.row([name, seats.by_ref().take(block.seats_per_row as usize).collect()]);
@@ -60,7 +69,7 @@ mod tests {
         for (text, section) in [("A: 10 x 20", "A"), ("VIP-A:10x20", "VIP-A"), ("1층 가구역:10×20", "1층 가구역")]
         {
             assert_eq!(
-                block(text),
+                parse_block(text),
                 Ok(SeatBlock { section: section.into(), rows: 10, seats_per_row: 20, first_row: 0 })
             );
         }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use proto::sale::v1::SeatBlock;
-use tables::spreadsheet::{Choices, Field, Record, Table, key};
+use tables::spreadsheet::{Choices, Field, Record, Table, normalize_header};
 
 use crate::common::failure::Failure;
 use crate::common::format::Format;
@@ -11,26 +11,27 @@ use crate::common::output::warn;
 use crate::common::text_file;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Column {
+enum SeatField {
     Section,
     Rows,
     SeatsPerRow,
     FirstRow,
 }
 
-impl Field for Column {
-    const HEADERS: &'static [(Column, &'static [&'static str])] = &[
-        (Column::Section, &["section", "구역"]),
-        (Column::Rows, &["rows", "열 수", "행 수"]),
-        (Column::SeatsPerRow, &["seats per row", "열당 좌석 수", "행당 좌석 수"]),
-        (Column::FirstRow, &["first row", "start row", "시작 열", "시작 행"]),
+impl Field for SeatField {
+    const HEADERS: &'static [(SeatField, &'static [&'static str])] = &[
+        (SeatField::Section, &["section", "구역"]),
+        (SeatField::Rows, &["rows", "열 수", "행 수"]),
+        (SeatField::SeatsPerRow, &["seats per row", "열당 좌석 수", "행당 좌석 수"]),
+        (SeatField::FirstRow, &["first row", "start row", "시작 열", "시작 행"]),
     ];
 }
 
 /// Reads the file, and prints its warnings.
 pub(super) fn read(path: &Path, sheet: Option<&str>, format: Format) -> Result<Vec<SeatBlock>, Failure> {
-    let (blocks, warnings) =
-        text_file::table(path, &Choices::sheet(sheet)).and_then(|table| blocks(&table)).map_err(|error| {
+    let (blocks, warnings) = text_file::read_table(path, &Choices::sheet(sheet))
+        .and_then(|table| parse_blocks(&table))
+        .map_err(|error| {
             let hint = "a line `section,rows,seats per row`, then lines such as `A,10,20`";
             Failure::usage("--seats-file", format!("{}: {error}", path.display()), hint)
         })?;
@@ -39,19 +40,21 @@ pub(super) fn read(path: &Path, sheet: Option<&str>, format: Format) -> Result<V
 }
 
 /// Returns the blocks and the warnings.
-fn blocks(table: &Table<Column>) -> Result<(Vec<SeatBlock>, Vec<String>), String> {
-    table.require(&[Column::Section, Column::Rows, Column::SeatsPerRow])?;
-    let blocks = table.parse(|row| block(&row))?;
-    let (Some((first, below)), Some((last, above))) = (blocks.split_first(), blocks.split_last()) else {
+fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>), String> {
+    table.require(&[SeatField::Section, SeatField::Rows, SeatField::SeatsPerRow])?;
+    let blocks = table.parse(|row| parse_block(&row))?;
+    let (Some((first, after_first)), Some((last, before_last))) = (blocks.split_first(), blocks.split_last()) else {
         return Err("expected blocks below the header, got none".to_owned());
     };
     let mut warnings = table.warnings(|column| column.field.is_some());
-    // A row of totals may have an unknown label, or none.
-    for (index, block, others) in [(0, first, below), (above.len(), last, above)] {
+    // A row of totals may have an unknown label, or none. So the first and the last row are compared with the sums of
+    // the others.
+    for (index, block, others) in [(0, first, after_first), (before_last.len(), last, before_last)] {
         if !equals_sums(block, others) {
             continue;
         }
-        let (number, name) = (table.rows[index].number, key(&block.section));
+        let number = table.rows[index].number;
+        let name = normalize_header(&block.section);
         let is_labeled = name == "all" || ["전체", "총", "allseats"].iter().any(|word| name.starts_with(word));
         if is_labeled || name.is_empty() && others.len() > 1 {
             return Err(format!("row {number}: it holds sums: remove it"));
@@ -67,24 +70,26 @@ fn blocks(table: &Table<Column>) -> Result<(Vec<SeatBlock>, Vec<String>), String
 
 /// Returns whether a block has the numbers that a row of totals would have. Such a row may leave `rows` empty.
 fn equals_sums(block: &SeatBlock, others: &[SeatBlock]) -> bool {
-    let sum = |of: fn(&SeatBlock) -> u64| others.iter().map(of).fold(0, u64::saturating_add);
-    let sums =
-        [sum(|one| one.seats_per_row.into()), sum(|one| u64::from(one.rows.max(1)) * u64::from(one.seats_per_row))];
-    sums.contains(&block.seats_per_row.into()) && [0, sum(|one| one.rows.into())].contains(&block.rows.into())
+    let sum = |count: fn(&SeatBlock) -> u64| others.iter().map(count).fold(0, u64::saturating_add);
+    let sums = [
+        sum(|other| other.seats_per_row.into()),
+        sum(|other| u64::from(other.rows.max(1)) * u64::from(other.seats_per_row)),
+    ];
+    sums.contains(&block.seats_per_row.into()) && [0, sum(|other| other.rows.into())].contains(&block.rows.into())
 }
 
-fn block(row: &Record<'_, Column>) -> Result<SeatBlock, String> {
-    let number = |field: Column, least: u32| {
+fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
+    let number = |field: SeatField, minimum: u32| {
         row.value(field, "a whole number such as 20", |text| {
             let number = if text.is_empty() { 0 } else { u32::try_from(input::number::whole(text)?).ok()? };
-            (number >= least).then_some(number)
+            (number >= minimum).then_some(number)
         })
     };
     Ok(SeatBlock {
-        section: row.text(Column::Section)?.to_owned(),
-        rows: number(Column::Rows, 0)?,
-        seats_per_row: number(Column::SeatsPerRow, 1)?,
-        first_row: number(Column::FirstRow, 0)?,
+        section: row.text(SeatField::Section)?.to_owned(),
+        rows: number(SeatField::Rows, 0)?,
+        seats_per_row: number(SeatField::SeatsPerRow, 1)?,
+        first_row: number(SeatField::FirstRow, 0)?,
     })
 }
 
@@ -93,7 +98,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<(Vec<SeatBlock>, Vec<String>), String> {
-        blocks(&Table::from_bytes(text.as_bytes(), &Choices::sheet(None))?)
+        parse_blocks(&Table::from_bytes(text.as_bytes(), &Choices::sheet(None))?)
     }
 
     #[test]

@@ -52,10 +52,11 @@ pub struct ItemOptions {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     /// The total number of units, including those that are sold.
-    #[arg(long, value_name = "UNITS", value_parser = units)]
+    #[arg(long, value_name = "UNITS", value_parser = parse_units)]
     stock: Option<u32>,
     /// Named seats: 50 for the seats 1 to 50, or A:10x20 for section A with 10 rows of 20. Commas separate blocks.
-    #[arg(long, value_name = "BLOCKS", value_delimiter = ',', value_parser = seats::block, conflicts_with = "stock")]
+    #[arg(long, value_name = "BLOCKS", value_delimiter = ',', value_parser = seats::parse_block)]
+    #[arg(conflicts_with = "stock")]
     seats: Vec<SeatBlock>,
     /// The blocks as CSV or a workbook, with the columns section, rows, seats per row and, optionally, first row.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["stock", "seats"])]
@@ -112,7 +113,7 @@ pub struct ItemOptions {
     duration: Option<Duration>,
     /// The refund of a cancellation, as days before the show and percent: 10=100,7=90,1=70. After the last step, users
     /// cannot cancel. Needs --starts.
-    #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = refund_step)]
+    #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = parse_refund_step)]
     refund: Vec<RefundStep>,
     /// Makes a cancellation free for this many days after the day of the order. The last refund step and the start
     /// of the show still end all cancellations.
@@ -128,12 +129,12 @@ pub struct ItemOptions {
 
 impl SaleOptions {
     pub(super) fn apply(&self, sale: &mut Sale) -> Result<(), Failure> {
-        set(&mut sale.title, &self.title);
+        set_if_given(&mut sale.title, &self.title);
         if self.opens.is_some() {
-            (sale.opens_at, sale.opens_at_local) = time("--opens", self.opens.as_deref())?;
+            (sale.opens_at, sale.opens_at_local) = parse_time("--opens", self.opens.as_deref())?;
         }
         if self.closes.is_some() {
-            (sale.closes_at, sale.closes_at_local) = time("--closes", self.closes.as_deref())?;
+            (sale.closes_at, sale.closes_at_local) = parse_time("--closes", self.closes.as_deref())?;
         }
         if let Some(active_max) = self.line {
             sale.line.get_or_insert_default().active_max = active_max;
@@ -142,16 +143,16 @@ impl SaleOptions {
             let option = if self.line_restrict_reads { "--line-restrict-reads" } else { "--line-rejoin" };
             let no_line = || Failure::usage(option, "the sale has no line", "the same with --line USERS");
             let line = sale.line.as_mut().ok_or_else(no_line)?;
-            set(&mut line.rejoin_max, &self.rejoin_max);
+            set_if_given(&mut line.rejoin_max, &self.rejoin_max);
             line.restrict_reads |= self.line_restrict_reads;
         }
         sale.close_when_sold_out |= self.close_when_sold_out;
-        set(&mut sale.rejection_topic, &self.rejection_topic);
+        set_if_given(&mut sale.rejection_topic, &self.rejection_topic);
         Ok(())
     }
 
     /// Returns the given options that can set a default value on purpose.
-    pub(super) fn given(&self) -> Vec<&'static str> {
+    pub(super) fn explicit_options(&self) -> Vec<&'static str> {
         let options = [
             ("--title", self.title.is_some()),
             ("--line-rejoin", self.rejoin_max.is_some()),
@@ -195,17 +196,17 @@ impl ItemOptions {
             let message = format!("the stock of {:?} is the number of its seats", item.id);
             return Err(Failure::usage("--stock", message, "--seats with all its blocks, and the new ones"));
         }
-        set(&mut item.name, &self.name);
-        set(&mut item.description, &self.description);
-        item.duration = self.duration.map(duration::proto).or(item.duration);
-        set(&mut item.stock, &self.stock);
-        set_list(&mut item.seats, &self.seats);
-        set(&mut item.user_limit, &self.user_limit);
-        set(&mut item.price_won, &self.price);
-        set_list(&mut item.providers, &self.providers);
-        set(&mut item.topic, &self.topic);
-        set(&mut item.approval_topic, &self.approval_topic);
-        set(&mut item.show, &self.show);
+        set_if_given(&mut item.name, &self.name);
+        set_if_given(&mut item.description, &self.description);
+        item.duration = self.duration.map(duration::to_proto).or(item.duration);
+        set_if_given(&mut item.stock, &self.stock);
+        set_list_if_given(&mut item.seats, &self.seats);
+        set_if_given(&mut item.user_limit, &self.user_limit);
+        set_if_given(&mut item.price_won, &self.price);
+        set_list_if_given(&mut item.providers, &self.providers);
+        set_if_given(&mut item.topic, &self.topic);
+        set_if_given(&mut item.approval_topic, &self.approval_topic);
+        set_if_given(&mut item.show, &self.show);
         if self.on_sale || self.off_sale {
             item.on_sale = Some(self.on_sale);
         }
@@ -217,34 +218,34 @@ impl ItemOptions {
     }
 
     fn apply_cancel_terms(&self, item: &mut Item) {
-        set_list(&mut item.refund_steps, &self.refund);
+        set_list_if_given(&mut item.refund_steps, &self.refund);
         if self.free_days.is_some() || self.fee.is_some() || self.not_cancellable {
             let terms = item.cancel_terms.get_or_insert_default();
             terms.free_days = self.free_days.or(terms.free_days);
-            set(&mut terms.fee_won, &self.fee);
+            set_if_given(&mut terms.fee_won, &self.fee);
             terms.not_cancellable |= self.not_cancellable;
         }
     }
 
     fn apply_times(&self, item: &mut Item) -> Result<(), Failure> {
         if self.starts.is_some() {
-            (item.starts_at, item.starts_at_local) = time("--starts", self.starts.as_deref())?;
+            (item.starts_at, item.starts_at_local) = parse_time("--starts", self.starts.as_deref())?;
         }
         if self.valid_days.is_some() || self.valid_until.is_some() {
             item.valid_days = self.valid_days.unwrap_or_default();
-            (item.valid_until, item.valid_until_local) = time("--valid-until", self.valid_until.as_deref())?;
+            (item.valid_until, item.valid_until_local) = parse_time("--valid-until", self.valid_until.as_deref())?;
         }
         // The server rejects a hold time that does not apply, so drop the old one with the price or the approval.
         let is_paid = item.price_won > 0;
-        let is_only_approved = !is_paid && !item.approval_topic.is_empty();
-        item.pay_within = self.pay_within.map(duration::proto).or(item.pay_within.filter(|_| is_paid));
+        let needs_only_approval = !is_paid && !item.approval_topic.is_empty();
+        item.pay_within = self.pay_within.map(duration::to_proto).or(item.pay_within.filter(|_| is_paid));
         item.approve_within =
-            self.approve_within.map(duration::proto).or(item.approve_within.filter(|_| is_only_approved));
+            self.approve_within.map(duration::to_proto).or(item.approve_within.filter(|_| needs_only_approval));
         Ok(())
     }
 
     /// Returns the given options that can set a default value on purpose.
-    pub(super) fn given(&self) -> Vec<&'static str> {
+    pub(super) fn explicit_options(&self) -> Vec<&'static str> {
         let options = [
             ("--name", self.name.is_some()),
             ("--description", self.description.is_some()),
@@ -263,37 +264,41 @@ impl ItemOptions {
     }
 }
 
-fn set<T: Clone>(field: &mut T, given: &Option<T>) {
+fn set_if_given<T: Clone>(field: &mut T, given: &Option<T>) {
     if let Some(value) = given {
         field.clone_from(value);
     }
 }
 
-fn set_list<T: Clone>(field: &mut Vec<T>, given: &[T]) {
+fn set_list_if_given<T: Clone>(field: &mut Vec<T>, given: &[T]) {
     if !given.is_empty() {
         *field = given.to_vec();
     }
 }
 
 /// Parses a timestamp, or a local time with its zone.
-pub(super) fn time(argument: &str, text: Option<&str>) -> Result<(Option<Timestamp>, Option<LocalTime>), Failure> {
-    Ok(match text.map(|text| when::with_zone(argument, text)).transpose()? {
+pub(super) fn parse_time(
+    argument: &str,
+    text: Option<&str>,
+) -> Result<(Option<Timestamp>, Option<LocalTime>), Failure> {
+    Ok(match text.map(|text| when::parse_with_zone(argument, text)).transpose()? {
         Some(When::At(at)) => (Some(at), None),
         Some(When::Local(local)) => (None, Some(local)),
         Some(When::After(_)) | None => (None, None),
     })
 }
 
-fn units(text: &str) -> Result<u32, &'static str> {
+fn parse_units(text: &str) -> Result<u32, &'static str> {
     input::number::whole(text)
         .and_then(|units| units.try_into().ok())
         .ok_or("expected a whole number such as 1000 or 1,000")
 }
 
 /// Parses `7=90`.
-fn refund_step(text: &str) -> Result<RefundStep, String> {
+fn parse_refund_step(text: &str) -> Result<RefundStep, String> {
     let step = text.split_once('=').and_then(|(days, percent)| {
-        let (days, percent) = (days.trim().trim_end_matches('d'), percent.trim().trim_end_matches('%'));
+        let days = days.trim().trim_end_matches('d');
+        let percent = percent.trim().trim_end_matches('%');
         Some(RefundStep { days_before: days.parse().ok()?, percent: percent.parse().ok()? })
     });
     step.ok_or_else(|| "expected days before the show and a percentage, such as 7=90".to_owned())

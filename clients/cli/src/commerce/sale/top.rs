@@ -11,21 +11,19 @@ use proto::sale::v1::{Item, Results, Sale, SaleState};
 use serde_json::json;
 use unicode_width::UnicodeWidthStr;
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean, cut};
-use crate::common::{duration, fit, json, output, timestamp};
+use crate::common::table::{Table, sanitize, truncate};
+use crate::common::{Context, duration, fit, json, output, plural, timestamp};
 
 /// The live view reports an outage after this time, or after one interval if that is longer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const OUTAGE_AFTER: Duration = Duration::from_secs(2);
 /// The width of the labels, including the space after them.
-const INDENT: usize = 13;
+const LABEL_WIDTH: usize = 13;
 /// The minimum width of an item's id, however narrow the terminal is.
 const ITEM_COLUMNS_MIN: usize = 8;
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct TopOptions {
     /// The id of the sale.
     id: String,
     /// The time between updates, at least 100ms.
@@ -35,7 +33,7 @@ pub struct Options {
 
 /// The sale's partition, its leader, and the number of payment executors there.
 #[derive(Clone, Copy, Debug)]
-struct Staff {
+struct SaleLeader {
     partition: u32,
     leader: u64,
     executors: usize,
@@ -43,94 +41,104 @@ struct Staff {
 
 /// The space that is available for the view.
 #[derive(Clone, Copy, Debug)]
-struct Size {
+struct ScreenSize {
     columns: usize,
     lines: usize,
 }
 
-impl Size {
-    const UNLIMITED: Size = Size { columns: usize::MAX, lines: usize::MAX };
+impl ScreenSize {
+    const UNLIMITED: ScreenSize = ScreenSize { columns: usize::MAX, lines: usize::MAX };
 
     /// Returns the size of the terminal, less the line of the cursor. A terminal without a size counts as 80 by 24.
-    fn of_terminal() -> Size {
-        let known = crossterm::terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
-        let (columns, lines) = known.unwrap_or((80, 24));
-        Size { columns: columns.into(), lines: usize::from(lines) - 1 }
+    fn of_terminal() -> ScreenSize {
+        let reported = crossterm::terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
+        let (columns, lines) = reported.unwrap_or((80, 24));
+        ScreenSize { columns: columns.into(), lines: usize::from(lines) - 1 }
     }
 }
 
-pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub(super) async fn run(context: &mut Context, options: TopOptions) -> Result<u8, Failure> {
     if options.interval < Duration::from_millis(100) {
         return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
     }
     let Context { client, out, namespace, .. } = context;
     let is_live = output::is_live(out.format);
-    let (mut before, mut looked) = (super::get(client, &options.id).await?, Instant::now());
+    let mut before = super::get(client, &options.id).await?;
+    let mut last_poll = Instant::now();
     let policy = client.policy();
-    let total = if is_live { policy.total.min(PATIENCE.max(options.interval)) } else { policy.total };
+    let total_timeout = if is_live { policy.total.min(OUTAGE_AFTER.max(options.interval)) } else { policy.total };
     // Half of the time is left for another node, if the first one hangs.
-    let attempt = if is_live { policy.attempt.min(total / 2) } else { policy.attempt };
-    let client = &client.with_policy(Policy { total, attempt, ..policy });
-    let top_left = format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown));
+    let attempt_timeout = if is_live { policy.attempt.min(total_timeout / 2) } else { policy.attempt };
+    let client = &client.with_policy(Policy { total: total_timeout, attempt: attempt_timeout, ..policy });
+    let clear_screen = format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown));
     loop {
         tokio::time::sleep(options.interval).await;
         let sale = match super::get(client, &options.id).await {
             Ok(sale) => sale,
             // Keep the view open: it is needed most during an outage.
             Err(error) if is_live => {
-                let screen = outage(&options.id, looked.elapsed(), &error.to_string(), Size::of_terminal());
-                out.bytes(format!("{top_left}{}", out.alarming(&screen)).as_bytes())?;
+                let screen =
+                    outage_screen(&options.id, last_poll.elapsed(), &error.to_string(), ScreenSize::of_terminal());
+                out.bytes(format!("{clear_screen}{}", out.in_red(&screen)).as_bytes())?;
                 out.flush()?;
                 continue;
             }
             Err(error) => return Err(error.into()),
         };
-        let seconds = std::mem::replace(&mut looked, Instant::now()).elapsed().as_secs_f64();
-        let staff = staff(client, namespace, &options.id).await;
+        let seconds = std::mem::replace(&mut last_poll, Instant::now()).elapsed().as_secs_f64();
+        let sale_leader = find_leader(client, namespace, &options.id).await;
         if out.is_json() {
-            let (leader, executors) = staff.map(|staff| (staff.leader, staff.executors)).unzip();
-            let (rates, sale) = (rates(&before, &sale, seconds), json::value(&sale)?);
+            let (leader, executors) =
+                sale_leader.map(|sale_leader| (sale_leader.leader, sale_leader.executors)).unzip();
+            let rates = rates(&before, &sale, seconds);
+            let sale = json::value(&sale)?;
             return out
                 .json(&json!({ "sale": sale, "perSecond": rates, "leader": leader, "paymentExecutors": executors }))
                 .map(|()| 0);
         }
         if !is_live {
-            return out.bytes(screen(&before, &sale, seconds, staff, Size::UNLIMITED).as_bytes()).map(|()| 0);
+            return out
+                .bytes(sale_screen(&before, &sale, seconds, sale_leader, ScreenSize::UNLIMITED).as_bytes())
+                .map(|()| 0);
         }
-        out.bytes(format!("{top_left}{}", screen(&before, &sale, seconds, staff, Size::of_terminal())).as_bytes())?;
+        out.bytes(
+            format!("{clear_screen}{}", sale_screen(&before, &sale, seconds, sale_leader, ScreenSize::of_terminal()))
+                .as_bytes(),
+        )?;
         out.flush()?;
         before = sale;
     }
 }
 
-async fn staff(client: &Client, namespace: &str, sale: &str) -> Option<Staff> {
+async fn find_leader(client: &Client, namespace: &str, sale: &str) -> Option<SaleLeader> {
     let status = client.cluster_status().await.ok()?;
     let partition = client::route::partition(namespace, sale, u32::try_from(status.partitions.len()).ok()?)?;
-    let leader = status.partitions.iter().find(|one| one.partition == partition)?.leader;
+    let leader = status.partitions.iter().find(|entry| entry.partition == partition)?.leader;
     // Only the leader knows the executors of a partition.
     let status = match status.nodes.iter().find(|node| node.node == leader)? {
         node if node.node == status.node => status,
         node => client.cluster_status_of(&node.endpoint).await.ok()?,
     };
-    let here = status.executors.iter().filter(|one| one.partition == partition);
-    Some(Staff {
+    let connected = status.executors.iter().filter(|entry| entry.partition == partition);
+    Some(SaleLeader {
         partition,
         leader,
-        executors: here.filter(|one| one.subscribed.iter().any(|topic| topic == "payment.confirm")).count(),
+        executors: connected.filter(|entry| entry.subscribed.iter().any(|topic| topic == "payment.confirm")).count(),
     })
 }
 
-fn sum(sale: &Sale, of: impl Fn(&Results) -> u64) -> u64 {
-    sale.items.iter().filter_map(|item| item.results.as_ref()).map(of).sum()
+fn sum_results(sale: &Sale, count: impl Fn(&Results) -> u64) -> u64 {
+    sale.items.iter().filter_map(|item| item.results.as_ref()).map(count).sum()
 }
 
 /// Returns the rates per second of orders, duplicate requests, each rejection reason, and admitted users.
 fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
     let counters = |sale: &Sale| {
-        let orders = sum(sale, |results| results.completed + results.pending + results.failed + results.cancelled);
+        let orders =
+            sum_results(sale, |results| results.completed + results.pending + results.failed + results.cancelled);
         let mut counters = BTreeMap::from([
             ("orders".to_owned(), orders),
-            ("repeats".to_owned(), sum(sale, |results| results.repeated)),
+            ("repeats".to_owned(), sum_results(sale, |results| results.repeated)),
         ]);
         for (reason, count) in sale.items.iter().flat_map(|item| &item.results).flat_map(|results| &results.refused) {
             *counters.entry(reason.clone()).or_default() += count;
@@ -144,8 +152,8 @@ fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
     counters(sale).iter().map(|(name, count)| (name.clone(), rate(name, *count))).collect()
 }
 
-fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: Size) -> String {
-    let when = match sale.state() {
+fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<SaleLeader>, size: ScreenSize) -> String {
+    let state = match sale.state() {
         SaleState::Scheduled => format!("opens {}", timestamp::relative(sale.opens_at)),
         SaleState::Open => format!("is open, and closes {}", timestamp::relative(sale.closes_at)),
         SaleState::Closed if sale.close_when_sold_out => "is closed".to_owned(),
@@ -154,54 +162,56 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: 
     let rates: Vec<String> =
         rates(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
     let oldest = sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::relative(Some(since))));
-    let (unknown, declined) = (u64::from(sale.unknown_payments), sum(sale, |results| results.declined));
-    let paying = sum(sale, |results| results.paying).saturating_sub(unknown);
-    let staff = staff.map(|Staff { partition, leader, executors }| {
+    let unknown = u64::from(sale.unknown_payments);
+    let declined = sum_results(sale, |results| results.declined);
+    let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown);
+    let sale_leader = sale_leader.map(|SaleLeader { partition, leader, executors }| {
         format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))
     });
-    let approval = sale
-        .items
-        .iter()
-        .any(|item| !item.approval_topic.is_empty())
-        .then(|| ("APPROVAL", format!("{} rejected", plural(sum(sale, |results| results.rejected), "order"))));
-    let facts = [
-        ("SALE", format!("{} {when}", sale.id)),
+    let approval =
+        sale.items.iter().any(|item| !item.approval_topic.is_empty()).then(|| {
+            ("APPROVAL", format!("{} rejected", plural(sum_results(sale, |results| results.rejected), "order")))
+        });
+    let fields = [
+        ("SALE", format!("{} {state}", sale.id)),
         ("PER SECOND", rates.join(", ")),
         ("LINE", sale.line.as_ref().map_or("none".to_owned(), super::line::counts)),
         (
             "PAYMENTS",
             format!("{paying} in progress, {declined} declined, {unknown} unknown{}", oldest.unwrap_or_default()),
         ),
-        ("CLUSTER", staff.unwrap_or("the leader does not answer".to_owned())),
+        ("CLUSTER", sale_leader.unwrap_or("the leader does not answer".to_owned())),
     ];
-    let mut lines = fact_lines(facts.into_iter().chain(approval), size.columns);
+    let mut lines = field_lines(fields.into_iter().chain(approval), size.columns);
     lines.push(String::new());
     // The header of the items takes one line.
-    let room = size.lines.saturating_sub(lines.len() + 1);
-    let shown = if sale.items.len() > room { room.saturating_sub(1) } else { sale.items.len() };
-    lines.extend(item_lines(before, &sale.items[..shown], seconds, size.columns));
-    if shown < sale.items.len() {
-        lines.push(format!("and {} more items: see `bosingak sale get`", sale.items.len() - shown));
+    let free_lines = size.lines.saturating_sub(lines.len() + 1);
+    let visible_items = if sale.items.len() > free_lines { free_lines.saturating_sub(1) } else { sale.items.len() };
+    lines.extend(item_lines(before, &sale.items[..visible_items], seconds, size.columns));
+    if visible_items < sale.items.len() {
+        lines.push(format!("and {} more items: see `bosingak sale get`", sale.items.len() - visible_items));
     }
-    fitted(&lines, size)
+    clip_to_screen(&lines, size)
 }
 
 /// Returns the screen that is shown while the sale cannot be read.
-fn outage(sale: &str, since: Duration, error: &str, size: Size) -> String {
+fn outage_screen(sale: &str, since: Duration, error: &str, size: ScreenSize) -> String {
     let since = duration::show(Duration::from_secs(since.as_secs().max(1)));
-    let facts = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
-    fitted(&fact_lines(facts.into_iter(), size.columns), size)
+    let fields = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
+    clip_to_screen(&field_lines(fields.into_iter(), size.columns), size)
 }
 
-fn fitted(lines: &[String], size: Size) -> String {
-    lines.iter().take(size.lines).map(|line| cut(line, size.columns) + "\n").collect()
+fn clip_to_screen(lines: &[String], size: ScreenSize) -> String {
+    lines.iter().take(size.lines).map(|line| truncate(line, size.columns) + "\n").collect()
 }
 
-fn fact_lines(facts: impl Iterator<Item = (&'static str, String)>, columns: usize) -> Vec<String> {
+fn field_lines(fields: impl Iterator<Item = (&'static str, String)>, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    for (name, text) in facts {
-        for (at, line) in fit::wrap(&clean(&text), " ", columns.saturating_sub(INDENT)).into_iter().enumerate() {
-            lines.push(format!("{:<INDENT$}{line}", if at == 0 { name } else { "" }));
+    for (name, text) in fields {
+        for (index, line) in
+            fit::wrap(&sanitize(&text), " ", columns.saturating_sub(LABEL_WIDTH)).into_iter().enumerate()
+        {
+            lines.push(format!("{:<LABEL_WIDTH$}{line}", if index == 0 { name } else { "" }));
         }
     }
     lines
@@ -213,8 +223,8 @@ fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Ve
         let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
         for item in items {
             let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
-            let id = cut(&item.id, id_columns);
-            table.row([id, free, held, sold, used, super::view::spent(item), runs_out(before, item, seconds)]);
+            let id = truncate(&item.id, id_columns);
+            table.row([id, free, held, sold, used, super::view::spent(item), sell_out_estimate(before, item, seconds)]);
         }
         table.to_string().lines().map(str::to_owned).collect()
     };
@@ -224,14 +234,15 @@ fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Ve
 }
 
 /// Estimates when an item sells out, at the rate since the previous poll.
-fn runs_out(before: &Sale, item: &Item, seconds: f64) -> String {
-    let was = before.items.iter().find(|one| one.id == item.id).map_or(0, |one| one.held + one.sold);
-    match (item.free, (item.held + item.sold).saturating_sub(was)) {
+fn sell_out_estimate(before: &Sale, item: &Item, seconds: f64) -> String {
+    let taken_before =
+        before.items.iter().find(|earlier| earlier.id == item.id).map_or(0, |earlier| earlier.held + earlier.sold);
+    match (item.free, (item.held + item.sold).saturating_sub(taken_before)) {
         (0, _) => "none free".to_owned(),
         (_, 0) => String::new(),
-        (free, gone) => format!(
+        (free, newly_taken) => format!(
             "in {}",
-            duration::show(Duration::from_secs_f64((f64::from(free) * seconds / f64::from(gone)).ceil()))
+            duration::show(Duration::from_secs_f64((f64::from(free) * seconds / f64::from(newly_taken)).ceil()))
         ),
     }
 }
@@ -253,14 +264,14 @@ mod tests {
                 ..Sale::default()
             }
         };
-        let screen = screen(&sale(20, 5), &sale(40, 8), 2.0, None, Size::UNLIMITED);
+        let screen = sale_screen(&sale(20, 5), &sale(40, 8), 2.0, None, ScreenSize::UNLIMITED);
         assert!(
             ["10.0 orders", "1.5 SEAT_TAKEN", "700 won", "in 6s"].iter().all(|part| screen.contains(part)),
             "{screen}"
         );
     }
 
-    const SMALL: Size = Size { columns: 80, lines: 23 };
+    const SMALL: ScreenSize = ScreenSize { columns: 80, lines: 23 };
 
     fn assert_fits(screen: &str) {
         assert!(screen.lines().count() <= SMALL.lines, "{screen}");
@@ -279,17 +290,17 @@ mod tests {
             ..Item::default()
         };
         let sale = Sale { items: (0..40).map(item).collect(), ..Sale::default() };
-        let small = screen(&Sale::default(), &sale, 2.0, None, SMALL);
+        let small = sale_screen(&Sale::default(), &sale, 2.0, None, SMALL);
         assert_fits(&small);
         assert!(reasons.iter().chain(&["RUNS OUT\n", "in 1s\n"]).all(|part| small.contains(part)), "{small}");
         let hidden = 40 - small.matches("in 1s").count();
         assert!(small.contains(&format!("and {hidden} more items")), "{small}");
-        assert!(screen(&Sale::default(), &sale, 2.0, None, Size::UNLIMITED).contains(&sale.items[39].id));
+        assert!(sale_screen(&Sale::default(), &sale, 2.0, None, ScreenSize::UNLIMITED).contains(&sale.items[39].id));
     }
 
     #[test]
     fn an_outage_replaces_the_metrics() {
-        let screen = outage("noon", Duration::from_millis(7_400), &"no majority answers ".repeat(9), SMALL);
+        let screen = outage_screen("noon", Duration::from_millis(7_400), &"no majority answers ".repeat(9), SMALL);
         assert_fits(&screen);
         assert!(screen.starts_with("SALE         noon is unknown: no answer for 7s\nERROR  "), "{screen}");
     }

@@ -6,12 +6,10 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
 use super::postponement;
 use super::settings::{ItemOptions, SaleOptions};
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::output::warn;
-use crate::common::table::clean;
-use crate::common::timestamp;
+use crate::common::table::sanitize;
+use crate::common::{Confirm, Context, timestamp};
 
 /// The maximum number of attempts while other callers change the sale concurrently.
 const ATTEMPTS_MAX: u32 = 10;
@@ -30,19 +28,19 @@ pub struct UpdateOptions {
     #[arg(long, value_name = "SHOW", conflicts_with_all = ["item", "add"])]
     of_show: Option<String>,
     #[command(flatten)]
-    of_sale: SaleOptions,
+    sale_options: SaleOptions,
     #[command(flatten)]
-    of_item: ItemOptions,
+    item_options: ItemOptions,
     /// Removes these settings, separated by commas.
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
-    remove: Vec<Removable>,
+    remove: Vec<OptionalSetting>,
     #[command(flatten)]
     confirm: Confirm,
 }
 
 /// The optional settings, named like their options.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Removable {
+enum OptionalSetting {
     Title,
     Line,
     LineRejoin,
@@ -68,24 +66,24 @@ enum Removable {
 }
 
 pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result<Sale, Failure> {
-    if !options.changes_items() && options.of_sale == SaleOptions::default() && options.remove.is_empty() {
+    if !options.changes_items() && options.sale_options == SaleOptions::default() && options.remove.is_empty() {
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
-    options.of_item.read_files(context.out.format)?;
+    options.item_options.read_files(context.out.format)?;
     if options.confirm.is_interactive(context.out.format) {
         let before = super::get(&context.client, &options.id).await?;
         let mut after = before.clone();
         options.apply(&mut after)?;
         postponement::ask(options.confirm, context.out.format, &before, &after)?;
     }
-    let (before, after) = change(&context.client, &options.id, |sale| options.apply(sale)).await?;
-    warn_if_reopened(context, &before, &after);
+    let (before, after) = read_modify_write(&context.client, &options.id, |sale| options.apply(sale)).await?;
+    warn_about_change(context, &before, &after);
     Ok(after)
 }
 
 /// Reads a sale, edits it, and stores it unless another caller has changed it since. Starts again in that case, and
 /// after an unknown outcome, so `edit` must be idempotent. Returns the sale before and after.
-pub(super) async fn change(
+pub(super) async fn read_modify_write(
     client: &Client,
     id: &str,
     edit: impl Fn(&mut Sale) -> Result<(), Failure>,
@@ -104,98 +102,106 @@ pub(super) async fn change(
             |error: &client::Error| error.is_retryable() || error.reason() == Some(&Reason::VersionMismatch);
         match client.send(request).await {
             Err(error) if attempts < ATTEMPTS_MAX && may_retry(&error) => {}
-            answer => return Ok((before, answer?.sale.unwrap_or_default())),
+            response => return Ok((before, response?.sale.unwrap_or_default())),
         }
     }
 }
 
 /// Prints the server's warnings about a change, and warns if it has reopened the sale.
-pub(super) fn warn_if_reopened(context: &Context, before: &Sale, after: &Sale) {
-    after.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
-    let again = match (before.state(), after.state()) {
+pub(super) fn warn_about_change(context: &Context, before: &Sale, after: &Sale) {
+    after.warnings.iter().for_each(|warning| warn(context.out.format, &sanitize(warning)));
+    let new_state = match (before.state(), after.state()) {
         (SaleState::Closed, SaleState::Open) => "is open again".to_owned(),
         (SaleState::Closed, SaleState::Scheduled) => format!("opens again {}", timestamp::relative(after.opens_at)),
         _ => return,
     };
-    warn(context.out.format, &format!("the sale was closed, and {again}; `bosingak sale close` closes it"));
+    warn(context.out.format, &format!("the sale was closed, and {new_state}; `bosingak sale close` closes it"));
 }
 
 impl UpdateOptions {
     fn changes_items(&self) -> bool {
-        let is_of_item = |setting: &Removable| !setting.remove_from_sale(&mut Sale::default());
-        self.of_item != ItemOptions::default() || self.remove.iter().any(is_of_item)
+        let is_item_setting = |setting: &OptionalSetting| !setting.remove_from_sale(&mut Sale::default());
+        self.item_options != ItemOptions::default() || self.remove.iter().any(is_item_setting)
     }
 
     fn apply(&self, sale: &mut Sale) -> Result<(), Failure> {
         for setting in &self.remove {
             setting.remove_from_sale(sale);
         }
-        self.of_sale.apply(sale)?;
-        self.of_item.reject_zeros()?;
+        self.sale_options.apply(sale)?;
+        self.item_options.reject_zeros()?;
         if !self.changes_items() && self.item.is_empty() && self.of_show.is_none() {
             return Ok(());
         }
         for id in &self.item {
             if self.add && sale.items.iter().all(|item| item.id != *id) {
-                if !self.of_item.has_stock() {
+                if !self.item_options.has_stock() {
                     let message = format!("the new item {id:?} needs a stock");
                     return Err(Failure::usage("--add", message, "the same with --stock, --seats or --seats-file"));
                 }
                 sale.items.push(Item { id: id.clone(), ..Item::default() });
             }
         }
-        let chosen = match (&self.of_show, &sale.items[..]) {
+        let item_ids = match (&self.of_show, &sale.items[..]) {
             (Some(show), _) => super::items_of_show(sale, "--of-show", show)?,
             (None, [only]) if self.item.is_empty() => vec![only.id.clone()],
             (None, _) => super::named_items(sale, &self.item)?,
         };
-        for item in sale.items.iter_mut().filter(|item| chosen.contains(&item.id)) {
-            self.remove.iter().for_each(|setting| setting.remove_from(item));
-            self.of_item.apply(item)?;
+        for item in sale.items.iter_mut().filter(|item| item_ids.contains(&item.id)) {
+            self.remove.iter().for_each(|setting| setting.remove_from_item(item));
+            self.item_options.apply(item)?;
         }
         Ok(())
     }
 }
 
-impl Removable {
+impl OptionalSetting {
     /// Removes a setting of the whole sale. Returns false for a setting of items.
     fn remove_from_sale(self, sale: &mut Sale) -> bool {
         match self {
-            Removable::Title => sale.title.clear(),
-            Removable::Line => sale.line = None,
-            Removable::LineRejoin => sale.line.iter_mut().for_each(|line| line.rejoin_max = 0),
-            Removable::LineRestrictReads => sale.line.iter_mut().for_each(|line| line.restrict_reads = false),
-            Removable::CloseWhenSoldOut => sale.close_when_sold_out = false,
-            Removable::RejectionTopic => sale.rejection_topic.clear(),
+            OptionalSetting::Title => sale.title.clear(),
+            OptionalSetting::Line => sale.line = None,
+            OptionalSetting::LineRejoin => sale.line.iter_mut().for_each(|line| line.rejoin_max = 0),
+            OptionalSetting::LineRestrictReads => sale.line.iter_mut().for_each(|line| line.restrict_reads = false),
+            OptionalSetting::CloseWhenSoldOut => sale.close_when_sold_out = false,
+            OptionalSetting::RejectionTopic => sale.rejection_topic.clear(),
             _ => return false,
         }
         true
     }
 
-    fn remove_from(self, item: &mut Item) {
+    fn remove_from_item(self, item: &mut Item) {
         match self {
-            Removable::Title
-            | Removable::Line
-            | Removable::LineRejoin
-            | Removable::LineRestrictReads
-            | Removable::CloseWhenSoldOut
-            | Removable::RejectionTopic => {}
-            Removable::Description => item.description.clear(),
-            Removable::Duration => item.duration = None,
-            Removable::Name => item.name.clear(),
-            Removable::Seats => item.seats.clear(),
-            Removable::ValidUntil => (item.valid_until, item.valid_until_local) = (None, None),
-            Removable::Price => item.price_won = 0,
-            Removable::Providers => item.providers.clear(),
-            Removable::GiftCard => item.gift_card = None,
-            Removable::Topic => item.topic.clear(),
-            Removable::ApprovalTopic => item.approval_topic.clear(),
-            Removable::Show => item.show.clear(),
-            Removable::Starts => (item.starts_at, item.starts_at_local) = (None, None),
-            Removable::Refund => item.refund_steps.clear(),
-            Removable::FreeDays => item.cancel_terms.iter_mut().for_each(|terms| terms.free_days = None),
-            Removable::Fee => item.cancel_terms.iter_mut().for_each(|terms| terms.fee_won = 0),
-            Removable::NotCancellable => item.cancel_terms.iter_mut().for_each(|terms| terms.not_cancellable = false),
+            OptionalSetting::Title
+            | OptionalSetting::Line
+            | OptionalSetting::LineRejoin
+            | OptionalSetting::LineRestrictReads
+            | OptionalSetting::CloseWhenSoldOut
+            | OptionalSetting::RejectionTopic => {}
+            OptionalSetting::Description => item.description.clear(),
+            OptionalSetting::Duration => item.duration = None,
+            OptionalSetting::Name => item.name.clear(),
+            OptionalSetting::Seats => item.seats.clear(),
+            OptionalSetting::ValidUntil => {
+                item.valid_until = None;
+                item.valid_until_local = None;
+            }
+            OptionalSetting::Price => item.price_won = 0,
+            OptionalSetting::Providers => item.providers.clear(),
+            OptionalSetting::GiftCard => item.gift_card = None,
+            OptionalSetting::Topic => item.topic.clear(),
+            OptionalSetting::ApprovalTopic => item.approval_topic.clear(),
+            OptionalSetting::Show => item.show.clear(),
+            OptionalSetting::Starts => {
+                item.starts_at = None;
+                item.starts_at_local = None;
+            }
+            OptionalSetting::Refund => item.refund_steps.clear(),
+            OptionalSetting::FreeDays => item.cancel_terms.iter_mut().for_each(|terms| terms.free_days = None),
+            OptionalSetting::Fee => item.cancel_terms.iter_mut().for_each(|terms| terms.fee_won = 0),
+            OptionalSetting::NotCancellable => {
+                item.cancel_terms.iter_mut().for_each(|terms| terms.not_cancellable = false)
+            }
         }
     }
 }

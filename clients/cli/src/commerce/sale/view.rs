@@ -7,29 +7,29 @@ use proto::v1::LocalTime;
 use super::line;
 use crate::common::failure::Failure;
 use crate::common::output::Output;
-use crate::common::table::{Table, clean, cut};
+use crate::common::table::{Table, sanitize, truncate};
 use crate::common::{duration, money, timestamp};
 
 /// Prints a sale in the chosen format.
 pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
     let fields = [
-        ("ID", clean(&sale.id)),
-        ("TITLE", clean(&sale.title)),
+        ("ID", sanitize(&sale.id)),
+        ("TITLE", sanitize(&sale.title)),
         ("STATE", state(sale)),
-        ("OPENS", time(sale.opens_at, sale.opens_at_local.as_ref())),
-        ("CLOSES", time(sale.closes_at, sale.closes_at_local.as_ref())),
+        ("OPENS", format_time(sale.opens_at, sale.opens_at_local.as_ref())),
+        ("CLOSES", format_time(sale.closes_at, sale.closes_at_local.as_ref())),
         ("VERSION", sale.version.to_string()),
         ("LINE", sale.line.as_ref().map(line::counts).unwrap_or_default()),
-        ("OPTIONS", options(sale)),
+        ("OPTIONS", describe_options(sale)),
     ];
     out.print_fields(sale, &fields)?;
     if out.is_json() {
         return Ok(());
     }
     out.line("")?;
-    out.table(&items(&sale.items))?;
+    out.table(&item_table(&sale.items))?;
     let mut table = Table::new(&["ITEM", "TERMS"]);
-    let rows = sale.items.iter().map(|item| [item.id.clone(), terms(item)]);
+    let rows = sale.items.iter().map(|item| [item.id.clone(), describe_terms(item)]);
     rows.filter(|[_, terms]| !terms.is_empty()).for_each(|row| table.row(row));
     out.section(&table)
 }
@@ -37,23 +37,23 @@ pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
 pub(super) fn table(sales: &[Sale]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
     for sale in sales {
-        let opens = cut(&time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
-        let closes = cut(&time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
-        table.row([sale.id.clone(), state(sale), opens, closes, cut(&sale.title, 40)]);
+        let opens = truncate(&format_time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
+        let closes = truncate(&format_time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
+        table.row([sale.id.clone(), state(sale), opens, closes, truncate(&sale.title, 40)]);
     }
     table
 }
 
 fn state(sale: &Sale) -> String {
     let state = sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase();
-    match obstacle(sale.availability()) {
+    match unavailable_reason(sale.availability()) {
         Some(obstacle) if sale.state() == SaleState::Open => format!("{state} ({obstacle})"),
         _ => state,
     }
 }
 
 /// Returns the reason why an item cannot be ordered. A node before release 0.4.0 gives none.
-pub(super) fn obstacle(availability: Availability) -> Option<&'static str> {
+pub(super) fn unavailable_reason(availability: Availability) -> Option<&'static str> {
     match availability {
         Availability::Unspecified | Availability::OnSale => None,
         Availability::SoldOut => Some("sold out"),
@@ -64,22 +64,24 @@ pub(super) fn obstacle(availability: Availability) -> Option<&'static str> {
     }
 }
 
-fn options(sale: &Sale) -> String {
+fn describe_options(sale: &Sale) -> String {
     let line = sale.line.clone().unwrap_or_default();
     let parts = [
         (line.rejoin_max > 0).then(|| format!("line rejoin {}", line.rejoin_max)),
         line.restrict_reads.then(|| "line restricts reads".to_owned()),
         sale.close_when_sold_out.then(|| "closes when sold out".to_owned()),
-        (!sale.rejection_topic.is_empty()).then(|| format!("rejections to {}", clean(&sale.rejection_topic))),
+        (!sale.rejection_topic.is_empty()).then(|| format!("rejections to {}", sanitize(&sale.rejection_topic))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 /// Formats a time as it was given, with its distance from now.
-pub(super) fn time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
+pub(super) fn format_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
     match local {
-        Some(local) => format!("{} {} ({})", clean(&local.date_time), clean(&local.time_zone), timestamp::relative(at)),
-        None => timestamp::both(at),
+        Some(local) => {
+            format!("{} {} ({})", sanitize(&local.date_time), sanitize(&local.time_zone), timestamp::relative(at))
+        }
+        None => timestamp::with_relative(at),
     }
 }
 
@@ -88,14 +90,15 @@ pub(super) fn spent(item: &Item) -> String {
     if item.gift_card.is_some() || item.spent_won > 0 { money::price(item.spent_won) } else { String::new() }
 }
 
-fn items(items: &[Item]) -> Table {
+fn item_table(items: &[Item]) -> Table {
     let mut table = Table::new(&[
         "ITEM", "PRICE", "FREE", "HELD", "SOLD", "STOCK", "USED", "SPENT", "REQUESTS", "REPEATED", "REFUSED",
     ]);
     for item in items {
         let results = item.results.clone().unwrap_or_default();
-        let refused: Vec<String> = results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
-        let obstacle = if item.on_sale() { obstacle(item.availability()) } else { Some("off sale") };
+        let rejections: Vec<String> =
+            results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+        let obstacle = if item.on_sale() { unavailable_reason(item.availability()) } else { Some("off sale") };
         let obstacle = obstacle.filter(|_| item.availability() != Availability::SoldOut);
         let free = obstacle.map_or_else(|| item.free.to_string(), |obstacle| format!("{} ({obstacle})", item.free));
         table.row([
@@ -109,33 +112,33 @@ fn items(items: &[Item]) -> Table {
             spent(item),
             results.requests.to_string(),
             results.repeated.to_string(),
-            refused.join(", "),
+            rejections.join(", "),
         ]);
     }
     table
 }
 
 /// Lists the optional settings of an item that decide about payments, approval and refunds.
-fn terms(item: &Item) -> String {
-    let cancel = item.cancel_terms.unwrap_or_default();
+fn describe_terms(item: &Item) -> String {
+    let cancel_terms = item.cancel_terms.unwrap_or_default();
     let steps: Vec<String> =
         item.refund_steps.iter().map(|step| format!("{}={}", step.days_before, step.percent)).collect();
     let approval = || {
-        let within = duration::of_proto(item.approve_within.or(item.pay_within)).unwrap_or_default();
+        let within = duration::from_proto(item.approve_within.or(item.pay_within)).unwrap_or_default();
         let rejected = item.results.as_ref().map_or(0, |results| results.rejected);
         format!("approval by {} within {} ({rejected} rejected)", item.approval_topic, duration::show(within))
     };
     let parts = [
         (!item.show.is_empty()).then(|| format!("show {}", item.show)),
-        item.starts_at.map(|at| format!("starts {}", time(Some(at), item.starts_at_local.as_ref()))),
-        duration::of_proto(item.duration).map(|length| format!("lasts {}", duration::show(length))),
+        item.starts_at.map(|at| format!("starts {}", format_time(Some(at), item.starts_at_local.as_ref()))),
+        duration::from_proto(item.duration).map(|length| format!("lasts {}", duration::show(length))),
         (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
         (!item.approval_topic.is_empty()).then(approval),
         (!steps.is_empty()).then(|| format!("refund {}", steps.join(","))),
-        cancel.free_days.map(|days| format!("{days} free days")),
-        (cancel.fee_won > 0).then(|| format!("fee {}", money::price(cancel.fee_won))),
-        cancel.not_cancellable.then(|| "not cancellable".to_owned()),
-        (!item.description.is_empty()).then(|| format!("\"{}\"", cut(&item.description, 40))),
+        cancel_terms.free_days.map(|days| format!("{days} free days")),
+        (cancel_terms.fee_won > 0).then(|| format!("fee {}", money::price(cancel_terms.fee_won))),
+        cancel_terms.not_cancellable.then(|| "not cancellable".to_owned()),
+        (!item.description.is_empty()).then(|| format!("\"{}\"", truncate(&item.description, 40))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -152,7 +155,7 @@ mod tests {
             Sale { state: SaleState::Open.into(), availability: Availability::SoldOut.into(), ..Sale::default() };
         assert_eq!(state(&sale), "open (sold out)");
         let item = Item { free: 5, on_sale: Some(true), availability: Availability::Closed.into(), ..Item::default() };
-        assert!(items(&[item]).to_string().contains("5 (closed)"));
+        assert!(item_table(&[item]).to_string().contains("5 (closed)"));
     }
 
     #[test]
@@ -173,6 +176,6 @@ mod tests {
             "card    4,500 won  5 (off sale)  0     0     5      0     700 won  0         0         -\n",
         ];
         let listed = [Item { on_sale: Some(true), ..item }, Item { on_sale: Some(false), ..off }];
-        assert_eq!(items(&listed).to_string(), expected.concat());
+        assert_eq!(item_table(&listed).to_string(), expected.concat());
     }
 }

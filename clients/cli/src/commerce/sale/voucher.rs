@@ -9,19 +9,17 @@ use proto::sale::v1::{
     ReturnVoucherRequest, UseVoucherRequest, Voucher, VoucherState,
 };
 
-use super::order::{self, grouped, state, worth};
-use super::{remark_more, settings};
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
+use super::order::{self, grouped_code, seat_or_balance, voucher_state};
+use super::{note_if_more, settings};
 use crate::common::failure::Failure;
-use crate::common::operation_id::warn_of_repeat;
-use crate::common::paging::pages;
-use crate::common::table::{Table, clean};
-use crate::common::{json, money, timestamp};
+use crate::common::operation_id::warn_of_reused_id;
+use crate::common::paging::collect_pages;
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, json, money, timestamp};
 
 /// Codes are read from standard input, because other users can see a command line.
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum VoucherSubcommand {
     /// Shows what a voucher is for and whether it can be used. Reads its code from standard input.
     Get,
     /// Uses a voucher, or spends a part of a gift card. Reads its code from standard input.
@@ -56,10 +54,10 @@ pub enum Verb {
     Reissue(ReissueOptions),
 }
 
-impl Verb {
+impl VoucherSubcommand {
     /// Returns whether the command finds its voucher by a code.
     pub fn reads_code(&self) -> bool {
-        !matches!(self, Verb::List { .. } | Verb::Extend(_) | Verb::Reissue(_))
+        !matches!(self, VoucherSubcommand::List { .. } | VoucherSubcommand::Extend(_) | VoucherSubcommand::Reissue(_))
     }
 }
 
@@ -129,103 +127,107 @@ pub struct ReissueOptions {
     confirm: Confirm,
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let code = if verb.reads_code() { code(&mut std::io::stdin().lock())? } else { String::new() };
-    match verb {
-        Verb::Get => {
-            let answer = context.client.send(GetVoucherRequest { code, ..Default::default() }).await?;
-            print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result<u8, Failure> {
+    let code = if subcommand.reads_code() { read_code(&mut std::io::stdin().lock())? } else { String::new() };
+    match subcommand {
+        VoucherSubcommand::Get => {
+            let response = context.client.send(GetVoucherRequest { code, ..Default::default() }).await?;
+            print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
         }
-        Verb::Use(options) => take(context, code, options).await,
-        Verb::Return { id, number } => {
-            let (use_id, use_number) = (id.unwrap_or_default(), number.unwrap_or_default());
+        VoucherSubcommand::Use(options) => use_voucher(context, code, options).await,
+        VoucherSubcommand::Return { id, number } => {
+            let use_id = id.unwrap_or_default();
+            let use_number = number.unwrap_or_default();
             let request = ReturnVoucherRequest { code, use_id, use_number, ..Default::default() };
-            let answer = context.client.send(request).await?;
-            print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+            let response = context.client.send(request).await?;
+            print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
         }
-        Verb::Uses { limit } => uses(context, code, limit).await,
-        Verb::List { user, limit } => list(context, user, limit).await,
-        Verb::Extend(options) => extend(context, options).await,
-        Verb::Reissue(options) => reissue(context, options).await,
+        VoucherSubcommand::Uses { limit } => list_uses(context, code, limit).await,
+        VoucherSubcommand::List { user, limit } => list(context, user, limit).await,
+        VoucherSubcommand::Extend(options) => extend(context, options).await,
+        VoucherSubcommand::Reissue(options) => reissue(context, options).await,
     }
     .map(|()| 0)
 }
 
-async fn take(context: &mut Context, code: String, options: UseOptions) -> Result<(), Failure> {
+async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -> Result<(), Failure> {
     let UseOptions { shop, amount, id, sale, item, show } = options;
     let id = id.unwrap_or_else(client::new_id);
-    let about = format!("use {id}");
+    let use_label = format!("use {id}");
     let [sale_id, item_id, show] = [sale, item, show].map(Option::unwrap_or_default);
     let amount_won = amount.unwrap_or_default();
     let request_id = id.clone();
     let request =
         UseVoucherRequest { code, shop, request_id, amount_won, sale_id, item_id, show, ..Default::default() };
-    let answer = context.client.send(request).await.map_err(Failure::from);
+    let response = context.client.send(request).await.map_err(Failure::from);
     // The caller needs the id to retry or undo the use of a gift card.
-    let answer = answer.map_err(|failure| if amount.is_some() { failure.about(&about) } else { failure })?;
+    let response =
+        response.map_err(|failure| if amount.is_some() { failure.with_subject(&use_label) } else { failure })?;
     // The JSON output has the field `replayed`.
-    if answer.replayed && !context.out.is_json() {
-        warn_of_repeat(context.out.format, &id, "used");
+    if response.replayed && !context.out.is_json() {
+        warn_of_reused_id(context.out.format, &id, "used");
     }
     if amount.is_some() && !context.out.is_json() {
-        context.out.line(&about)?;
+        context.out.line(&use_label)?;
     }
-    print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+    print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
 }
 
-async fn uses(context: &mut Context, code: String, limit: usize) -> Result<(), Failure> {
+async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<(), Failure> {
     let client = context.client.clone();
-    let found = pages(limit, async |page_size, page_token| {
+    let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListVoucherUsesRequest { code: code.clone(), page_size, page_token, ..Default::default() };
         let page = client.send(request).await?;
         Ok((page.uses, page.next_page_token))
     });
-    let (uses, more) = found.await?;
+    let (uses, has_more) = listing.await?;
     if context.out.is_json() {
         return context.out.list("uses", json::values(&uses)?, None);
     }
     let mut table = Table::new(&["NUMBER", "AT", "SHOP", "KEY", "AMOUNT", "RETURNED"]);
-    for one in uses {
-        let amount = if one.amount_won == 0 { String::new() } else { money::price(one.amount_won) };
-        let [at, returned] = [one.at, one.returned_at].map(timestamp::show);
-        table.row([one.number.to_string(), at, one.shop, one.key_id, amount, returned]);
+    for voucher_use in uses {
+        let amount = if voucher_use.amount_won == 0 { String::new() } else { money::price(voucher_use.amount_won) };
+        let [at, returned] = [voucher_use.at, voucher_use.returned_at].map(timestamp::show);
+        table.row([voucher_use.number.to_string(), at, voucher_use.shop, voucher_use.key_id, amount, returned]);
     }
     context.out.table(&table)?;
-    remark_more(context, more);
+    note_if_more(context, has_more);
     Ok(())
 }
 
 async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), Failure> {
     let client = context.client.clone();
-    let found = pages(limit, async |page_size, page_token| {
+    let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListVouchersRequest { user_id: user.clone(), page_size, page_token, ..Default::default() };
         let page = client.send(request).await?;
         Ok((page.vouchers, page.next_page_token))
     });
-    let (mut vouchers, more) = found.await?;
+    let (mut vouchers, has_more) = listing.await?;
     // The server sorts each page only.
-    vouchers.sort_by_key(|one| {
-        one.voucher.as_ref().and_then(|voucher| voucher.expires_at).map_or(i64::MAX, |at| at.seconds)
+    vouchers.sort_by_key(|entry| {
+        entry.voucher.as_ref().and_then(|voucher| voucher.expires_at).map_or(i64::MAX, |at| at.seconds)
     });
     if context.out.is_json() {
         return context.out.list("vouchers", json::values(&vouchers)?, None);
     }
     let mut table = Table::new(&["CODE", "SALE", "ORDER", "NUMBER", "ITEM", "STARTS", "VALID UNTIL", "FOR"]);
-    for one in vouchers {
-        let (item, voucher) = (named(&one.item_name, &one.item_id).to_owned(), one.voucher.unwrap_or_default());
-        let [starts, ends] = [one.starts_at, voucher.expires_at].map(timestamp::show);
-        let (code, number) = (grouped(&voucher.code), one.number.to_string());
-        table.row([code, one.sale_id, one.order_id, number, item, starts, ends, worth(&voucher)]);
+    for entry in vouchers {
+        let item = name_or_id(&entry.item_name, &entry.item_id).to_owned();
+        let voucher = entry.voucher.unwrap_or_default();
+        let [starts, ends] = [entry.starts_at, voucher.expires_at].map(timestamp::show);
+        let code = grouped_code(&voucher.code);
+        let number = entry.number.to_string();
+        table.row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
     }
     context.out.table(&table)?;
-    remark_more(context, more);
+    note_if_more(context, has_more);
     Ok(())
 }
 
 async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Failure> {
     let ExtendOptions { sale, order, until, vouchers, reason, operator, confirm } = options;
-    let (valid_until, valid_until_local) = settings::time("--until", Some(&until))?;
-    confirm.ask(&format!("extending the vouchers of {} until {}", clean(&order), clean(&until)))?;
+    let (valid_until, valid_until_local) = settings::parse_time("--until", Some(&until))?;
+    confirm.ask(&format!("extending the vouchers of {} until {}", sanitize(&order), sanitize(&until)))?;
     let request = ExtendVoucherRequest {
         sale_id: sale,
         order_id: order,
@@ -242,10 +244,10 @@ async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Fai
 
 async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), Failure> {
     let ReissueOptions { sale, order, voucher, to, reason, id, confirm } = options;
-    let which = format!("voucher {} of {}", voucher.unwrap_or(1), clean(&order));
+    let voucher_label = format!("voucher {} of {}", voucher.unwrap_or(1), sanitize(&order));
     confirm.ask(&match &to {
-        Some(user) => format!("passing {which} to {}", clean(user)),
-        None => format!("replacing the code of {which}"),
+        Some(user) => format!("passing {voucher_label} to {}", sanitize(user)),
+        None => format!("replacing the code of {voucher_label}"),
     })?;
     let request = ReissueVoucherRequest {
         sale_id: sale,
@@ -263,30 +265,32 @@ async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), F
 /// Prints a response as JSON, or its voucher as one line.
 fn print(
     context: &mut Context,
-    answer: &impl prost::Name,
+    response: &impl prost::Name,
     item: &str,
     voucher: Option<&Voucher>,
 ) -> Result<(), Failure> {
-    context.out.print(answer, &describe(item, voucher.unwrap_or(&Voucher::default())))
+    context.out.print(response, &describe(item, voucher.unwrap_or(&Voucher::default())))
 }
 
-fn named<'a>(name: &'a str, id: &'a str) -> &'a str {
+fn name_or_id<'a>(name: &'a str, id: &'a str) -> &'a str {
     if name.is_empty() { id } else { name }
 }
 
 fn describe(item: &str, voucher: &Voucher) -> String {
-    let times = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
+    let validity = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
         Some(at) => format!("at {}", timestamp::show(Some(at))),
         None if voucher.expires_at.is_none() => "its show waits for a new date".to_owned(),
         None => format!("valid until {}", timestamp::show(voucher.expires_at)),
     };
-    let parts: Vec<String> =
-        [state(voucher), worth(voucher), times].into_iter().filter(|part| !part.is_empty()).collect();
-    format!("{}: {}", clean(item), parts.join(", "))
+    let parts: Vec<String> = [voucher_state(voucher), seat_or_balance(voucher), validity]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect();
+    format!("{}: {}", sanitize(item), parts.join(", "))
 }
 
 /// Reads a code from the first line of the input. Prompts for it on a terminal.
-fn code(input: &mut impl BufRead) -> Result<String, Failure> {
+fn read_code(input: &mut impl BufRead) -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
         let mut stderr = std::io::stderr();
         write!(stderr, "code: ")?;
@@ -306,7 +310,7 @@ mod tests {
 
     #[test]
     fn a_code_is_the_first_line_of_the_input() {
-        assert_eq!(code(&mut &b" 7QK3 M9XA 20BC 5TRW\r\nmore\n"[..]).ok().as_deref(), Some("7QK3 M9XA 20BC 5TRW"));
-        assert!(code(&mut &b"\n"[..]).is_err() && code(&mut &b""[..]).is_err());
+        assert_eq!(read_code(&mut &b" 7QK3 M9XA 20BC 5TRW\r\nmore\n"[..]).ok().as_deref(), Some("7QK3 M9XA 20BC 5TRW"));
+        assert!(read_code(&mut &b"\n"[..]).is_err() && read_code(&mut &b""[..]).is_err());
     }
 }

@@ -1,6 +1,9 @@
 //! `bosingak setup`: writes all files for a cluster with TLS and API keys.
+//!
+//! The folder gets a CA, an access file for the operator, and a subfolder for each node. A node's subfolder has its
+//! certificate, its configuration, the API keys, and the gift key: the cluster's secret for links and codes.
 
-pub mod founders;
+pub mod initial_members;
 mod node;
 mod plan;
 
@@ -12,15 +15,15 @@ use tls::ApiKey;
 use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR};
 
 use self::node::Node;
-use self::plan::Plan;
+use self::plan::SetupPlan;
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 
-const CONFIG: &str = "bosingakd.toml";
+const CONFIG_FILE: &str = "bosingakd.toml";
 const EXAMPLE: &str = "bosingak setup shop --node 1=10.0.0.1 --node 2=10.0.0.2 --node 3=10.0.0.3";
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct SetupOptions {
     /// The folder for the files. A second run adds nodes and keeps the existing files.
     folder: PathBuf,
     /// A node's number, its address, and other names that callers use for it. PORT (default: 7300) is for clients, and
@@ -48,63 +51,70 @@ pub struct Options {
 }
 
 /// Writes the missing files, and with `--renew` new certificates.
-pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
-    let plan = Plan::of(&options)?;
-    let (ids, addresses) = (plan.ids(), plan.addresses());
+pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
+    let plan = SetupPlan::from_options(&options)?;
+    let node_ids = plan.ids();
+    let addresses = plan.addresses();
     let mut folder = Folder::open(&options.folder, SystemTime::now())?;
-    let is_lost = |name: &&str| !ids.iter().any(|id| folder.node(*id).join(name).exists());
-    if let Some(name) = [KEYS, GIFT_KEY].into_iter().find(is_lost).filter(|_| plan.has_secrets) {
-        let failure = Failure::error(format!("no node's folder has {name}, and a new one would not match the cluster"));
-        return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(ids[0]).display())));
-    }
+    check_secrets_exist(&plan, &folder, &node_ids)?;
     for node in &plan.nodes {
         // An interrupted run may have issued a new node's certificate for other hosts.
         folder.certify(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
-    folder.share_gift_key(&ids)?;
-    folder.share_keys(&ids, &addresses)?;
+    folder.share_gift_key(&node_ids)?;
+    folder.share_keys(&node_ids, &addresses)?;
     folder.write(options.folder.join(plan::FILE), &plan.text()?)?;
 
-    let mut next = Vec::new();
-    let operator = format!("bosingak --access {}", folder.access(OPERATOR).display());
+    let mut next_steps = Vec::new();
+    let operator_command = format!("bosingak --access {}", folder.access(OPERATOR).display());
     for node in &plan.nodes {
-        let config = folder.node(node.id).join(CONFIG);
+        let config = folder.node(node.id).join(CONFIG_FILE);
         if config.exists() {
             continue;
         }
-        next.push(format!("bosingakd serve --config {}   # on {}", config.display(), node.hosts[0]));
+        next_steps.push(format!("bosingakd serve --config {}   # on {}", config.display(), node.hosts[0]));
         if node.joins {
-            next.push(format!(
-                "{operator} cluster add-node {} --endpoint {} --peer-endpoint {}",
+            next_steps.push(format!(
+                "{operator_command} cluster add-node {} --endpoint {} --peer-endpoint {}",
                 node.id,
-                node.client(),
-                node.peers()
+                node.client_address(),
+                node.peer_address()
             ));
         }
         folder.write(config, &plan.config(node))?;
     }
     if plan.needs_rebalance() {
-        next.push(format!("{operator} cluster rebalance --apply"));
+        next_steps.push(format!("{operator_command} cluster rebalance --apply"));
     }
     if options.renew {
         folder.renew_access(&addresses)?;
-        next.push(
+        next_steps.push(
             "# copy node.pem and node.key to each node (no restart), and the access files to their callers".into(),
         );
     }
-    next.push(format!("{operator} cluster status"));
-    next.push(format!("# keep {} off the nodes", options.folder.join("ca.key").display()));
-    report(out, &folder, &next)
+    next_steps.push(format!("{operator_command} cluster status"));
+    next_steps.push(format!("# keep {} off the nodes", options.folder.join("ca.key").display()));
+    report(out, &folder, &next_steps)
+}
+
+/// Fails if the secrets of an earlier run are gone. New ones would not match those of the running cluster.
+fn check_secrets_exist(plan: &SetupPlan, folder: &Folder, node_ids: &[u64]) -> Result<(), Failure> {
+    let is_lost = |name: &&str| !node_ids.iter().any(|id| folder.node(*id).join(name).exists());
+    if let Some(name) = [KEYS, GIFT_KEY].into_iter().find(is_lost).filter(|_| plan.has_earlier_run) {
+        let failure = Failure::error(format!("no node's folder has {name}, and a new one would not match the cluster"));
+        return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(node_ids[0]).display())));
+    }
+    Ok(())
 }
 
 /// Adds a key to a folder of `setup`, for `api-key new --in`.
 pub fn add_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Failure> {
-    let plan = Plan::read(dir)?.ok_or_else(|| not_set_up("--in", dir))?;
+    let plan = SetupPlan::read(dir)?.ok_or_else(|| not_set_up("--in", dir))?;
     let mut folder = Folder::open(dir, SystemTime::now())?;
     folder.add_key(&plan.ids(), key, &plan.addresses())?;
-    let next =
+    let next_steps =
         format!("# copy {KEYS} to each node (no restart), and {} to the caller", folder.access(&key.id).display());
-    report(out, &folder, &[next])
+    report(out, &folder, &[next_steps])
 }
 
 fn not_set_up(argument: &str, dir: &Path) -> Failure {
@@ -112,7 +122,7 @@ fn not_set_up(argument: &str, dir: &Path) -> Failure {
     Failure::usage(argument, message, EXAMPLE)
 }
 
-fn report(out: &mut Output, folder: &Folder, next: &[String]) -> Result<(), Failure> {
+fn report(out: &mut Output, folder: &Folder, next_steps: &[String]) -> Result<(), Failure> {
     let mut written: Vec<String> = folder.written().iter().map(|path| path.display().to_string()).collect();
     written.sort();
     if out.is_json() {
@@ -121,5 +131,5 @@ fn report(out: &mut Output, folder: &Folder, next: &[String]) -> Result<(), Fail
     if written.is_empty() {
         return out.line("all files are there; nothing was changed");
     }
-    out.line(&format!("written:\n  {}\nnext:\n  {}", written.join("\n  "), next.join("\n  ")))
+    out.line(&format!("written:\n  {}\nnext:\n  {}", written.join("\n  "), next_steps.join("\n  ")))
 }

@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use serde::{Deserialize, Serialize};
 use tls::certificate::{NODE_DOMAIN, is_host};
 
-const PORT: u16 = 7300;
+const DEFAULT_PORT: u16 = 7300;
 /// The number of ports of a node: one each for clients, peers and metrics.
-const PORTS: u16 = 3;
+const PORTS_PER_NODE: u16 = 3;
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -27,7 +27,8 @@ pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
     let text = input::text::plain(text);
     let (id, zone) = text.split_once('=').ok_or("expected N=ZONE, as in 1=seoul-a")?;
     let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
-    let (zone, is_allowed) = (zone.trim(), |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    let zone = zone.trim();
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if !(1..=64).contains(&zone.len()) || !zone.bytes().all(is_allowed) {
         return Err(format!("expected a zone of 1 to 64 characters of [A-Za-z0-9._-], got {zone:?}"));
     }
@@ -41,14 +42,14 @@ impl Node {
         let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
         let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
         let mut hosts = hosts.split(',').map(str::trim);
-        let first = hosts.next().unwrap_or_default().trim_start_matches("https://").trim_end_matches('/');
-        let (first, port) = match first.rsplit_once(':') {
-            Some((host, port)) if first.parse::<Ipv6Addr>().is_err() && !first.ends_with(']') => {
-                (host, port.parse().map_err(|_| format!("expected HOST or HOST:PORT, got {first:?}"))?)
+        let main_host = hosts.next().unwrap_or_default().trim_start_matches("https://").trim_end_matches('/');
+        let (main_host, port) = match main_host.rsplit_once(':') {
+            Some((host, port)) if main_host.parse::<Ipv6Addr>().is_err() && !main_host.ends_with(']') => {
+                (host, port.parse().map_err(|_| format!("expected HOST or HOST:PORT, got {main_host:?}"))?)
             }
-            _ => (first, PORT),
+            _ => (main_host, DEFAULT_PORT),
         };
-        let hosts = [first].into_iter().chain(hosts).map(|host| host.trim_matches(['[', ']', '.']).to_owned());
+        let hosts = [main_host].into_iter().chain(hosts).map(|host| host.trim_matches(['[', ']', '.']).to_owned());
         let node = Node { id, hosts: hosts.collect(), port, joins: false, zone: String::new() };
         node.check().map(|()| node)
     }
@@ -58,30 +59,30 @@ impl Node {
         if !(1..=i32::MAX as u64).contains(&self.id) {
             return Err(format!("expected a node from 1 to {}, got {}", i32::MAX, self.id));
         }
-        if !(1..=u16::MAX - PORTS).contains(&self.port) {
-            return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS, self.port));
+        if !(1..=u16::MAX - PORTS_PER_NODE).contains(&self.port) {
+            return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS_PER_NODE, self.port));
         }
-        let is_wrong = |host: &String| {
+        let is_invalid = |host: &String| {
             !is_host(host) || host.ends_with(NODE_DOMAIN) || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
         };
-        if self.hosts.is_empty() || self.hosts.iter().any(is_wrong) {
+        if self.hosts.is_empty() || self.hosts.iter().any(is_invalid) {
             return Err(format!("expected host names or IP addresses that lead to the node, got {:?}", self.hosts));
         }
         Ok(())
     }
 
     /// Returns the address for clients.
-    pub fn client(&self) -> String {
+    pub fn client_address(&self) -> String {
         self.address(self.port)
     }
 
     /// Returns the address for other nodes.
-    pub fn peers(&self) -> String {
+    pub fn peer_address(&self) -> String {
         self.address(self.port + 1)
     }
 
     /// Returns the listen addresses for clients, peers and metrics. Metrics need no key, so they stay on loopback.
-    pub fn listen(&self) -> [SocketAddr; 3] {
+    pub fn listen_addresses(&self) -> [SocketAddr; 3] {
         let ip = match self.hosts[0].as_str() {
             "localhost" => Ipv4Addr::LOCALHOST.into(),
             host => host.parse().unwrap_or(IpAddr::from(Ipv4Addr::UNSPECIFIED)),
@@ -97,7 +98,7 @@ impl Node {
 
     /// Returns whether the two nodes need the same port.
     pub fn collides(&self, other: &Node) -> bool {
-        self.shares_host(other) && self.port.abs_diff(other.port) < PORTS
+        self.shares_host(other) && self.port.abs_diff(other.port) < PORTS_PER_NODE
     }
 
     fn address(&self, port: u16) -> String {

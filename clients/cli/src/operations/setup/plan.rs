@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 use tls::folder::{GIFT_KEY, KEYS, TLS_FILES};
 use toml::Value;
 
-use super::{EXAMPLE, Node, Options, not_set_up};
+use super::{EXAMPLE, Node, SetupOptions, not_set_up};
 use crate::common::failure::Failure;
 
 /// The name of the plan's file in the folder.
 pub const FILE: &str = "setup.toml";
 /// The default of `--replicas`.
-const REPLICAS: u32 = 3;
+const DEFAULT_REPLICAS: u32 = 3;
 /// The default of `--partitions`.
-const PARTITIONS: u32 = 16;
+const DEFAULT_PARTITIONS: u32 = 16;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Plan {
+pub struct SetupPlan {
     cluster: String,
     link_base: String,
     /// Absent in a folder of release 0.2.0, whose nodes all have every partition.
@@ -31,44 +31,44 @@ pub struct Plan {
     pub nodes: Vec<Node>,
     /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
-    pub has_secrets: bool,
+    pub has_earlier_run: bool,
     /// The nodes that this run adds.
     #[serde(skip)]
     pub added: Vec<u64>,
 }
 
-impl Plan {
+impl SetupPlan {
     /// Reads the plan of earlier runs, if there is one.
-    pub fn read(dir: &Path) -> Result<Option<Plan>, Failure> {
+    pub fn read(dir: &Path) -> Result<Option<SetupPlan>, Failure> {
         let path = dir.join(FILE);
-        let wrong = |reason: String| Failure::error(format!("{}: {reason}", path.display()));
+        let file_error = |reason: String| Failure::error(format!("{}: {reason}", path.display()));
         let text = match input::file::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            text => text.map_err(|error| wrong(error.to_string()))?,
+            text => text.map_err(|error| file_error(error.to_string()))?,
         };
-        let plan: Plan =
-            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| wrong(error.to_string()))?;
+        let plan: SetupPlan =
+            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| file_error(error.to_string()))?;
         if plan.nodes.is_empty() {
-            return Err(wrong("nodes: expected at least one".into()));
+            return Err(file_error("nodes: expected at least one".into()));
         }
-        plan.nodes.iter().try_for_each(Node::check).map_err(wrong)?;
-        Ok(Some(Plan { has_secrets: true, ..plan }))
+        plan.nodes.iter().try_for_each(Node::check).map_err(file_error)?;
+        Ok(Some(SetupPlan { has_earlier_run: true, ..plan }))
     }
 
     /// Returns the plan of earlier runs, extended by the nodes of this run.
-    pub fn of(options: &Options) -> Result<Plan, Failure> {
+    pub fn from_options(options: &SetupOptions) -> Result<SetupPlan, Failure> {
         let cluster = options.cluster.as_deref().map(cluster_name).transpose()?;
         let link_base = options.link_base.as_deref().map(link_base).transpose()?;
-        let mut plan = match Plan::read(&options.folder)? {
+        let mut plan = match SetupPlan::read(&options.folder)? {
             Some(plan) => plan,
-            None => Plan::first(options, cluster.clone(), link_base.clone())?,
+            None => SetupPlan::for_first_run(options, cluster.clone(), link_base.clone())?,
         };
-        for (argument, given, kept) in
+        for (argument, given, stored) in
             [("--cluster", cluster, &plan.cluster), ("--link-base", link_base, &plan.link_base)]
         {
-            if given.is_some_and(|given| given != *kept) {
+            if given.is_some_and(|given| given != *stored) {
                 let hint = format!("change it in {FILE} and in the bosingakd.toml of each node");
-                return Err(Failure::usage(argument, format!("expected {kept:?}, as in the first run"), hint));
+                return Err(Failure::usage(argument, format!("expected {stored:?}, as in the first run"), hint));
             }
         }
         if options.replicas.is_some_and(|given| Some(given) != plan.replicas) {
@@ -91,20 +91,24 @@ impl Plan {
         Ok(plan)
     }
 
-    fn first(options: &Options, cluster: Option<String>, link_base: Option<String>) -> Result<Plan, Failure> {
+    fn for_first_run(
+        options: &SetupOptions,
+        cluster: Option<String>,
+        link_base: Option<String>,
+    ) -> Result<SetupPlan, Failure> {
         if options.renew {
             return Err(not_set_up("--renew", &options.folder));
         }
         let first = options.nodes.first().ok_or_else(|| Failure::usage("--node", "expected at least one", EXAMPLE))?;
         let folder = std::path::absolute(&options.folder)?;
-        Ok(Plan {
+        Ok(SetupPlan {
             cluster: cluster
                 .map_or_else(|| cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
-            link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client())),
-            replicas: Some(options.replicas.unwrap_or(REPLICAS)),
-            partitions: Some(options.partitions.unwrap_or(PARTITIONS)),
+            link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client_address())),
+            replicas: Some(options.replicas.unwrap_or(DEFAULT_REPLICAS)),
+            partitions: Some(options.partitions.unwrap_or(DEFAULT_PARTITIONS)),
             nodes: Vec::new(),
-            has_secrets: false,
+            has_earlier_run: false,
             added: Vec::new(),
         })
     }
@@ -115,16 +119,22 @@ impl Plan {
             let hint = format!("--node 1=HOST:7300 --node 2=HOST:7310; delete a node that is gone from {FILE}");
             return Err(Failure::usage("--node", message, hint));
         }
-        match self.nodes.iter_mut().find(|known| known.id == node.id) {
+        match self.nodes.iter_mut().find(|existing| existing.id == node.id) {
             None => {
                 self.added.push(node.id);
-                self.nodes.push(Node { joins: self.has_secrets, ..node.clone() });
+                self.nodes.push(Node { joins: self.has_earlier_run, ..node.clone() });
             }
-            Some(known) if renew => *known = Node { joins: known.joins, zone: known.zone.clone(), ..node.clone() },
-            Some(known) if (&known.hosts, known.port) == (&node.hosts, node.port) => {}
-            Some(known) => {
-                let message =
-                    format!("node {} was set up for {} and port {}", known.id, known.hosts.join(", "), known.port);
+            Some(existing) if renew => {
+                *existing = Node { joins: existing.joins, zone: existing.zone.clone(), ..node.clone() }
+            }
+            Some(existing) if (&existing.hosts, existing.port) == (&node.hosts, node.port) => {}
+            Some(existing) => {
+                let message = format!(
+                    "node {} was set up for {} and port {}",
+                    existing.id,
+                    existing.hosts.join(", "),
+                    existing.port
+                );
                 return Err(Failure::usage("--node", message, "--renew, to issue a certificate for other names"));
             }
         }
@@ -147,7 +157,7 @@ impl Plan {
     /// Returns whether this run adds a node that gets replicas only from a rebalance.
     pub fn needs_rebalance(&self) -> bool {
         let has_more_nodes = self.replicas.is_some_and(|replicas| self.nodes.len() > replicas as usize);
-        self.has_secrets && !self.added.is_empty() && has_more_nodes
+        self.has_earlier_run && !self.added.is_empty() && has_more_nodes
     }
 
     pub fn ids(&self) -> Vec<u64> {
@@ -156,7 +166,7 @@ impl Plan {
 
     /// Returns the addresses for access files.
     pub fn addresses(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| format!("https://{}", node.client())).collect()
+        self.nodes.iter().map(|node| format!("https://{}", node.client_address())).collect()
     }
 
     /// Returns the content of the plan's file.
@@ -167,15 +177,20 @@ impl Plan {
 
     /// Returns the content of a node's configuration file.
     pub fn config(&self, node: &Node) -> String {
-        let founders = self.nodes.iter().filter(|it| !it.joins);
-        let members: Vec<_> = founders.map(|it| format!("{}={}/{}", it.id, it.client(), it.peers())).collect();
+        let initial_members = self.nodes.iter().filter(|member| !member.joins);
+        let members: Vec<_> = initial_members
+            .map(|member| format!("{}={}/{}", member.id, member.client_address(), member.peer_address()))
+            .collect();
         let membership =
             if node.joins { "join = \"true\"".into() } else { format!("members = {}", Value::from(members)) };
-        let (id, [client, peers, admin]) = (node.id, node.listen());
+        let id = node.id;
+        let [client, peers, admin] = node.listen_addresses();
         let shares_machine = client.ip().is_loopback() || self.nodes.iter().any(|other| other.shares_host(node));
-        let data = if shares_machine { format!("data-{id}") } else { "data".into() };
-        let (advertise_client, advertise_peers) = (node.client(), node.peers());
-        let (cluster, link_base) = (Value::from(self.cluster.as_str()), Value::from(self.link_base.as_str()));
+        let data_dir = if shares_machine { format!("data-{id}") } else { "data".into() };
+        let advertise_client = node.client_address();
+        let advertise_peers = node.peer_address();
+        let cluster = Value::from(self.cluster.as_str());
+        let link_base = Value::from(self.link_base.as_str());
         let zone = if node.zone.is_empty() { String::new() } else { format!("zone = {}\n", Value::from(&*node.zone)) };
         let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         let partitions = self.partitions.map(|count| format!("partitions = {count}\n")).unwrap_or_default();
@@ -185,7 +200,7 @@ impl Plan {
 [node]
 id = {id}
 {zone}# In the working directory, which is /var/lib/bosingak for the service.
-data = "{data}"
+data = "{data_dir}"
 
 [cluster]
 name = {cluster}

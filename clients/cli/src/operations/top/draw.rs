@@ -6,13 +6,13 @@ use input::number::grouped;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
-use ratatui::text::{Line, Span as Piece};
+use ratatui::text::{Line, Span as TextSpan};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::round::{Health, Partition, Snapshot, if_known};
-use super::view::{Span, View};
-use crate::common::table::{clean, cut};
+use super::round::{ClusterSnapshot, PartitionHealth, PartitionSummary, if_known};
+use super::view::{ForecastSpan, View};
+use crate::common::table::{sanitize, truncate};
 use crate::common::{duration, fit, timestamp};
 
 /// The maximum number of notes on the screen. Further notes are only counted.
@@ -44,7 +44,7 @@ const PARTITION_COLUMNS: [(&str, &str); 12] = [
     ("HEALTH", "HEALTH"),
 ];
 /// The columns that are dropped, in this order, on a terminal of fewer than 80 columns.
-const DISPENSABLE: [&str; 6] = ["APPLIED", "TERM", "LAG", "FIRED/S", "BUSY", "DONE/S"];
+const DROPPABLE_COLUMNS: [&str; 6] = ["APPLIED", "TERM", "LAG", "FIRED/S", "BUSY", "DONE/S"];
 
 const HELP: &str = " q, Esc      quit
  p, space    pause or resume updates
@@ -66,41 +66,41 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let style = Styles { colour };
     let area = frame.area();
     let width = usize::from(area.width);
-    let notes = notes(view, width);
+    let notes = note_lines(view, width);
     let Some(snapshot) = &view.snapshot else {
-        let waiting = if view.silent.is_empty() { "asking the nodes" } else { "no node answers" };
+        let waiting = if view.poll_error.is_empty() { "asking the nodes" } else { "no node answers" };
         let mut lines = vec![Line::from(format!("bosingak top: {waiting}"))];
         lines.extend(notes.into_iter().map(|note| Line::styled(note, style.alarm())));
         lines.push(Line::from("q quit"));
         frame.render_widget(Paragraph::new(lines), area);
         return;
     };
-    let header = header(view, snapshot, &style, width);
+    let header = header_lines(view, snapshot, &style, width);
     let height = |lines: usize| u16::try_from(lines).unwrap_or(u16::MAX);
-    let taken = header.len() + notes.len() + snapshot.partitions.len().min(PARTITIONS_MIN) + 2;
-    let room = area.height.saturating_sub(height(taken));
-    let executors = height(snapshot.executors.len() + 2).min(EXECUTORS_MAX).min(room);
-    let has_forecast = area.height >= FORECAST_FROM_HEIGHT && room - executors >= FORECAST_LINES;
-    let forecast = if has_forecast { FORECAST_LINES } else { 0 };
-    let [head, note, chart, partitions, workers, foot] = Layout::vertical([
+    let reserved_lines = header.len() + notes.len() + snapshot.partitions.len().min(PARTITIONS_MIN) + 2;
+    let spare_lines = area.height.saturating_sub(height(reserved_lines));
+    let executors_height = height(snapshot.executors.len() + 2).min(EXECUTORS_MAX).min(spare_lines);
+    let has_forecast = area.height >= FORECAST_FROM_HEIGHT && spare_lines - executors_height >= FORECAST_LINES;
+    let forecast_height = if has_forecast { FORECAST_LINES } else { 0 };
+    let [header_area, notes_area, forecast_area, partitions_area, executors_area, footer_area] = Layout::vertical([
         Constraint::Length(height(header.len())),
         Constraint::Length(height(notes.len())),
-        Constraint::Length(forecast),
+        Constraint::Length(forecast_height),
         Constraint::Fill(1),
-        Constraint::Length(executors),
+        Constraint::Length(executors_height),
         Constraint::Length(1),
     ])
     .areas(area);
-    frame.render_widget(Paragraph::new(header), head);
+    frame.render_widget(Paragraph::new(header), header_area);
     let notes: Vec<Line<'_>> = notes.into_iter().map(|note| Line::styled(note, style.alarm())).collect();
-    frame.render_widget(Paragraph::new(notes), note);
-    if forecast > 0 {
-        draw_forecast(view, snapshot, &style, frame, chart);
+    frame.render_widget(Paragraph::new(notes), notes_area);
+    if forecast_height > 0 {
+        draw_forecast(view, snapshot, &style, frame, forecast_area);
     }
-    let (lines, place) = partition_lines(view, &style, partitions);
-    frame.render_widget(Paragraph::new(lines), partitions);
-    frame.render_widget(Paragraph::new(executor_lines(snapshot, &style, workers)), workers);
-    frame.render_widget(Paragraph::new(footer(view, &place, &style, width)), foot);
+    let (lines, scroll_position) = partition_lines(view, &style, partitions_area);
+    frame.render_widget(Paragraph::new(lines), partitions_area);
+    frame.render_widget(Paragraph::new(executor_lines(snapshot, &style, executors_area)), executors_area);
+    frame.render_widget(Paragraph::new(footer(view, &scroll_position, &style, width)), footer_area);
     if view.help {
         draw_help(frame, area);
     }
@@ -130,11 +130,11 @@ impl Styles {
     }
 }
 
-fn notes(view: &View, width: usize) -> Vec<String> {
+fn note_lines(view: &View, width: usize) -> Vec<String> {
     let mut notes = match &view.snapshot {
-        Some(snapshot) if view.silent.is_empty() => snapshot.notes(),
-        Some(_) => vec![format!("no node answers: {}", view.silent)],
-        None => Vec::from_iter(Some(view.silent.clone()).filter(|why| !why.is_empty())),
+        Some(snapshot) if view.poll_error.is_empty() => snapshot.notes(),
+        Some(_) => vec![format!("no node answers: {}", view.poll_error)],
+        None => Vec::from_iter(Some(view.poll_error.clone()).filter(|reason| !reason.is_empty())),
     };
     let more = notes.len().saturating_sub(NOTES_MAX);
     if more > 0 {
@@ -144,72 +144,76 @@ fn notes(view: &View, width: usize) -> Vec<String> {
     let width = width.saturating_sub(2);
     let mut lines = Vec::new();
     for note in notes {
-        let mut wrapped = fit::wrap(&clean(&note), " ", width);
+        let mut wrapped = fit::wrap(&sanitize(&note), " ", width);
         if wrapped.len() > NOTE_LINES_MAX {
             let rest = wrapped.split_off(NOTE_LINES_MAX - 1).join(" ");
-            wrapped.push(cut(&rest, width));
+            wrapped.push(truncate(&rest, width));
         }
-        lines
-            .extend(wrapped.iter().enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '!' } else { ' ' })));
+        lines.extend(
+            wrapped.iter().enumerate().map(|(index, line)| format!("{} {line}", if index == 0 { '!' } else { ' ' })),
+        );
     }
     lines
 }
 
-fn header<'a>(view: &View, snapshot: &Snapshot, style: &Styles, width: usize) -> Vec<Line<'a>> {
+fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, width: usize) -> Vec<Line<'a>> {
     let state = if view.paused { "PAUSED".to_owned() } else { format!("every {}", duration::show(view.interval)) };
-    let answering = if view.silent.is_empty() { snapshot.answering() } else { 0 };
+    let answering = if view.poll_error.is_empty() { snapshot.responding_nodes() } else { 0 };
     let nodes = format!("{answering} of {} nodes answer", snapshot.nodes.len());
-    let details = format!("  version {}  {state}", clean(&snapshot.version));
+    let details = format!("  version {}  {state}", sanitize(&snapshot.version));
     let room = width.saturating_sub(format!("bosingak top    {nodes}{details}").width());
-    let cluster = cut(&clean(&snapshot.cluster), room);
+    let cluster = truncate(&sanitize(&snapshot.cluster), room);
 
-    let (current, led) = (snapshot.is_current(), snapshot.is_from_leaders());
-    let sum = |of: fn(&Partition) -> u64| if_known(current, grouped(snapshot.sum(of)));
-    let rate = |of: fn(&Partition) -> Option<f64>| if_known(current, per_second(snapshot.rate(of)));
-    let oldest = snapshot.oldest().filter(|_| led).map(|oldest| format!(", the oldest for {}", brief(oldest)));
+    let is_current = snapshot.is_current();
+    let is_from_leaders = snapshot.is_from_leaders();
+    let sum = |value_of: fn(&PartitionSummary) -> u64| if_known(is_current, grouped(snapshot.sum(value_of)));
+    let rate =
+        |value_of: fn(&PartitionSummary) -> Option<f64>| if_known(is_current, per_second(snapshot.rate(value_of)));
+    let oldest =
+        snapshot.oldest().filter(|_| is_from_leaders).map(|oldest| format!(", the oldest for {}", format_age(oldest)));
     let counts = format!(
         "pending {}  overdue {}{}  dead {}  fired {}/s  completed {}/s",
-        sum(|one| one.pending),
-        sum(|one| one.overdue),
+        sum(|partition| partition.pending),
+        sum(|partition| partition.overdue),
         oldest.unwrap_or_default(),
-        sum(|one| one.dead),
-        rate(|one| one.fired_per_s),
-        rate(|one| one.completed_per_s),
+        sum(|partition| partition.dead),
+        rate(|partition| partition.fired_per_s),
+        rate(|partition| partition.completed_per_s),
     );
     let lateness = match (snapshot.lateness.count, snapshot.lateness.p50, snapshot.lateness.p99) {
         (0, ..) => "-".to_owned(),
-        (_, p50, p99) => format!("p50 {}  p99 {}", bound(p50), bound(p99)),
+        (_, p50, p99) => format!("p50 {}  p99 {}", format_upper_bound(p50), format_upper_bound(p99)),
     };
     let delivery = format!(
         "lateness {}  executors {}  in flight {}  credit {}",
-        if_known(led, lateness),
-        if_known(led, snapshot.executors.len().to_string()),
-        if_known(led, grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
-        if_known(led, grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())),
+        if_known(is_from_leaders, lateness),
+        if_known(is_from_leaders, snapshot.executors.len().to_string()),
+        if_known(is_from_leaders, grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
+        if_known(is_from_leaders, grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())),
     );
     let title = Line::from(vec![
-        Piece::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
-        Piece::styled(details, style.faint()),
+        TextSpan::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
+        TextSpan::styled(details, style.faint()),
     ]);
     let figures = [counts, delivery].into_iter().flat_map(|text| fit::wrap(&text, "  ", width));
     std::iter::once(title).chain(figures.map(Line::from)).collect()
 }
 
-fn draw_forecast(view: &View, snapshot: &Snapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
-    let (name, each, cells) = match view.span {
-        Span::Hour => ("hour", "minute", &snapshot.hour),
-        Span::Day => ("day", "quarter of an hour", &snapshot.day),
+fn draw_forecast(view: &View, snapshot: &ClusterSnapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
+    let (span_name, step_name, cells) = match view.span {
+        ForecastSpan::Hour => ("hour", "minute", &snapshot.hour),
+        ForecastSpan::Day => ("day", "quarter of an hour", &snapshot.day),
     };
     let cells: &[u64] = if snapshot.is_current() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
     let total: u64 = cells.iter().sum();
     let title = match cells.is_empty() {
-        true => format!("due in the next {name}: unknown"),
-        false => format!("due in the next {name}: {}, at most {} a {each}", grouped(total), grouped(largest)),
+        true => format!("due in the next {span_name}: unknown"),
+        false => format!("due in the next {span_name}: {}, at most {} a {step_name}", grouped(total), grouped(largest)),
     };
     let [top, chart] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(Line::styled(title, style.bold())), top);
-    let columns = resampled(cells, usize::from(area.width));
+    let columns = resample(cells, usize::from(area.width));
     frame.render_widget(
         Sparkline::default().data(&columns).max(columns.iter().max().copied().unwrap_or(0).max(1)).style(style.chart()),
         chart,
@@ -217,13 +221,13 @@ fn draw_forecast(view: &View, snapshot: &Snapshot, style: &Styles, frame: &mut F
 }
 
 /// Fits the cells to `columns`: widens each cell, or sums several cells into one column.
-fn resampled(cells: &[u64], columns: usize) -> Vec<u64> {
+fn resample(cells: &[u64], columns: usize) -> Vec<u64> {
     if cells.is_empty() || columns == 0 {
         return Vec::new();
     }
-    let wide = columns / cells.len();
-    if wide >= 1 {
-        return cells.iter().flat_map(|count| std::iter::repeat_n(*count, wide)).collect();
+    let columns_per_cell = columns / cells.len();
+    if columns_per_cell >= 1 {
+        return cells.iter().flat_map(|count| std::iter::repeat_n(*count, columns_per_cell)).collect();
     }
     cells.chunks(cells.len().div_ceil(columns)).map(|chunk| chunk.iter().sum()).collect()
 }
@@ -232,48 +236,49 @@ fn resampled(cells: &[u64], columns: usize) -> Vec<u64> {
 fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>>, String) {
     let partitions = view.partitions();
     let table = partition_table(&partitions, usize::from(area.width));
-    let unwell = |at: usize| partitions[at].health > Health::Good;
-    let mut lines = styled(table, style, unwell);
+    let is_unhealthy = |index: usize| partitions[index].health > PartitionHealth::Good;
+    let mut lines = styled(table, style, is_unhealthy);
     let shown = usize::from(area.height).saturating_sub(1);
     // Do not scroll past the last full page.
     let first = view.scrolled.min(partitions.len().saturating_sub(shown));
     lines.drain(1..=first);
-    let place = if first == 0 && lines.len() <= shown + 1 {
+    let scroll_position = if first == 0 && lines.len() <= shown + 1 {
         String::new()
     } else {
         let last = (first + shown).min(partitions.len());
         format!("  partitions {} to {last} of {}", first + 1, partitions.len())
     };
-    (lines, place)
+    (lines, scroll_position)
 }
 
 /// Returns the header and a line for each partition, in the fullest form that fits.
-fn partition_table(partitions: &[&Partition], width: usize) -> Vec<String> {
+fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String> {
     let fits = |lines: &[String]| lines.iter().all(|line| line.width() <= width);
-    let rows: Vec<Vec<String>> = partitions.iter().map(|one| partition_cells(one, false)).collect();
-    let wide = columns(&PARTITION_COLUMNS.map(|(title, _)| title), &rows, "  ");
+    let rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, false)).collect();
+    let wide = align_table(&PARTITION_COLUMNS.map(|(title, _)| title), &rows, "  ");
     if fits(&wide) {
         return wide;
     }
     let mut header = PARTITION_COLUMNS.map(|(_, title)| title).to_vec();
-    let mut rows: Vec<Vec<String>> = partitions.iter().map(|one| partition_cells(one, true)).collect();
-    for title in DISPENSABLE {
-        if fits(&columns(&header, &rows, " ")) {
+    let mut rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, true)).collect();
+    for title in DROPPABLE_COLUMNS {
+        if fits(&align_table(&header, &rows, " ")) {
             break;
         }
-        let Some(at) = header.iter().position(|one| *one == title) else { continue };
-        header.remove(at);
-        rows.iter_mut().for_each(|row| drop(row.remove(at)));
+        let Some(index) = header.iter().position(|item| *item == title) else { continue };
+        header.remove(index);
+        rows.iter_mut().for_each(|row| drop(row.remove(index)));
     }
-    columns(&header, &rows, " ")
+    align_table(&header, &rows, " ")
 }
 
 /// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, but
 /// the lag has four columns and the health has nine.
-fn partition_cells(one: &Partition, is_narrow: bool) -> Vec<String> {
-    let number = |value: u64, columns: usize| if is_narrow { fit::count(value, columns) } else { value.to_string() };
+fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String> {
+    let number =
+        |value: u64, columns: usize| if is_narrow { fit::abbreviate_count(value, columns) } else { value.to_string() };
     let count = |value: u64, columns: usize| match grouped(value) {
-        text if is_narrow && text.len() > columns => fit::count(value, columns),
+        text if is_narrow && text.len() > columns => fit::abbreviate_count(value, columns),
         text => text,
     };
     let rate = |rate: Option<f64>, columns: usize| match rate {
@@ -281,32 +286,32 @@ fn partition_cells(one: &Partition, is_narrow: bool) -> Vec<String> {
         Some(rate) if rate >= 10.0 => count(rate.round() as u64, columns),
         rate => per_second(rate),
     };
-    let oldest = match one.oldest.map_or_else(|| "-".to_owned(), brief) {
+    let oldest = match partition.oldest.map_or_else(|| "-".to_owned(), format_age) {
         text if is_narrow && text.len() > 6 => text.split(' ').next().unwrap_or_default().to_owned(),
         text => text,
     };
-    let health = match &one.health {
-        Health::Held(_) if is_narrow => "TIME HELD".to_owned(),
-        health => clean(&health.word()),
+    let health = match &partition.health {
+        PartitionHealth::TimeHeld(_) if is_narrow => "TIME HELD".to_owned(),
+        health => sanitize(&health.label()),
     };
-    let answered = one.health != Health::Unknown;
+    let answered = partition.health != PartitionHealth::Unknown;
     vec![
-        one.partition.to_string(),
-        if_known(answered, if one.leader == 0 { "-".into() } else { one.leader.to_string() }),
-        if_known(answered, number(one.term, 4)),
-        if_known(answered, number(one.applied, 7)),
-        if_known(one.is_from_leader, number(one.lag, 4)),
-        if_known(one.is_current, count(one.pending, 7)),
-        if_known(one.is_current, count(one.overdue, 7)),
-        if_known(one.is_from_leader, oldest),
-        if_known(one.is_from_leader, count(one.in_flight, 4)),
-        if_known(one.is_current, rate(one.fired_per_s, 7)),
-        if_known(one.is_current, rate(one.completed_per_s, 6)),
+        partition.partition.to_string(),
+        if_known(answered, if partition.leader == 0 { "-".into() } else { partition.leader.to_string() }),
+        if_known(answered, number(partition.term, 4)),
+        if_known(answered, number(partition.applied, 7)),
+        if_known(partition.is_from_leader, number(partition.lag, 4)),
+        if_known(partition.is_current, count(partition.pending, 7)),
+        if_known(partition.is_current, count(partition.overdue, 7)),
+        if_known(partition.is_from_leader, oldest),
+        if_known(partition.is_from_leader, count(partition.in_flight, 4)),
+        if_known(partition.is_current, rate(partition.fired_per_s, 7)),
+        if_known(partition.is_current, rate(partition.completed_per_s, 6)),
         health,
     ]
 }
 
-fn executor_lines<'a>(snapshot: &Snapshot, style: &Styles, area: Rect) -> Vec<Line<'a>> {
+fn executor_lines<'a>(snapshot: &ClusterSnapshot, style: &Styles, area: Rect) -> Vec<Line<'a>> {
     if snapshot.executors.is_empty() {
         let text = if snapshot.is_from_leaders() { "no executor is connected" } else { "executors are unknown" };
         return vec![Line::from(""), Line::styled(text, style.faint())];
@@ -315,20 +320,20 @@ fn executor_lines<'a>(snapshot: &Snapshot, style: &Styles, area: Rect) -> Vec<Li
     let rows: Vec<Vec<String>> = snapshot
         .executors
         .iter()
-        .map(|one| {
-            let topics: Vec<&str> = one.topics.iter().map(String::as_str).collect();
+        .map(|executor| {
+            let topics: Vec<&str> = executor.topics.iter().map(String::as_str).collect();
             vec![
-                cut(&clean(&one.executor), (width / 3).min(32)),
-                one.partitions.to_string(),
-                grouped(one.in_flight),
-                grouped(one.credit),
-                clean(&topics.join(",")),
+                truncate(&sanitize(&executor.executor), (width / 3).min(32)),
+                executor.partitions.to_string(),
+                grouped(executor.in_flight),
+                grouped(executor.credit),
+                sanitize(&topics.join(",")),
             ]
         })
         .collect();
     let mut lines = vec![Line::from("")];
-    let table = columns(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"], &rows, "  ");
-    lines.extend(styled(table.iter().map(|line| cut(line, width)).collect(), style, |_| false));
+    let table = align_table(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"], &rows, "  ");
+    lines.extend(styled(table.iter().map(|line| truncate(line, width)).collect(), style, |_| false));
     let room = usize::from(area.height);
     if lines.len() > room {
         let more = (lines.len() - room + 1).min(snapshot.executors.len());
@@ -339,14 +344,14 @@ fn executor_lines<'a>(snapshot: &Snapshot, style: &Styles, area: Rect) -> Vec<Li
 }
 
 /// Lays out a table. Cells are right-aligned, except in the last column and the column of executor names.
-fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
+fn align_table(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
     let last = header.len() - 1;
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].width());
         cells.max().unwrap_or(0).max(header[column].width())
     };
     let widths: Vec<usize> = (0..header.len()).map(width).collect();
-    let left = |column: usize| column == last || (column == 0 && header[0] == "EXECUTOR");
+    let is_left_aligned = |column: usize| column == last || (column == 0 && header[0] == "EXECUTOR");
     let line = |cells: &mut dyn Iterator<Item = &str>| {
         let mut text = String::new();
         for (column, cell) in cells.enumerate() {
@@ -354,7 +359,7 @@ fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
             if column > 0 {
                 text.push_str(gap);
             }
-            match left(column) {
+            match is_left_aligned(column) {
                 true if column == last => text.push_str(cell),
                 true => text.extend([cell, &pad]),
                 false => text.extend([&pad, cell]),
@@ -368,38 +373,38 @@ fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
 }
 
 /// Highlights the header of a table, and the rows that show a problem.
-fn styled<'a>(table: Vec<String>, style: &Styles, alarming: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
-    let line = |(at, text): (usize, String)| match at.checked_sub(1) {
+fn styled<'a>(table: Vec<String>, style: &Styles, has_problem: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
+    let line = |(index, text): (usize, String)| match index.checked_sub(1) {
         None => Line::styled(text, style.bold()),
-        Some(row) if alarming(row) => Line::styled(text, style.alarm()),
+        Some(row) if has_problem(row) => Line::styled(text, style.alarm()),
         Some(_) => Line::from(text),
     };
     table.into_iter().enumerate().map(line).collect()
 }
 
-fn footer<'a>(view: &View, place: &str, style: &Styles, width: usize) -> Line<'a> {
+fn footer<'a>(view: &View, scroll_position: &str, style: &Styles, width: usize) -> Line<'a> {
     let sort = format!("s sort: {}{}", view.sort.name(), if view.reversed { ", reversed" } else { "" });
-    let full = format!("q quit  p pause  {sort}  f hour/day  ? help{place}");
-    let text = if full.width() <= width { full } else { format!("q quit  {sort}  ? help{place}") };
+    let full = format!("q quit  p pause  {sort}  f hour/day  ? help{scroll_position}");
+    let text = if full.width() <= width { full } else { format!("q quit  {sort}  ? help{scroll_position}") };
     Line::styled(text, style.faint())
 }
 
 fn draw_help(frame: &mut Frame<'_>, area: Rect) {
     let width = 68.min(area.width);
     let height = u16::try_from(HELP.lines().count() + 2).unwrap_or(u16::MAX).min(area.height);
-    let place = Rect::new((area.width - width) / 2, (area.height - height) / 2, width, height);
-    frame.render_widget(Clear, place);
-    frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and terms ")), place);
+    let popup = Rect::new((area.width - width) / 2, (area.height - height) / 2, width, height);
+    frame.render_widget(Clear, popup);
+    frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and terms ")), popup);
 }
 
 /// Formats an upper bound of lateness.
-fn bound(bound: Option<Duration>) -> String {
+fn format_upper_bound(bound: Option<Duration>) -> String {
     bound.map_or_else(|| "> 10m".into(), |bound| format!("≤ {}", duration::show(bound)))
 }
 
 /// Formats a duration compactly. From one second on, milliseconds are dropped.
-fn brief(length: Duration) -> String {
-    duration::show(timestamp::whole(length))
+fn format_age(length: Duration) -> String {
+    duration::show(timestamp::drop_millis(length))
 }
 
 fn per_second(rate: Option<f64>) -> String {

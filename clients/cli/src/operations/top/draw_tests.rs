@@ -5,7 +5,7 @@ use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 
 use super::super::fixture::{next_round, round};
-use super::super::round::Round;
+use super::super::round::PollRound;
 use super::super::view::{Event, Key};
 use super::*;
 
@@ -47,12 +47,12 @@ fn same_as(name: &str, frame: &str) {
 
 fn after(events: impl IntoIterator<Item = Event>) -> View {
     let mut view = View::new(Duration::from_secs(2));
-    events.into_iter().for_each(|event| view.on(event));
+    events.into_iter().for_each(|event| view.handle_event(event));
     view
 }
 
-fn answered(round: Round) -> Event {
-    Event::Answered(Box::new(round))
+fn answered(round: PollRound) -> Event {
+    Event::RoundFinished(Box::new(round))
 }
 
 fn press(letter: char) -> Event {
@@ -75,18 +75,18 @@ fn the_first_round_has_no_rates() {
 #[test]
 fn a_node_is_down() {
     let mut second = next_round();
-    second.answers[0].1 = Err("Connection refused".into());
+    second.responses[0].1 = Err("Connection refused".into());
     let alarm = "node 1 is silent for 7 s in partition 0".to_owned();
-    second.answers[1].1.as_mut().unwrap().alarms.push(alarm);
+    second.responses[1].1.as_mut().unwrap().alarms.push(alarm);
     same_as("node_down.txt", &frame(&after([answered(round()), answered(second)]), (100, 24)));
 }
 
 /// Fails if stale numbers are shown, or if the reason is missing.
 #[test]
 fn no_node_responds() {
-    let silent = || Round {
-        answers: vec![("http://10.0.0.1:7300".into(), Err("no answer within 2s".into()))],
-        ..Round::default()
+    let silent = || PollRound {
+        responses: vec![("http://10.0.0.1:7300".into(), Err("no answer within 2s".into()))],
+        ..PollRound::default()
     };
     same_as("never_answered.txt", &frame(&after([answered(silent())]), (100, 6)));
     same_as("no_answer_any_more.txt", &frame(&after([answered(round()), answered(silent())]), (100, 24)));
@@ -110,7 +110,7 @@ fn keys_show() {
 #[test]
 fn many_partitions_scroll() {
     let mut many = round();
-    for (_, answer) in &mut many.answers {
+    for (_, answer) in &mut many.responses {
         let status = answer.as_mut().unwrap();
         let last = status.partitions[2].clone();
         status
@@ -125,8 +125,8 @@ fn many_partitions_scroll() {
 }
 
 /// Applies a change to every node's status of every partition.
-fn changed(mut round: Round, change: impl Fn(&mut proto::admin::v1::PartitionStatus)) -> Round {
-    let statuses = round.answers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok());
+fn changed(mut round: PollRound, change: impl Fn(&mut proto::admin::v1::PartitionStatus)) -> PollRound {
+    let statuses = round.responses.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok());
     statuses.flat_map(|status| &mut status.partitions).for_each(change);
     round
 }
@@ -141,7 +141,7 @@ fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
         one.clock_hold = "the clock of the leader jumped ahead".into();
     });
     let alarm = |number| format!("alarm {number}: {}", "a long explanation, ".repeat(5));
-    busy.answers[0].1.as_mut().unwrap().alarms.extend((1..=6).map(alarm));
+    busy.responses[0].1.as_mut().unwrap().alarms.extend((1..=6).map(alarm));
     let view = after([answered(round()), answered(busy)]);
     let shown = frame(&view, (80, 24));
     for (_, title) in PARTITION_COLUMNS {
@@ -156,7 +156,7 @@ fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
 #[test]
 fn metrics_are_unknown_without_a_quorum() {
     let mut alone = changed(next_round(), |one| one.leader = 0);
-    for (_, answer) in &mut alone.answers[1..] {
+    for (_, answer) in &mut alone.responses[1..] {
         *answer = Err("Connection refused".into());
     }
     let mut view = after([answered(round()), answered(alone)]);
@@ -164,7 +164,7 @@ fn metrics_are_unknown_without_a_quorum() {
     assert!(shown.contains("pending ?  overdue ?") && !shown.contains("398,800"), "{shown}");
     same_as("no_quorum.txt", &shown);
 
-    view.on(answered(Round { at: Duration::from_secs(14), ..next_round() }));
+    view.handle_event(answered(PollRound { at: Duration::from_secs(14), ..next_round() }));
     assert!(frame(&view, (80, 24)).contains("pending 1,196,400"));
 }
 
@@ -182,10 +182,10 @@ fn any_size_is_drawn() {
 #[test]
 fn keys_work_as_the_help_describes() {
     for key in [Key::Char('q'), Key::Escape, Key::Interrupt] {
-        assert!(after([Event::Key(key)]).is_over(), "{key:?}");
+        assert!(after([Event::Key(key)]).has_quit(), "{key:?}");
     }
     // Escape closes the help first.
-    assert!(!after([press('?'), Event::Key(Key::Escape)]).is_over());
+    assert!(!after([press('?'), Event::Key(Key::Escape)]).has_quit());
     assert!(after([press('p')]).paused && !after([press('p'), press(' ')]).paused);
     let order = |keys: &str| {
         let view = after([answered(next_round())].into_iter().chain(keys.chars().map(press)));
@@ -201,8 +201,8 @@ fn keys_work_as_the_help_describes() {
 /// Fails if a count is lost, or lands in the wrong column of the chart.
 #[test]
 fn cells_are_spread_over_columns() {
-    assert_eq!(resampled(&[1, 2, 3], 7), [1, 1, 2, 2, 3, 3]);
-    assert_eq!(resampled(&[1, 2, 3, 4, 5], 2), [6, 9]);
-    assert_eq!(resampled(&[], 5), [0; 0]);
-    assert_eq!(resampled(&[1], 0), [0; 0]);
+    assert_eq!(resample(&[1, 2, 3], 7), [1, 1, 2, 2, 3, 3]);
+    assert_eq!(resample(&[1, 2, 3, 4, 5], 2), [6, 9]);
+    assert_eq!(resample(&[], 5), [0; 0]);
+    assert_eq!(resample(&[1], 0), [0; 0]);
 }

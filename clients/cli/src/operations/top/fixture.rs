@@ -5,7 +5,7 @@ use std::time::Duration;
 use proto::admin::v1::{ExecutorStatus, LatenessCounts, NodeStatus, PartitionStatus, ReplicaHealth, StatusResponse};
 use proto::v1::{ForecastCell, ForecastResponse};
 
-use super::round::Round;
+use super::round::PollRound;
 
 /// Sunday, 14 February 2027, 00:00:30 in Seoul.
 pub const NOW_S: i64 = 1_802_530_830;
@@ -84,21 +84,21 @@ pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
 }
 
 /// Returns a round in which all three nodes respond.
-pub fn round() -> Round {
-    Round {
+pub fn round() -> PollRound {
+    PollRound {
         at: Duration::from_secs(10),
         now_s: NOW_S,
-        answers: (1..=3).map(|node| (format!("http://10.0.0.{node}:7300"), Ok(status(node)))).collect(),
+        responses: (1..=3).map(|node| (format!("http://10.0.0.{node}:7300"), Ok(status(node)))).collect(),
         hour: Some(forecast(60, [(0, 100), (1, 100_000), (30, 20_000), (59, 500), (60, 7)])),
         day: Some(forecast(900, [(0, 120_600), (4, 40_000), (36, 90_000), (80, 60_000), (95, 1)])),
     }
 }
 
 /// Returns the round two seconds later, after more triggers have fired and completed.
-pub fn next_round() -> Round {
+pub fn next_round() -> PollRound {
     let mut round = round();
     round.at = Duration::from_secs(12);
-    for (_, answer) in &mut round.answers {
+    for (_, answer) in &mut round.responses {
         for partition in answer.iter_mut().flat_map(|status| &mut status.partitions) {
             partition.completed_total += 1_000;
             partition.fired += 200;

@@ -14,20 +14,19 @@ mod view;
 
 use std::time::Duration;
 
-use crate::common::context::Context;
-use crate::common::duration;
 use crate::common::failure::Failure;
 use crate::common::output::{self, Format};
+use crate::common::{Context, duration};
 
-use poll::Poll;
-use round::Snapshot;
+use poll::Poller;
+use round::ClusterSnapshot;
 
 /// The bounds of `--interval`.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct TopOptions {
     /// The time between updates, 100ms to 1h. Rates and lateness are measured over this time.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
@@ -37,24 +36,24 @@ pub struct Options {
 }
 
 /// Runs the live view until the user quits, or prints snapshots.
-pub async fn run(context: Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: Context, options: TopOptions) -> Result<u8, Failure> {
     let interval = options.interval;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
         let message = format!("expected 100ms to 1h, got {}", duration::show(interval));
         return Err(Failure::usage("--interval", message, "--interval 2s"));
     }
-    let poll = Poll::new(&context.client, &context.addresses, interval);
+    let poller = Poller::new(&context.client, &context.addresses, interval);
     if output::is_live(context.out.format) {
         // The screen writes to the terminal itself, so release the lock on standard output.
         drop(context.out);
-        return screen::run(poll, interval).await;
+        return screen::run(poller, interval).await;
     }
-    print(context, poll, &options).await
+    print_snapshots(context, poller, &options).await
 }
 
 /// Prints one snapshot, or with `-o jsonl` one per interval.
-async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Result<u8, Failure> {
-    let mut before = first(&mut poll).await?;
+async fn print_snapshots(mut context: Context, mut poller: Poller, options: &TopOptions) -> Result<u8, Failure> {
+    let (mut previous_at, mut previous) = poll_baseline(&mut poller).await?;
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + options.interval, options.interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut printed = 0;
@@ -62,22 +61,23 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
         let round = tokio::select! {
             round = async {
                 ticks.tick().await;
-                poll.round().await
+                poller.round().await
             } => round,
             // Ctrl-C is the normal way to end a stream of snapshots.
             _ = tokio::signal::ctrl_c() => return Ok(if printed > 0 { 0 } else { INTERRUPTED }),
         };
-        if !round.is_answered() {
-            return Err(poll.why_silent(&round));
+        if !round.has_response() {
+            return Err(poller.no_response_failure(&round));
         }
-        let snapshot = round.snapshot(Some((before.0, &before.1)));
+        let snapshot = round.snapshot(Some((previous_at, &previous)));
         match context.out.format {
             Format::Table => report::text(&snapshot, &mut context.out)?,
             Format::Json => context.out.json(&report::json(&snapshot, round.now_s))?,
             Format::Jsonl => context.out.event(&report::json(&snapshot, round.now_s))?,
         }
         context.out.flush()?;
-        before = (round.at, snapshot);
+        previous_at = round.at;
+        previous = snapshot;
         printed += 1;
         if context.out.format != Format::Jsonl || printed == options.count {
             return Ok(0);
@@ -89,10 +89,10 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
 const INTERRUPTED: u8 = 130;
 
 /// Polls the first round, which is the baseline for rates.
-async fn first(poll: &mut Poll) -> Result<(Duration, Snapshot), Failure> {
-    let round = poll.round().await;
-    if !round.is_answered() {
-        return Err(poll.why_silent(&round));
+async fn poll_baseline(poller: &mut Poller) -> Result<(Duration, ClusterSnapshot), Failure> {
+    let round = poller.round().await;
+    if !round.has_response() {
+        return Err(poller.no_response_failure(&round));
     }
     Ok((round.at, round.snapshot(None)))
 }

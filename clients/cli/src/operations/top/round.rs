@@ -14,13 +14,13 @@ const NOT_ASKED: &str = "not asked yet";
 
 /// The responses of one polling round.
 #[derive(Clone, Debug, Default)]
-pub struct Round {
+pub struct PollRound {
     /// The time of the round, since the start of the command.
     pub at: Duration,
     /// The time of the round by this machine's clock, in seconds since the Unix epoch.
     pub now_s: i64,
     /// Each queried endpoint, with its status or its error.
-    pub answers: Vec<(String, Result<StatusResponse, String>)>,
+    pub responses: Vec<(String, Result<StatusResponse, String>)>,
     /// The forecast per minute of the next hour, if the call succeeded.
     pub hour: Option<ForecastResponse>,
     /// The forecast per 15 minutes of the next day, if the call succeeded.
@@ -29,18 +29,18 @@ pub struct Round {
 
 /// The state of the cluster in one round.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Snapshot {
+pub struct ClusterSnapshot {
     pub cluster: String,
     /// The version of the nodes, or a list if they differ.
     pub version: String,
     /// Sorted by number.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<NodeSummary>,
     /// Endpoints that did not respond and belong to no known node, with their errors.
     pub unknown: Vec<(String, String)>,
     /// Sorted by number.
-    pub partitions: Vec<Partition>,
+    pub partitions: Vec<PartitionSummary>,
     /// Sorted by name.
-    pub executors: Vec<Executor>,
+    pub executors: Vec<ExecutorSummary>,
     /// The alarms of all nodes that responded.
     pub alarms: Vec<String>,
     /// The triggers due in each minute of the next hour; empty if unknown.
@@ -54,11 +54,11 @@ pub struct Snapshot {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Node {
+pub struct NodeSummary {
     pub node: u64,
     pub endpoint: String,
     /// The reason why the node did not respond; empty if it did.
-    pub silent: String,
+    pub poll_error: String,
     /// Whether leadership is being moved off the node.
     pub draining: bool,
     /// The number of partitions that the node leads.
@@ -67,7 +67,7 @@ pub struct Node {
 
 /// One partition, as reported by its leader if the leader responded.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Partition {
+pub struct PartitionSummary {
     pub partition: u32,
     /// 0 if no node knows a leader.
     pub leader: u64,
@@ -90,7 +90,7 @@ pub struct Partition {
     pub fired_per_s: Option<f64>,
     /// The rate since the previous round.
     pub completed_per_s: Option<f64>,
-    pub health: Health,
+    pub health: PartitionHealth,
     /// Whether the counts come from a running replica that has a leader. Otherwise they are stale, or zero for lack of
     /// data.
     pub is_current: bool,
@@ -105,16 +105,16 @@ pub struct Partition {
 
 /// The health of a partition, ordered from best to worst.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Health {
+pub enum PartitionHealth {
     /// The leader responded, and nothing is wrong.
     #[default]
     Good,
     /// A follower is behind by more than [`LAG_MAX`] entries.
     Lagging,
     /// The leader did not respond, so the numbers come from another node.
-    Hearsay,
+    LeaderSilent,
     /// Replicated time is stopped, for the given reason.
-    Held(String),
+    TimeHeld(String),
     /// The replica on the queried node is being reopened, or is shut down.
     Down,
     /// A replica has stopped permanently.
@@ -126,7 +126,7 @@ pub enum Health {
 
 /// One executor, summed over its streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Executor {
+pub struct ExecutorSummary {
     pub executor: String,
     /// The number of partitions whose leader it is connected to.
     pub partitions: usize,
@@ -151,36 +151,36 @@ pub struct Lateness {
 /// The lag that is normal under load, when entries are in transit or not yet applied.
 const LAG_MAX: u64 = 100;
 /// The number of forecast cells and their width in seconds, for the hour and for the day.
-const HOUR: (usize, i64) = (60, 60);
-const DAY: (usize, i64) = (96, 900);
+const HOUR_CELLS: (usize, i64) = (60, 60);
+const DAY_CELLS: (usize, i64) = (96, 900);
 
-impl Health {
+impl PartitionHealth {
     /// Returns the text for the HEALTH column.
-    pub fn word(&self) -> String {
+    pub fn label(&self) -> String {
         match self {
-            Health::Good => "ok".into(),
-            Health::Lagging => "LAGGING".into(),
-            Health::Hearsay => "HEARSAY".into(),
-            Health::Held(why) => format!("TIME HELD: {why}"),
-            Health::Down => "DOWN".into(),
-            Health::Halted => "HALTED".into(),
-            Health::Leaderless => "NO LEADER".into(),
-            Health::Unknown => "UNKNOWN".into(),
+            PartitionHealth::Good => "ok".into(),
+            PartitionHealth::Lagging => "LAGGING".into(),
+            PartitionHealth::LeaderSilent => "HEARSAY".into(),
+            PartitionHealth::TimeHeld(error) => format!("TIME HELD: {error}"),
+            PartitionHealth::Down => "DOWN".into(),
+            PartitionHealth::Halted => "HALTED".into(),
+            PartitionHealth::Leaderless => "NO LEADER".into(),
+            PartitionHealth::Unknown => "UNKNOWN".into(),
         }
     }
 }
 
-impl Round {
+impl PollRound {
     /// Returns whether any node responded.
-    pub fn is_answered(&self) -> bool {
-        self.answers.iter().any(|(_, answer)| answer.is_ok())
+    pub fn has_response(&self) -> bool {
+        self.responses.iter().any(|(_, response)| response.is_ok())
     }
 
     /// Returns the endpoints for the next round: those of this round, and those of all nodes in its responses.
     pub fn endpoints(&self) -> Vec<String> {
-        let mut endpoints: Vec<String> = self.answers.iter().map(|(endpoint, _)| endpoint.clone()).collect();
+        let mut endpoints: Vec<String> = self.responses.iter().map(|(endpoint, _)| endpoint.clone()).collect();
         for node in self.statuses().flat_map(|status| &status.nodes) {
-            if !node.endpoint.is_empty() && !endpoints.iter().any(|known| same(known, &node.endpoint)) {
+            if !node.endpoint.is_empty() && !endpoints.iter().any(|known| is_same_endpoint(known, &node.endpoint)) {
                 endpoints.push(node.endpoint.clone());
             }
         }
@@ -188,23 +188,23 @@ impl Round {
     }
 
     /// Merges the responses. `before` is the time and result of the previous round, for rates.
-    pub fn snapshot(&self, before: Option<(Duration, &Snapshot)>) -> Snapshot {
+    pub fn snapshot(&self, before: Option<(Duration, &ClusterSnapshot)>) -> ClusterSnapshot {
         let interval = before.map(|(at, _)| self.at.saturating_sub(at)).filter(|interval| !interval.is_zero());
         let versions: BTreeSet<&str> = self.statuses().map(|status| status.version.as_str()).collect();
-        let mut snapshot = Snapshot {
+        let mut snapshot = ClusterSnapshot {
             cluster: self.statuses().next().map_or_else(String::new, |status| status.cluster.clone()),
             version: versions.into_iter().collect::<Vec<_>>().join(", "),
             partitions: self.partitions(),
             alarms: self.alarms(),
-            hour: cells(self.hour.as_ref(), self.now_s, HOUR),
-            day: cells(self.day.as_ref(), self.now_s, DAY),
+            hour: forecast_cells(self.hour.as_ref(), self.now_s, HOUR_CELLS),
+            day: forecast_cells(self.day.as_ref(), self.now_s, DAY_CELLS),
             interval,
-            ..Snapshot::default()
+            ..ClusterSnapshot::default()
         };
         (snapshot.nodes, snapshot.unknown) = self.nodes(&snapshot.partitions);
         snapshot.executors = self.executors(&snapshot.partitions);
         if let (Some((_, before)), Some(interval)) = (before, interval) {
-            snapshot.compare(before, interval);
+            snapshot.compute_rates(before, interval);
         }
         snapshot
     }
@@ -212,14 +212,14 @@ impl Round {
     /// Returns one status per node, even if a node was queried under two names.
     fn statuses(&self) -> impl Iterator<Item = &StatusResponse> {
         let mut seen = BTreeSet::new();
-        let answered = self.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        let answered = self.responses.iter().filter_map(|(_, response)| response.as_ref().ok());
         answered.filter(move |status| seen.insert(status.node))
     }
 
-    fn partitions(&self) -> Vec<Partition> {
+    fn partitions(&self) -> Vec<PartitionSummary> {
         // Prefer a leader's own report, then the newest term, then a node that knows a leader, then the highest applied
         // index.
-        let worth = |node: u64, status: &PartitionStatus| {
+        let rank = |node: u64, status: &PartitionStatus| {
             (status.leader != 0 && status.leader == node, status.term, (status.leader != 0, status.applied_index))
         };
         let mut best: BTreeMap<u32, (u64, &PartitionStatus)> = BTreeMap::new();
@@ -229,99 +229,74 @@ impl Round {
                 if partition.health() == ReplicaHealth::Halted {
                     halted.insert(partition.partition);
                 }
-                let known = best.entry(partition.partition).or_insert((status.node, partition));
+                let best_so_far = best.entry(partition.partition).or_insert((status.node, partition));
                 // A deposed leader may still claim to lead, in an older term.
-                let newer = match (worth(known.0, known.1), worth(status.node, partition)) {
-                    ((true, known, _), (true, new, _)) => new > known,
-                    ((true, known, _), (false, new, _)) => new > known && partition.leader != 0,
-                    ((false, known, _), (true, new, _)) => new >= known,
-                    (known, new) => new > known,
+                let is_better = match (rank(best_so_far.0, best_so_far.1), rank(status.node, partition)) {
+                    ((true, best_so_far, _), (true, new, _)) => new > best_so_far,
+                    ((true, best_so_far, _), (false, new, _)) => new > best_so_far && partition.leader != 0,
+                    ((false, best_so_far, _), (true, new, _)) => new >= best_so_far,
+                    (best_so_far, new) => new > best_so_far,
                 };
-                if newer {
-                    *known = (status.node, partition);
+                if is_better {
+                    *best_so_far = (status.node, partition);
                 }
             }
         }
         best.into_values()
-            .map(|(node, status)| {
-                let halted = halted.contains(&status.partition);
-                // A node without a replica passes on the leader's counts, or marks them as unknown.
-                let is_running = matches!(
-                    status.health(),
-                    ReplicaHealth::Running | ReplicaHealth::Unspecified | ReplicaHealth::Vacant
-                );
-                let has = |field: &str| !status.unknown.iter().any(|unknown| unknown == field);
-                let is_current = status.leader != 0 && is_running && has("scheduled");
-                Partition {
-                    partition: status.partition,
-                    leader: status.leader,
-                    term: status.term,
-                    applied: status.applied_index,
-                    lag: status.lag.values().copied().max().unwrap_or(0),
-                    pending: status.scheduled,
-                    overdue: status.fired,
-                    oldest: duration::of_proto(status.oldest_overdue),
-                    in_flight: status.in_flight,
-                    dead: status.dead_lettered,
-                    health: health(status, node, halted),
-                    is_current,
-                    is_from_leader: is_current && status.leader == node && has("in_flight"),
-                    completed_total: status.completed_total,
-                    lateness: status.lateness.clone().unwrap_or_default(),
-                    ..Partition::default()
-                }
-            })
+            .map(|(node, status)| summarize_partition(status, node, halted.contains(&status.partition)))
             .collect()
     }
 
-    fn nodes(&self, partitions: &[Partition]) -> (Vec<Node>, Vec<(String, String)>) {
-        let mut nodes: BTreeMap<u64, Node> = BTreeMap::new();
-        for known in self.statuses().flat_map(|status| &status.nodes) {
-            let leads = partitions.iter().filter(|partition| partition.leader == known.node).count();
-            let node = nodes.entry(known.node).or_insert_with(|| Node {
-                node: known.node,
-                endpoint: known.endpoint.clone(),
+    /// Returns the nodes, and the failed endpoints that belong to none of them, with their errors.
+    fn nodes(&self, partitions: &[PartitionSummary]) -> (Vec<NodeSummary>, Vec<(String, String)>) {
+        let mut nodes: BTreeMap<u64, NodeSummary> = BTreeMap::new();
+        for member in self.statuses().flat_map(|status| &status.nodes) {
+            let leads = partitions.iter().filter(|partition| partition.leader == member.node).count();
+            let node = nodes.entry(member.node).or_insert_with(|| NodeSummary {
+                node: member.node,
+                endpoint: member.endpoint.clone(),
                 leads,
-                ..Node::default()
+                ..NodeSummary::default()
             });
-            node.draining |= known.draining;
+            node.draining |= member.draining;
         }
         // A node is the first to know its own drain state.
         for status in self.statuses() {
-            let own = status.nodes.iter().find(|known| known.node == status.node);
-            if let (Some(own), Some(node)) = (own, nodes.get_mut(&status.node)) {
-                node.draining = own.draining;
+            let own_entry = status.nodes.iter().find(|member| member.node == status.node);
+            if let (Some(own_entry), Some(node)) = (own_entry, nodes.get_mut(&status.node)) {
+                node.draining = own_entry.draining;
             }
         }
         let answered: BTreeSet<u64> = self.statuses().map(|status| status.node).collect();
-        let mut unknown = Vec::new();
-        for (endpoint, answer) in &self.answers {
-            let Err(why) = answer else { continue };
-            match nodes.values_mut().find(|node| same(&node.endpoint, endpoint)) {
+        let mut unknown_endpoints = Vec::new();
+        for (endpoint, response) in &self.responses {
+            let Err(error) = response else { continue };
+            match nodes.values_mut().find(|node| is_same_endpoint(&node.endpoint, endpoint)) {
                 Some(node) if answered.contains(&node.node) => {}
-                Some(node) => node.silent.clone_from(why),
-                None => unknown.push((endpoint.clone(), why.clone())),
+                Some(node) => node.poll_error.clone_from(error),
+                None => unknown_endpoints.push((endpoint.clone(), error.clone())),
             }
         }
         for node in nodes.values_mut() {
-            if node.silent.is_empty() && !answered.contains(&node.node) {
-                node.silent = NOT_ASKED.into();
+            if node.poll_error.is_empty() && !answered.contains(&node.node) {
+                node.poll_error = NOT_ASKED.into();
             }
         }
-        (nodes.into_values().collect(), unknown)
+        (nodes.into_values().collect(), unknown_endpoints)
     }
 
     /// Collects the executors from current leaders only: a former leader may still hold streams that are closing.
-    fn executors(&self, partitions: &[Partition]) -> Vec<Executor> {
-        let mut executors: BTreeMap<&str, Executor> = BTreeMap::new();
+    fn executors(&self, partitions: &[PartitionSummary]) -> Vec<ExecutorSummary> {
+        let mut executors: BTreeMap<&str, ExecutorSummary> = BTreeMap::new();
         for status in self.statuses() {
             let leads = |number: u32| {
                 partitions.iter().any(|partition| partition.partition == number && partition.leader == status.node)
             };
             for stream in status.executors.iter().filter(|stream| leads(stream.partition)) {
-                let executor = executors
-                    .entry(&stream.executor)
-                    .or_insert_with(|| Executor { executor: stream.executor.clone(), ..Executor::default() });
+                let executor = executors.entry(&stream.executor).or_insert_with(|| ExecutorSummary {
+                    executor: stream.executor.clone(),
+                    ..ExecutorSummary::default()
+                });
                 executor.partitions += 1;
                 executor.topics.extend(stream.topics.iter().chain(&stream.subscribed).cloned());
                 executor.in_flight += u64::from(stream.in_flight);
@@ -342,60 +317,96 @@ impl Round {
     }
 }
 
-fn health(status: &PartitionStatus, node: u64, halted: bool) -> Health {
-    match status.health() {
-        _ if status.leader == 0 => Health::Leaderless,
-        _ if halted => Health::Halted,
-        ReplicaHealth::Rebuilding | ReplicaHealth::Stopped => Health::Down,
-        _ if !status.clock_hold.is_empty() => Health::Held(status.clock_hold.clone()),
-        _ if status.leader != node => Health::Hearsay,
-        _ if status.lag.values().any(|lag| *lag > LAG_MAX) => Health::Lagging,
-        _ => Health::Good,
+/// Summarizes the status that `node` reported. `halted` means that any replica of the partition has halted.
+fn summarize_partition(status: &PartitionStatus, node: u64, halted: bool) -> PartitionSummary {
+    // A node without a replica passes on the leader's counts, or marks them as unknown.
+    let is_running =
+        matches!(status.health(), ReplicaHealth::Running | ReplicaHealth::Unspecified | ReplicaHealth::Vacant);
+    let is_reported = |field: &str| !status.unknown.iter().any(|unknown| unknown == field);
+    let is_current = status.leader != 0 && is_running && is_reported("scheduled");
+    PartitionSummary {
+        partition: status.partition,
+        leader: status.leader,
+        term: status.term,
+        applied: status.applied_index,
+        lag: status.lag.values().copied().max().unwrap_or(0),
+        pending: status.scheduled,
+        overdue: status.fired,
+        oldest: duration::from_proto(status.oldest_overdue),
+        in_flight: status.in_flight,
+        dead: status.dead_lettered,
+        health: health(status, node, halted),
+        is_current,
+        is_from_leader: is_current && status.leader == node && is_reported("in_flight"),
+        completed_total: status.completed_total,
+        lateness: status.lateness.clone().unwrap_or_default(),
+        ..PartitionSummary::default()
     }
 }
 
-impl Snapshot {
+fn health(status: &PartitionStatus, node: u64, halted: bool) -> PartitionHealth {
+    match status.health() {
+        _ if status.leader == 0 => PartitionHealth::Leaderless,
+        _ if halted => PartitionHealth::Halted,
+        ReplicaHealth::Rebuilding | ReplicaHealth::Stopped => PartitionHealth::Down,
+        _ if !status.clock_hold.is_empty() => PartitionHealth::TimeHeld(status.clock_hold.clone()),
+        _ if status.leader != node => PartitionHealth::LeaderSilent,
+        _ if status.lag.values().any(|lag| *lag > LAG_MAX) => PartitionHealth::Lagging,
+        _ => PartitionHealth::Good,
+    }
+}
+
+impl ClusterSnapshot {
     /// Computes the rates and the lateness since the previous round.
-    fn compare(&mut self, before: &Snapshot, interval: Duration) {
+    fn compute_rates(&mut self, before: &ClusterSnapshot, interval: Duration) {
         let mut lateness: BTreeMap<u32, u64> = BTreeMap::new();
-        let mut beyond = 0;
+        let mut above_last_bucket = 0;
         for partition in &mut self.partitions {
-            let Some(was) = before.partitions.iter().find(|was| was.partition == partition.partition) else { continue };
+            let Some(previous) = before.partitions.iter().find(|previous| previous.partition == partition.partition)
+            else {
+                continue;
+            };
             // A counter can fall if another replica responds or a dead letter is dropped. The rate is then zero.
-            let is_known = partition.is_current && was.is_current;
+            let is_known = partition.is_current && previous.is_current;
             let rate = |now: u64, then: u64| is_known.then(|| now.saturating_sub(then) as f64 / interval.as_secs_f64());
-            partition.completed_per_s = rate(partition.completed_total, was.completed_total);
-            partition.fired_per_s = rate(partition.ever_fired(), was.ever_fired());
-            if partition.term == was.term && partition.lateness.counts.is_empty() {
+            partition.completed_per_s = rate(partition.completed_total, previous.completed_total);
+            partition.fired_per_s = rate(partition.ever_fired(), previous.ever_fired());
+            if partition.term == previous.term && partition.lateness.counts.is_empty() {
                 // The leader did not respond. Keep its last histogram as the baseline for its next response.
-                partition.lateness = was.lateness.clone();
+                partition.lateness = previous.lateness.clone();
             }
-            let same_count = partition.term == was.term && partition.lateness.bounds_ms == was.lateness.bounds_ms;
+            let has_baseline =
+                partition.term == previous.term && partition.lateness.bounds_ms == previous.lateness.bounds_ms;
             let mut counts = partition.lateness.counts.clone();
-            if partition.term == was.term && !same_count {
+            if partition.term == previous.term && !has_baseline {
                 // There is no baseline. Count nothing, or the whole term would count as this interval.
                 counts.clear();
             }
-            if same_count {
-                counts.iter_mut().zip(&was.lateness.counts).for_each(|(now, then)| *now = now.saturating_sub(*then));
+            if has_baseline {
+                counts
+                    .iter_mut()
+                    .zip(&previous.lateness.counts)
+                    .for_each(|(now, then)| *now = now.saturating_sub(*then));
             }
-            for (at, count) in counts.into_iter().enumerate() {
-                match partition.lateness.bounds_ms.get(at) {
+            for (index, count) in counts.into_iter().enumerate() {
+                match partition.lateness.bounds_ms.get(index) {
                     Some(bound_ms) => *lateness.entry(*bound_ms).or_default() += count,
-                    None => beyond += count,
+                    None => above_last_bucket += count,
                 }
             }
         }
-        let count = lateness.values().sum::<u64>() + beyond;
+        let count = lateness.values().sum::<u64>() + above_last_bucket;
         self.lateness =
             Lateness { count, p50: percentile(&lateness, count, 50), p99: percentile(&lateness, count, 99) };
     }
 
     /// Marks everything as unknown, after a round in which no node responded.
-    pub fn expire(&mut self) {
+    pub fn mark_unknown(&mut self) {
         for partition in &mut self.partitions {
-            (partition.is_current, partition.is_from_leader) = (false, false);
-            (partition.leader, partition.health) = (0, Health::Unknown);
+            partition.is_current = false;
+            partition.is_from_leader = false;
+            partition.leader = 0;
+            partition.health = PartitionHealth::Unknown;
         }
         self.executors.clear();
     }
@@ -411,13 +422,13 @@ impl Snapshot {
     }
 
     /// Sums a count over all partitions.
-    pub fn sum(&self, of: impl Fn(&Partition) -> u64) -> u64 {
-        self.partitions.iter().map(of).sum()
+    pub fn sum(&self, value_of: impl Fn(&PartitionSummary) -> u64) -> u64 {
+        self.partitions.iter().map(value_of).sum()
     }
 
     /// Sums a rate over all partitions. Returns `None` until there are two rounds.
-    pub fn rate(&self, of: impl Fn(&Partition) -> Option<f64>) -> Option<f64> {
-        self.partitions.iter().filter_map(of).reduce(|sum, one| sum + one)
+    pub fn rate(&self, value_of: impl Fn(&PartitionSummary) -> Option<f64>) -> Option<f64> {
+        self.partitions.iter().filter_map(value_of).reduce(|sum, rate| sum + rate)
     }
 
     /// Returns the time since the oldest overdue trigger was due.
@@ -426,24 +437,26 @@ impl Snapshot {
     }
 
     /// Returns the number of nodes that responded.
-    pub fn answering(&self) -> usize {
-        self.nodes.iter().filter(|node| node.silent.is_empty()).count()
+    pub fn responding_nodes(&self) -> usize {
+        self.nodes.iter().filter(|node| node.poll_error.is_empty()).count()
     }
 
     /// Returns the problems to show at the top: unresponsive nodes first, then alarms.
     pub fn notes(&self) -> Vec<String> {
-        let asked = if self.answering() > 0 { "; the others were asked" } else { "" };
-        let silent = self.nodes.iter().filter(|node| !node.silent.is_empty() && node.silent != NOT_ASKED);
-        let mut notes: Vec<String> = silent
-            .map(|node| format!("node {} at {} does not answer: {}{asked}", node.node, node.endpoint, node.silent))
+        let suffix = if self.responding_nodes() > 0 { "; the others were asked" } else { "" };
+        let unresponsive = self.nodes.iter().filter(|node| !node.poll_error.is_empty() && node.poll_error != NOT_ASKED);
+        let mut notes: Vec<String> = unresponsive
+            .map(|node| format!("node {} at {} does not answer: {}{suffix}", node.node, node.endpoint, node.poll_error))
             .collect();
-        notes.extend(self.unknown.iter().map(|(endpoint, why)| format!("{endpoint} does not answer: {why}{asked}")));
+        notes.extend(
+            self.unknown.iter().map(|(endpoint, error)| format!("{endpoint} does not answer: {error}{suffix}")),
+        );
         notes.extend(self.alarms.iter().cloned());
         notes
     }
 }
 
-impl Partition {
+impl PartitionSummary {
     /// Returns the number of triggers that have ever fired, except aborted triggers and dropped dead letters.
     fn ever_fired(&self) -> u64 {
         self.completed_total + self.overdue + self.dead
@@ -457,13 +470,13 @@ pub fn if_known(is_known: bool, text: String) -> String {
 
 /// Returns the upper bound of the bucket that holds this percentile.
 fn percentile(counts: &BTreeMap<u32, u64>, count: u64, percent: u64) -> Option<Duration> {
-    let mut left = (count * percent).div_ceil(100);
-    if left == 0 {
+    let mut remaining = (count * percent).div_ceil(100);
+    if remaining == 0 {
         return None;
     }
     for (bound_ms, count) in counts {
-        left = left.saturating_sub(*count);
-        if left == 0 {
+        remaining = remaining.saturating_sub(*count);
+        if remaining == 0 {
             return Some(Duration::from_millis((*bound_ms).into()));
         }
     }
@@ -471,25 +484,25 @@ fn percentile(counts: &BTreeMap<u32, u64>, count: u64, percent: u64) -> Option<D
 }
 
 /// Returns `count` cells of `width_s` seconds, starting with the current one. The response omits empty cells.
-fn cells(forecast: Option<&ForecastResponse>, now_s: i64, (count, width_s): (usize, i64)) -> Vec<u64> {
+fn forecast_cells(forecast: Option<&ForecastResponse>, now_s: i64, (count, width_s): (usize, i64)) -> Vec<u64> {
     let Some(forecast) = forecast else { return Vec::new() };
     let mut cells = vec![0; count];
     let first_s = now_s - now_s.rem_euclid(width_s);
     for cell in &forecast.cells {
         let start_s = cell.start.map_or(0, |start| start.seconds);
         // Overdue triggers count in the current cell.
-        let at = usize::try_from((start_s - first_s).max(0) / width_s).unwrap_or(usize::MAX);
-        if let Some(cell_) = cells.get_mut(at) {
-            *cell_ += cell.count;
+        let index = usize::try_from((start_s - first_s).max(0) / width_s).unwrap_or(usize::MAX);
+        if let Some(total) = cells.get_mut(index) {
+            *total += cell.count;
         }
     }
     cells
 }
 
 /// Returns whether two endpoints are equal, ignoring a scheme such as `http://`.
-fn same(one: &str, other: &str) -> bool {
-    let bare = |endpoint: &str| endpoint.rsplit("://").next().unwrap_or("").trim_end_matches('/').to_owned();
-    bare(one) == bare(other)
+fn is_same_endpoint(left: &str, right: &str) -> bool {
+    let without_scheme = |endpoint: &str| endpoint.rsplit("://").next().unwrap_or("").trim_end_matches('/').to_owned();
+    without_scheme(left) == without_scheme(right)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 use super::super::fixture::{lateness, next_round, partition, round, status};
 use super::*;
 
-fn two() -> Snapshot {
+fn two() -> ClusterSnapshot {
     let first = round();
     let before = first.snapshot(None);
     next_round().snapshot(Some((first.at, &before)))
@@ -12,14 +12,14 @@ fn two() -> Snapshot {
 fn the_leader_of_a_partition_is_preferred() {
     for turn in 0..3 {
         let mut round = round();
-        round.answers.rotate_left(turn);
+        round.responses.rotate_left(turn);
         let snapshot = round.snapshot(None);
         let seen: Vec<_> =
             snapshot.partitions.iter().map(|one| (one.partition, one.leader, one.applied, one.in_flight)).collect();
         assert_eq!(seen, [(0, 1, 1_000, 40), (1, 1, 1_000, 40), (2, 2, 1_000, 40)]);
         assert_eq!(snapshot.sum(|one| one.pending), 1_200_000);
         assert_eq!(snapshot.oldest(), Some(Duration::from_millis(2_250)));
-        assert!(snapshot.partitions.iter().all(|one| one.health == Health::Good), "{snapshot:?}");
+        assert!(snapshot.partitions.iter().all(|one| one.health == PartitionHealth::Good), "{snapshot:?}");
         let leads: Vec<usize> = snapshot.nodes.iter().map(|node| node.leads).collect();
         assert_eq!(leads, [2, 1, 0]);
     }
@@ -32,12 +32,12 @@ fn a_leader_of_an_older_term_is_ignored() {
         let mut round = round();
         // Node 3 leads partition 0 since term 5. Node 2 knows this, and node 1 does not.
         for at in [1, 2] {
-            let status = round.answers[at].1.as_mut().unwrap();
+            let status = round.responses[at].1.as_mut().unwrap();
             (status.partitions[0].leader, status.partitions[0].term) = (3, 5);
         }
         let new = partition(0, 3, 3);
-        round.answers[2].1.as_mut().unwrap().partitions[0] = PartitionStatus { term: 5, applied_index: 900, ..new };
-        round.answers.rotate_left(turn);
+        round.responses[2].1.as_mut().unwrap().partitions[0] = PartitionStatus { term: 5, applied_index: 900, ..new };
+        round.responses.rotate_left(turn);
         let snapshot = round.snapshot(None);
         assert_eq!((snapshot.partitions[0].leader, snapshot.partitions[0].applied), (3, 900));
         let gifts = snapshot.executors.iter().find(|one| one.executor == "gift-worker").unwrap();
@@ -57,10 +57,10 @@ fn rates_are_of_the_interval() {
     assert_eq!(snapshot.rate(|one| one.completed_per_s), Some(1_500.0));
     assert_eq!(snapshot.rate(|one| one.fired_per_s), Some(1_800.0));
     // Unchanged counters give a rate of zero, and so do counters that fall.
-    let again = Round { at: Duration::from_secs(14), ..next_round() };
+    let again = PollRound { at: Duration::from_secs(14), ..next_round() };
     let still = again.snapshot(Some((Duration::from_secs(12), &snapshot)));
     assert_eq!(still.rate(|one| one.completed_per_s), Some(0.0));
-    let back = Round { at: Duration::from_secs(16), ..round() };
+    let back = PollRound { at: Duration::from_secs(16), ..round() };
     assert_eq!(back.snapshot(Some((again.at, &still))).rate(|one| one.completed_per_s), Some(0.0));
 }
 
@@ -72,8 +72,8 @@ fn lateness_is_of_the_interval() {
     assert_eq!(snapshot.lateness.p50, Some(Duration::from_millis(5)));
     assert_eq!(snapshot.lateness.p99, Some(Duration::from_millis(100)));
     // A new leader counts from zero.
-    let mut later = Round { at: Duration::from_secs(14), ..next_round() };
-    for (_, answer) in &mut later.answers {
+    let mut later = PollRound { at: Duration::from_secs(14), ..next_round() };
+    for (_, answer) in &mut later.responses {
         let partition = &mut answer.as_mut().unwrap().partitions[0];
         partition.term = 5;
         partition.lateness = partition.lateness.is_some().then(|| lateness([0, 0, 0, 3]));
@@ -87,12 +87,15 @@ fn lateness_is_of_the_interval() {
 fn a_follower_that_knows_the_leader_is_preferred() {
     for turn in 0..2 {
         let mut round = round();
-        round.answers[0].1 = Err("timed out".into());
-        let cut_off = &mut round.answers[1].1.as_mut().unwrap().partitions[0];
+        round.responses[0].1 = Err("timed out".into());
+        let cut_off = &mut round.responses[1].1.as_mut().unwrap().partitions[0];
         (cut_off.leader, cut_off.applied_index) = (0, 999);
-        round.answers.rotate_left(turn);
+        round.responses.rotate_left(turn);
         let snapshot = round.snapshot(None);
-        assert_eq!((snapshot.partitions[0].leader, &snapshot.partitions[0].health), (1, &Health::Hearsay));
+        assert_eq!(
+            (snapshot.partitions[0].leader, &snapshot.partitions[0].health),
+            (1, &PartitionHealth::LeaderSilent)
+        );
     }
 }
 
@@ -100,9 +103,9 @@ fn a_follower_that_knows_the_leader_is_preferred() {
 fn a_node_with_two_addresses_counts_once() {
     let plain = round().snapshot(None);
     let mut round = round();
-    round.answers.push(("http://seoul-1.internal:7300".into(), Ok(status(1))));
+    round.responses.push(("http://seoul-1.internal:7300".into(), Ok(status(1))));
     let snapshot = round.snapshot(None);
-    assert_eq!((snapshot.answering(), snapshot.nodes.len()), (3, 3));
+    assert_eq!((snapshot.responding_nodes(), snapshot.nodes.len()), (3, 3));
     assert_eq!((&snapshot.executors, &snapshot.partitions), (&plain.executors, &plain.partitions));
     assert_eq!(snapshot.notes(), Vec::<String>::new());
 }
@@ -112,8 +115,8 @@ fn a_node_with_two_addresses_counts_once() {
 fn lateness_outlasts_a_round_without_the_leader() {
     let first = round();
     let before = first.snapshot(None);
-    let mut silent = Round { at: Duration::from_secs(11), ..round() };
-    silent.answers[0].1 = Err("timed out".into());
+    let mut silent = PollRound { at: Duration::from_secs(11), ..round() };
+    silent.responses[0].1 = Err("timed out".into());
     let hearsay = silent.snapshot(Some((first.at, &before)));
     assert_eq!(hearsay.lateness, Lateness::default());
     let after = next_round().snapshot(Some((silent.at, &hearsay)));
@@ -124,18 +127,18 @@ fn lateness_outlasts_a_round_without_the_leader() {
 #[test]
 fn an_unresponsive_node_is_named_and_the_others_are_used() {
     let mut round = round();
-    round.answers[0].1 = Err("connection refused".into());
+    round.responses[0].1 = Err("connection refused".into());
     let snapshot = round.snapshot(None);
-    assert_eq!((snapshot.answering(), snapshot.nodes.len()), (2, 3));
+    assert_eq!((snapshot.responding_nodes(), snapshot.nodes.len()), (2, 3));
     assert_eq!(
         snapshot.notes(),
         ["node 1 at 10.0.0.1:7300 does not answer: connection refused; the others were asked"]
     );
-    let health: Vec<&Health> = snapshot.partitions.iter().map(|one| &one.health).collect();
-    assert_eq!(health, [&Health::Hearsay, &Health::Hearsay, &Health::Good]);
+    let health: Vec<&PartitionHealth> = snapshot.partitions.iter().map(|one| &one.health).collect();
+    assert_eq!(health, [&PartitionHealth::LeaderSilent, &PartitionHealth::LeaderSilent, &PartitionHealth::Good]);
     assert_eq!(snapshot.partitions[0].applied, 998);
     // An endpoint that belongs to no known node is reported too.
-    round.answers.push(("http://10.0.0.9:7300".into(), Err("no route".into())));
+    round.responses.push(("http://10.0.0.9:7300".into(), Err("no route".into())));
     assert!(round.snapshot(None).notes()[1].starts_with("http://10.0.0.9:7300 does not answer"));
 }
 
@@ -143,10 +146,10 @@ fn an_unresponsive_node_is_named_and_the_others_are_used() {
 #[test]
 fn discovered_nodes_are_polled() {
     let mut round = round();
-    round.answers.truncate(1);
+    round.responses.truncate(1);
     assert_eq!(round.endpoints(), ["http://10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]);
     let snapshot = round.snapshot(None);
-    assert_eq!(snapshot.nodes[1].silent, "not asked yet");
+    assert_eq!(snapshot.nodes[1].poll_error, "not asked yet");
     assert!(snapshot.notes().iter().all(|note| !note.contains("not asked")));
 }
 
@@ -155,16 +158,16 @@ fn each_problem_has_its_own_health_state() {
     let ill = |change: fn(&mut PartitionStatus)| {
         let mut status = status(1);
         change(&mut status.partitions[0]);
-        let round = Round { answers: vec![("http://10.0.0.1:7300".into(), Ok(status))], ..round() };
+        let round = PollRound { responses: vec![("http://10.0.0.1:7300".into(), Ok(status))], ..round() };
         round.snapshot(None).partitions[0].health.clone()
     };
-    assert_eq!(ill(|_| {}), Health::Good);
-    assert_eq!(ill(|one| one.leader = 0), Health::Leaderless);
-    assert_eq!(ill(|one| one.health = ReplicaHealth::Halted.into()), Health::Halted);
-    assert_eq!(ill(|one| one.health = ReplicaHealth::Rebuilding.into()), Health::Down);
-    assert_eq!(ill(|one| one.clock_hold = "no majority".into()), Health::Held("no majority".into()));
-    assert_eq!(ill(|one| one.leader = 2), Health::Hearsay);
-    assert_eq!(ill(|one| one.lag.extend([(3, 101)])), Health::Lagging);
+    assert_eq!(ill(|_| {}), PartitionHealth::Good);
+    assert_eq!(ill(|one| one.leader = 0), PartitionHealth::Leaderless);
+    assert_eq!(ill(|one| one.health = ReplicaHealth::Halted.into()), PartitionHealth::Halted);
+    assert_eq!(ill(|one| one.health = ReplicaHealth::Rebuilding.into()), PartitionHealth::Down);
+    assert_eq!(ill(|one| one.clock_hold = "no majority".into()), PartitionHealth::TimeHeld("no majority".into()));
+    assert_eq!(ill(|one| one.leader = 2), PartitionHealth::LeaderSilent);
+    assert_eq!(ill(|one| one.lag.extend([(3, 101)])), PartitionHealth::Lagging);
 }
 
 /// Fails if cells are shifted, or if overdue or distant triggers land in the wrong cell.
@@ -174,8 +177,8 @@ fn the_forecast_begins_now() {
     assert_eq!((snapshot.hour.len(), snapshot.day.len()), (60, 96));
     assert_eq!((snapshot.hour[0], snapshot.hour[1], snapshot.hour[30], snapshot.hour[59]), (100, 100_000, 20_000, 500));
     assert_eq!(snapshot.hour.iter().sum::<u64>(), 120_600);
-    let late = Round { now_s: round().now_s + 120, ..round() };
+    let late = PollRound { now_s: round().now_s + 120, ..round() };
     assert_eq!(late.snapshot(None).hour[0], 100_100);
-    let unknown = Round { hour: None, ..round() };
+    let unknown = PollRound { hour: None, ..round() };
     assert!(unknown.snapshot(None).hour.is_empty());
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crossterm::event::{Event as Input, EventStream, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
+use crossterm::event::{Event as TerminalEvent, EventStream, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use futures::StreamExt;
 use ratatui::DefaultTerminal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::draw;
-use super::poll::Poll;
-use super::round::Round;
+use super::poll::Poller;
+use super::round::PollRound;
 use super::view::{Event, Key, View};
 use crate::common::failure::Failure;
 
@@ -22,7 +22,7 @@ const TERMINATED: u8 = 143;
 struct Screen(DefaultTerminal);
 
 impl Screen {
-    fn take() -> Result<Screen, Failure> {
+    fn enter() -> Result<Screen, Failure> {
         ratatui::try_init()
             .map(Screen)
             .map_err(|error| Failure::error(format!("cannot draw on this terminal: {error}")).or_hint("-o json"))
@@ -36,48 +36,48 @@ impl Drop for Screen {
 }
 
 /// Shows the view until the user quits.
-pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
+pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> {
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
-    let mut screen = Screen::take()?;
+    let mut screen = Screen::enter()?;
     let colour = crate::common::output::wants_colour();
     let mut view = View::new(interval);
-    let mut keys = EventStream::new();
+    let mut terminal_events = EventStream::new();
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // Polling has its own task, so that keys work during a round.
-    let (ask, mut asked) = tokio::sync::mpsc::channel::<()>(1);
-    let (tell, mut answers) = tokio::sync::mpsc::channel::<Round>(1);
-    let asking = tokio::spawn(async move {
-        while asked.recv().await.is_some() {
-            if tell.send(poll.round().await).await.is_err() {
+    let (refresh_sender, mut refresh_requests) = tokio::sync::mpsc::channel::<()>(1);
+    let (round_sender, mut rounds) = tokio::sync::mpsc::channel::<PollRound>(1);
+    let polling_task = tokio::spawn(async move {
+        while refresh_requests.recv().await.is_some() {
+            if round_sender.send(poller.round().await).await.is_err() {
                 return;
             }
         }
     });
     let code = loop {
         screen.0.draw(|frame| draw::draw(&view, colour, frame))?;
-        if view.is_over() {
+        if view.has_quit() {
             break 0;
         }
         tokio::select! {
             // Skip the tick if a refresh is already queued.
-            _ = ticks.tick(), if !view.paused => drop(ask.try_send(())),
-            Some(round) = answers.recv() => view.on(Event::Answered(Box::new(round))),
-            input = keys.next() => match input {
-                Some(Ok(input)) => if let Some(key) = key(&input) { view.on(Event::Key(key)) },
+            _ = ticks.tick(), if !view.paused => drop(refresh_sender.try_send(())),
+            Some(round) = rounds.recv() => view.handle_event(Event::RoundFinished(Box::new(round))),
+            input = terminal_events.next() => match input {
+                Some(Ok(input)) => if let Some(key) = to_key(&input) { view.handle_event(Event::Key(key)) },
                 Some(Err(error)) => return Err(error.into()),
                 // The terminal was closed.
                 None => break 0,
             },
-            code = ended(&mut interrupted, &mut terminated) => break code,
+            code = exit_signal(&mut interrupted, &mut terminated) => break code,
         }
     };
-    asking.abort();
+    polling_task.abort();
     Ok(code)
 }
 
-async fn ended(interrupted: &mut Signal, terminated: &mut Signal) -> u8 {
+async fn exit_signal(interrupted: &mut Signal, terminated: &mut Signal) -> u8 {
     tokio::select! {
         _ = interrupted.recv() => INTERRUPTED,
         _ = terminated.recv() => TERMINATED,
@@ -85,8 +85,8 @@ async fn ended(interrupted: &mut Signal, terminated: &mut Signal) -> u8 {
 }
 
 /// Converts a terminal event to a key, if the view handles it.
-fn key(input: &Input) -> Option<Key> {
-    let Input::Key(KeyEvent { code, modifiers, kind, .. }) = input else { return None };
+fn to_key(input: &TerminalEvent) -> Option<Key> {
+    let TerminalEvent::Key(KeyEvent { code, modifiers, kind, .. }) = input else { return None };
     if *kind == KeyEventKind::Release {
         return None;
     }
@@ -109,13 +109,13 @@ mod tests {
     /// Fails if Ctrl-C is read as the letter c, or if a key release counts as a press.
     #[test]
     fn keys_are_understood() {
-        let press = |code, modifiers| Input::Key(KeyEvent::new(code, modifiers));
-        assert_eq!(key(&press(KeyCode::Char('c'), KeyModifiers::CONTROL)), Some(Key::Interrupt));
-        assert_eq!(key(&press(KeyCode::Char('c'), KeyModifiers::NONE)), Some(Key::Char('c')));
-        assert_eq!(key(&press(KeyCode::Esc, KeyModifiers::NONE)), Some(Key::Escape));
-        assert_eq!(key(&press(KeyCode::Tab, KeyModifiers::NONE)), None);
+        let press = |code, modifiers| TerminalEvent::Key(KeyEvent::new(code, modifiers));
+        assert_eq!(to_key(&press(KeyCode::Char('c'), KeyModifiers::CONTROL)), Some(Key::Interrupt));
+        assert_eq!(to_key(&press(KeyCode::Char('c'), KeyModifiers::NONE)), Some(Key::Char('c')));
+        assert_eq!(to_key(&press(KeyCode::Esc, KeyModifiers::NONE)), Some(Key::Escape));
+        assert_eq!(to_key(&press(KeyCode::Tab, KeyModifiers::NONE)), None);
         let let_go = KeyEvent { kind: KeyEventKind::Release, ..KeyEvent::new(KeyCode::Char('q'), KeyModifiers::NONE) };
-        assert_eq!(key(&Input::Key(let_go)), None);
-        assert_eq!(key(&Input::Resize(80, 24)), None);
+        assert_eq!(to_key(&TerminalEvent::Key(let_go)), None);
+        assert_eq!(to_key(&TerminalEvent::Resize(80, 24)), None);
     }
 }

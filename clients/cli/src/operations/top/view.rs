@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::round::{Partition, Round, Snapshot};
+use super::round::{ClusterSnapshot, PartitionSummary, PollRound};
 
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A polling round has finished.
-    Answered(Box<Round>),
+    RoundFinished(Box<PollRound>),
     Key(Key),
 }
 
@@ -28,7 +28,7 @@ pub enum Key {
 
 /// The sort order of the partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Sort {
+pub enum SortOrder {
     #[default]
     Number,
     Leader,
@@ -39,12 +39,12 @@ pub enum Sort {
     /// Most fired per second first.
     Fired,
     /// The worst first.
-    Health,
+    PartitionHealth,
 }
 
 /// The period of the forecast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Span {
+pub enum ForecastSpan {
     #[default]
     Hour,
     Day,
@@ -55,42 +55,49 @@ pub struct View {
     /// The time between two rounds.
     pub interval: Duration,
     /// The result of the last round in which any node responded.
-    pub snapshot: Option<Snapshot>,
+    pub snapshot: Option<ClusterSnapshot>,
     /// The error of the last round if no node responded; empty otherwise.
-    pub silent: String,
+    pub poll_error: String,
     /// Whether polling is paused.
     pub paused: bool,
     /// Whether the help is shown.
     pub help: bool,
-    pub sort: Sort,
+    pub sort: SortOrder,
     /// Whether the sort order is reversed.
     pub reversed: bool,
-    pub span: Span,
+    pub span: ForecastSpan,
     /// The number of partition rows that are scrolled out at the top.
     pub scrolled: usize,
     /// The time of `snapshot`, since the start of the command.
-    taken: Duration,
-    over: bool,
+    snapshot_at: Duration,
+    has_quit: bool,
 }
 
-impl Sort {
-    const ALL: [Sort; 6] = [Sort::Number, Sort::Leader, Sort::Pending, Sort::Overdue, Sort::Fired, Sort::Health];
+impl SortOrder {
+    const ALL: [SortOrder; 6] = [
+        SortOrder::Number,
+        SortOrder::Leader,
+        SortOrder::Pending,
+        SortOrder::Overdue,
+        SortOrder::Fired,
+        SortOrder::PartitionHealth,
+    ];
 
     /// Returns the name that the footer shows.
     pub fn name(self) -> &'static str {
         match self {
-            Sort::Number => "number",
-            Sort::Leader => "leader",
-            Sort::Pending => "pending",
-            Sort::Overdue => "overdue",
-            Sort::Fired => "fired",
-            Sort::Health => "health",
+            SortOrder::Number => "number",
+            SortOrder::Leader => "leader",
+            SortOrder::Pending => "pending",
+            SortOrder::Overdue => "overdue",
+            SortOrder::Fired => "fired",
+            SortOrder::PartitionHealth => "health",
         }
     }
 
-    fn next(self) -> Sort {
-        let at = Sort::ALL.iter().position(|sort| *sort == self).unwrap_or(0);
-        Sort::ALL[(at + 1) % Sort::ALL.len()]
+    fn next(self) -> SortOrder {
+        let index = SortOrder::ALL.iter().position(|sort| *sort == self).unwrap_or(0);
+        SortOrder::ALL[(index + 1) % SortOrder::ALL.len()]
     }
 }
 
@@ -99,58 +106,60 @@ impl View {
         View {
             interval,
             snapshot: None,
-            silent: String::new(),
+            poll_error: String::new(),
             paused: false,
             help: false,
-            sort: Sort::default(),
+            sort: SortOrder::default(),
             reversed: false,
-            span: Span::default(),
+            span: ForecastSpan::default(),
             scrolled: 0,
-            taken: Duration::ZERO,
-            over: false,
+            snapshot_at: Duration::ZERO,
+            has_quit: false,
         }
     }
 
     /// Returns whether the user has quit.
-    pub fn is_over(&self) -> bool {
-        self.over
+    pub fn has_quit(&self) -> bool {
+        self.has_quit
     }
 
     /// Applies an event.
-    pub fn on(&mut self, event: Event) {
+    pub fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Answered(round) => self.take(&round),
-            Event::Key(key) => self.press(key),
+            Event::RoundFinished(round) => self.apply_round(&round),
+            Event::Key(key) => self.handle_key(key),
         }
     }
 
-    fn take(&mut self, round: &Round) {
-        if !round.is_answered() {
+    fn apply_round(&mut self, round: &PollRound) {
+        if !round.has_response() {
             if let Some(snapshot) = &mut self.snapshot {
-                snapshot.expire();
+                snapshot.mark_unknown();
             }
-            let why = round.answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).next();
-            self.silent = why.cloned().unwrap_or_else(|| "no address to query".into());
+            let first_error = round.responses.iter().filter_map(|(_, response)| response.as_ref().err()).next();
+            self.poll_error = first_error.cloned().unwrap_or_else(|| "no address to query".into());
             return;
         }
-        self.silent.clear();
-        let before = self.snapshot.as_ref().map(|snapshot| (self.taken, snapshot));
+        self.poll_error.clear();
+        let before = self.snapshot.as_ref().map(|snapshot| (self.snapshot_at, snapshot));
         self.snapshot = Some(round.snapshot(before));
-        self.taken = round.at;
+        self.snapshot_at = round.at;
         self.scroll(0);
     }
 
-    fn press(&mut self, key: Key) {
+    fn handle_key(&mut self, key: Key) {
         match key {
-            Key::Interrupt | Key::Char('q') => self.over = true,
+            Key::Interrupt | Key::Char('q') => self.has_quit = true,
             // Escape closes the help first, and then quits.
             Key::Escape if self.help => self.help = false,
-            Key::Escape => self.over = true,
+            Key::Escape => self.has_quit = true,
             Key::Char('?' | 'h') => self.help = !self.help,
             Key::Char('p' | ' ') => self.paused = !self.paused,
             Key::Char('s') => self.sort = self.sort.next(),
             Key::Char('r') => self.reversed = !self.reversed,
-            Key::Char('f') => self.span = if self.span == Span::Hour { Span::Day } else { Span::Hour },
+            Key::Char('f') => {
+                self.span = if self.span == ForecastSpan::Hour { ForecastSpan::Day } else { ForecastSpan::Hour }
+            }
             Key::Up | Key::Char('k') => self.scroll(-1),
             Key::Down | Key::Char('j') => self.scroll(1),
             Key::PageUp => self.scroll(-10),
@@ -159,23 +168,28 @@ impl View {
         }
     }
 
-    fn scroll(&mut self, by: isize) {
+    fn scroll(&mut self, lines: isize) {
         let last = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.partitions.len().saturating_sub(1));
-        self.scrolled = self.scrolled.saturating_add_signed(by).min(last);
+        self.scrolled = self.scrolled.saturating_add_signed(lines).min(last);
     }
 
     /// Returns the partitions in the chosen order.
-    pub fn partitions(&self) -> Vec<&Partition> {
-        let mut partitions: Vec<&Partition> = self.snapshot.iter().flat_map(|snapshot| &snapshot.partitions).collect();
-        let fired = |partition: &Partition| partition.fired_per_s.unwrap_or(0.0);
+    pub fn partitions(&self) -> Vec<&PartitionSummary> {
+        let mut partitions: Vec<&PartitionSummary> =
+            self.snapshot.iter().flat_map(|snapshot| &snapshot.partitions).collect();
+        let fired = |partition: &PartitionSummary| partition.fired_per_s.unwrap_or(0.0);
         // The sort is stable, so ties stay in order of number.
         match self.sort {
-            Sort::Number => {}
-            Sort::Leader => partitions.sort_by_key(|partition| partition.leader),
-            Sort::Pending => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.pending)),
-            Sort::Overdue => partitions.sort_by_key(|one| std::cmp::Reverse((one.oldest, one.overdue))),
-            Sort::Fired => partitions.sort_by(|one, other| fired(other).total_cmp(&fired(one))),
-            Sort::Health => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.health.clone())),
+            SortOrder::Number => {}
+            SortOrder::Leader => partitions.sort_by_key(|partition| partition.leader),
+            SortOrder::Pending => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.pending)),
+            SortOrder::Overdue => {
+                partitions.sort_by_key(|partition| std::cmp::Reverse((partition.oldest, partition.overdue)))
+            }
+            SortOrder::Fired => partitions.sort_by(|partition, other| fired(other).total_cmp(&fired(partition))),
+            SortOrder::PartitionHealth => {
+                partitions.sort_by_key(|partition| std::cmp::Reverse(partition.health.clone()))
+            }
         }
         if self.reversed {
             partitions.reverse();

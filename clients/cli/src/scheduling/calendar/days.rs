@@ -5,38 +5,46 @@ use std::ops::RangeInclusive;
 
 use jiff::civil::Date;
 use proto::series::v1::CalendarDay;
-use tables::text::cut;
+use tables::text::truncate;
 
 /// The server's limits. They are checked here, so that an error can name its row or event.
 const DAYS_MAX: usize = 2_000;
 pub const YEARS: RangeInclusive<i16> = 1900..=2199;
 const NAME_CHARS_MAX: usize = 50;
 const NAME_CODE_POINTS_MAX: usize = 200;
-/// This many names of one day are too long together, so further ones need not be kept.
-const NAMES_MAX: usize = NAME_CHARS_MAX / 3 + 2;
+/// The names of a day are joined and cut to [`NAME_CHARS_MAX`]. This many always exceed it, so no more are kept.
+const NAMES_PER_DAY_MAX: usize = NAME_CHARS_MAX / 3 + 2;
 /// The maximum number of days that the periods and rules of one file may cover, counting overlaps.
-const COVERED_MAX: usize = 2_000_000;
+const EXAMINED_DAYS_MAX: usize = 2_000_000;
 /// The maximum number of names in one warning.
 const LISTED_MAX: usize = 30;
 
 /// Days with their names. A day that is given twice keeps both names.
 #[derive(Debug, Default)]
-pub struct Days {
+pub struct DayCollector {
     names: BTreeMap<Date, Vec<String>>,
-    covered: usize,
+    examined_days: usize,
     /// Warnings that list rows or events, by their text.
-    lists: BTreeMap<&'static str, List>,
+    warning_lists: BTreeMap<&'static str, WarningList>,
     pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default)]
-struct List {
-    /// The first names, each with its first day and its number of further days.
-    named: Vec<(String, Date, usize)>,
+struct WarningList {
+    /// The first rows or events that the warning applies to.
+    named: Vec<WarningItem>,
+    /// The number of those that did not fit.
     others: usize,
 }
 
-impl Days {
+#[derive(Debug)]
+struct WarningItem {
+    name: String,
+    first_day: Date,
+    further_days: usize,
+}
+
+impl DayCollector {
     /// Adds periods, each with its first and its last day.
     pub fn add(&mut self, periods: impl IntoIterator<Item = (Date, Date)>, name: &str) -> Result<(), String> {
         let name: String = input::text::line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
@@ -47,35 +55,38 @@ impl Days {
             if let Some(day) = [first, last].into_iter().find(|day| !YEARS.contains(&day.year())) {
                 return Err(format!("expected a day in the years {} to {}, got {day}", YEARS.start(), YEARS.end()));
             }
-            for day in between(first, last) {
+            for day in days_between(first, last) {
                 let names = self.names.entry(day).or_default();
-                if !name.is_empty() && names.len() < NAMES_MAX && !names.contains(&name) {
+                if !name.is_empty() && names.len() < NAMES_PER_DAY_MAX && !names.contains(&name) {
                     names.push(name.clone());
                 }
                 if self.names.len() > DAYS_MAX {
                     return Err(format!("expected at most {DAYS_MAX} days in all"));
                 }
             }
-            self.cover(first, last)?;
+            self.count_examined(first, last)?;
         }
         Ok(())
     }
 
     /// Counts days that are examined. Fails if there are so many that reading the file would take long.
-    pub fn cover(&mut self, first: Date, last: Date) -> Result<(), String> {
-        self.covered += usize::try_from(last.duration_since(first).as_hours() / 24 + 1).unwrap_or(0);
-        if self.covered > COVERED_MAX {
-            return Err(format!("expected periods and rules that together span at most {COVERED_MAX} days"));
+    pub fn count_examined(&mut self, first: Date, last: Date) -> Result<(), String> {
+        self.examined_days += usize::try_from(last.duration_since(first).as_hours() / 24 + 1).unwrap_or(0);
+        if self.examined_days > EXAMINED_DAYS_MAX {
+            return Err(format!("expected periods and rules that together span at most {EXAMINED_DAYS_MAX} days"));
         }
         Ok(())
     }
 
     /// Adds a row or an event to the list in the warning with this text.
     pub fn warn(&mut self, text: &'static str, name: &str, day: Date) {
-        let (list, name) = (self.lists.entry(text).or_default(), cut(&input::text::line(name), 40));
-        match list.named.iter().position(|(other, ..)| *other == name) {
-            Some(index) => list.named[index].2 += 1,
-            None if list.named.len() < LISTED_MAX => list.named.push((name, day, 0)),
+        let list = self.warning_lists.entry(text).or_default();
+        let name = truncate(&input::text::line(name), 40);
+        match list.named.iter().position(|item| item.name == name) {
+            Some(index) => list.named[index].further_days += 1,
+            None if list.named.len() < LISTED_MAX => {
+                list.named.push(WarningItem { name, first_day: day, further_days: 0 })
+            }
             None => list.others += 1,
         }
     }
@@ -91,9 +102,9 @@ impl Days {
             }
             days.push(CalendarDay { date: date.to_string(), name, built_in: false });
         }
-        for (text, List { named, others }) in self.lists {
-            let named = named.iter().map(|(name, day, more)| {
-                let more = if *more > 0 { format!(" and {more} more") } else { String::new() };
+        for (text, WarningList { named, others }) in self.warning_lists {
+            let named = named.iter().map(|WarningItem { name, first_day: day, further_days }| {
+                let more = if *further_days > 0 { format!(" and {further_days} more") } else { String::new() };
                 if name.is_empty() { format!("{day}{more}") } else { format!("{name} ({day}{more})") }
             });
             let items: Vec<String> = named.chain((others > 0).then(|| format!("{others} others"))).collect();
@@ -112,7 +123,7 @@ impl Days {
 }
 
 /// Returns the days from `first` to `last`, including both.
-pub fn between(first: Date, last: Date) -> impl Iterator<Item = Date> {
+pub fn days_between(first: Date, last: Date) -> impl Iterator<Item = Date> {
     std::iter::successors(Some(first), |day| day.tomorrow().ok()).take_while(move |day| *day <= last)
 }
 
@@ -124,11 +135,12 @@ mod tests {
 
     #[test]
     fn the_names_of_a_day_are_cut_to_what_the_server_accepts() {
-        let (mut days, day) = (Days::default(), date(2027, 8, 2));
+        let mut days = DayCollector::default();
+        let day = date(2027, 8, 2);
         for letter in 'a'..='z' {
             days.add([(day, day)], &letter.to_string()).unwrap();
         }
-        assert_eq!(days.names[&day].len(), NAMES_MAX);
+        assert_eq!(days.names[&day].len(), NAMES_PER_DAY_MAX);
         let (days, warnings) = days.finish();
         assert_eq!(days[0].name, "a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q…");
         assert!(warnings[0].starts_with("names are cut") && warnings[0].contains("2027-08-02"), "{warnings:?}");
@@ -136,15 +148,16 @@ mod tests {
 
     #[test]
     fn overlapping_periods_count_towards_the_limit_of_work() {
-        let (mut days, period) = (Days::default(), (date(2027, 1, 1), date(2027, 1, 10)));
-        days.covered = COVERED_MAX - 20;
+        let mut days = DayCollector::default();
+        let period = (date(2027, 1, 1), date(2027, 1, 10));
+        days.examined_days = EXAMINED_DAYS_MAX - 20;
         days.add([period, period], "").unwrap();
         assert!(days.add([period], "").unwrap_err().contains("span at most"));
     }
 
     #[test]
     fn a_warning_lists_few_names() {
-        let mut days = Days::default();
+        let mut days = DayCollector::default();
         (0..100).for_each(|number| days.warn("odd", &(number / 2).to_string(), date(2027, 1, 1)));
         let warning = days.finish().1.concat();
         assert!(warning.starts_with("odd: 0 (2027-01-01 and 1 more), 1 (") && warning.ends_with(", 40 others"));

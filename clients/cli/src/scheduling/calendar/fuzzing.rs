@@ -2,15 +2,15 @@
 
 use fuzz::Target;
 
-use super::days::Days;
-use super::notation::Notation;
+use super::days::DayCollector;
+use super::notation::DateNotation;
 use super::{ics, table};
 
 /// A rule or a period of a few bytes can have the 2,000 days of a calendar, and each has a name.
 const ALLOCATED_MAX: usize = 4 << 20;
 
 /// Checks that the server would accept the days, or that the error is short.
-fn check(read: Result<Days, String>) -> bool {
+fn check(read: Result<DayCollector, String>) -> bool {
     let days = match read {
         Ok(days) => days.finish().0,
         Err(error) => {
@@ -52,6 +52,7 @@ fn any_calendar_table_is_read_or_rejected() {
         "Subject,Start Date,Start Time,End Date,End Time,All day event\nA,5/13/2027,12:00 AM,5/14/2027,12:00 AM,True\n",
         "연도,일수,일자,음력,윤달\n2028,2일,5/1,Y,Y\n",
     ];
-    let target = Target::new("cli-calendar-table", |input| check(table::read(input, None, &[], Notation::default())));
+    let target =
+        Target::new("cli-calendar-table", |input| check(table::read(input, None, &[], DateNotation::default())));
     fuzz::sweep(&target.rounds(1_500).allocates(ALLOCATED_MAX), &valid.map(|text| text.as_bytes().to_vec()));
 }

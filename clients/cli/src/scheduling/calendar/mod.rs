@@ -14,16 +14,13 @@ use proto::series::v1::{
     UpdateCalendarRequest,
 };
 
-use crate::common::confirm::Confirm;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::omissions;
 use crate::common::output::Output;
-use crate::common::plural::plural;
-use crate::common::table::{Table, clean};
+use crate::common::table::{Table, sanitize};
+use crate::common::{Confirm, Context, omissions, plural};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum CalendarSubcommand {
     /// Creates a calendar, or replaces all its days. Repeating the command changes nothing.
     ///
     /// On a terminal, the command asks before it removes days.
@@ -31,7 +28,7 @@ pub enum Verb {
         /// The id of the calendar: 1 to 64 characters of `[A-Za-z0-9._-]`.
         id: String,
         #[command(flatten)]
-        days: source::Source,
+        days: source::DaySource,
         /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
@@ -43,14 +40,14 @@ pub enum Verb {
         /// The id of the calendar.
         id: String,
         #[command(flatten)]
-        days: source::Source,
+        days: source::DaySource,
     },
     /// Removes days from a calendar, including public holidays from kr-holidays.
     Remove {
         /// The id of the calendar.
         id: String,
         #[command(flatten)]
-        days: source::Source,
+        days: source::DaySource,
     },
     /// Shows a calendar with its days.
     Get {
@@ -69,53 +66,60 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    let (client, out) = (context.client.clone(), &mut context.out);
-    match verb {
-        Verb::Put { id, days, expected, confirm } => {
+pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    let out = &mut context.out;
+    match subcommand {
+        CalendarSubcommand::Put { id, days, expected, confirm } => {
             let days = days.read(out.format)?;
-            let read = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
-            let stored = omissions::stored(read)?.and_then(|answer| answer.calendar).unwrap_or_default();
-            let dropped = omissions::ask(confirm, out.format, &omitted(&stored, &days), "`bosingak calendar add`")?;
+            let result = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
+            let stored = omissions::stored_record(result)?.and_then(|response| response.calendar).unwrap_or_default();
+            let dropped = omissions::confirm_dropping(
+                confirm,
+                out.format,
+                &omitted_days(&stored, &days),
+                "`bosingak calendar add`",
+            )?;
             let expected_version = dropped.expected_version(expected, stored.version);
-            let answer = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
+            let response = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
             dropped.warn(out.format);
-            print_change(out, answer.calendar, answer.replayed)?;
+            print_change(out, response.calendar, response.replayed)?;
         }
-        Verb::Add { id, days } => {
-            let answer =
+        CalendarSubcommand::Add { id, days } => {
+            let response =
                 client.send(UpdateCalendarRequest { id, add: days.read(out.format)?, ..Default::default() }).await?;
-            print_change(out, answer.calendar, answer.replayed)?;
+            print_change(out, response.calendar, response.replayed)?;
         }
-        Verb::Remove { id, days } => {
+        CalendarSubcommand::Remove { id, days } => {
             let remove = days.read(out.format)?.into_iter().map(|day| day.date).collect();
-            let answer = client.send(UpdateCalendarRequest { id, remove, ..Default::default() }).await?;
-            print_change(out, answer.calendar, answer.replayed)?;
+            let response = client.send(UpdateCalendarRequest { id, remove, ..Default::default() }).await?;
+            print_change(out, response.calendar, response.replayed)?;
         }
-        Verb::Get { id, year } => {
-            let answer = client.send(GetCalendarRequest { id, year: year.unwrap_or(0), ..Default::default() }).await?;
-            detail(out, &answer.calendar.unwrap_or_default())?;
+        CalendarSubcommand::Get { id, year } => {
+            let response =
+                client.send(GetCalendarRequest { id, year: year.unwrap_or(0), ..Default::default() }).await?;
+            print_detail(out, &response.calendar.unwrap_or_default())?;
         }
-        Verb::List => {
-            out.print_list("calendars", &client.send(ListCalendarsRequest::default()).await?.calendars, list)?
+        CalendarSubcommand::List => {
+            out.print_list("calendars", &client.send(ListCalendarsRequest::default()).await?.calendars, calendar_table)?
         }
-        Verb::Delete { id } => {
-            let answer = client.send(DeleteCalendarRequest { id: id.clone(), ..Default::default() }).await?;
-            let text = match (answer.deleted, id == "kr-holidays") {
+        CalendarSubcommand::Delete { id } => {
+            let response = client.send(DeleteCalendarRequest { id: id.clone(), ..Default::default() }).await?;
+            let text = match (response.deleted, id == "kr-holidays") {
                 (_, true) => format!("{id} has only its built-in days"),
                 (true, false) => format!("{id} is deleted"),
                 (false, false) => format!("there is no calendar {id}"),
             };
-            out.print(&answer, &clean(&text))?;
+            out.print(&response, &sanitize(&text))?;
         }
     }
     Ok(0)
 }
 
 /// Describes the added days of `stored` that are not among `days`. It lists only the first few.
-fn omitted(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
+fn omitted_days(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
     let is_lost = |old: &&CalendarDay| !old.built_in && days.iter().all(|new| new.date != old.date);
-    let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| clean(&day.date)).collect();
+    let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| sanitize(&day.date)).collect();
     if lost.len() > 10 {
         let more = lost.split_off(9).len();
         lost.push(format!("{more} more days"));
@@ -124,24 +128,30 @@ fn omitted(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
 }
 
 fn print_change(out: &mut Output, calendar: Option<Calendar>, replayed: bool) -> Result<(), Failure> {
-    let (calendar, again) = (calendar.unwrap_or_default(), if replayed { " (unchanged)" } else { "" });
+    let calendar = calendar.unwrap_or_default();
+    let replay_note = if replayed { " (unchanged)" } else { "" };
     out.print(
         &calendar,
-        &clean(&format!("{} has {}, version {}{again}", calendar.id, size(&calendar), calendar.version)),
+        &sanitize(&format!(
+            "{} has {}, version {}{replay_note}",
+            calendar.id,
+            describe_size(&calendar),
+            calendar.version
+        )),
     )
 }
 
-fn detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
+fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
     if out.is_json() {
         return out.message(calendar);
     }
     let fields = [
         ("ID", calendar.id.clone()),
         ("VERSION", calendar.version.to_string()),
-        ("DAYS", size(calendar)),
+        ("DAYS", describe_size(calendar)),
         ("REMOVED", calendar.removed.join(" ")),
     ];
-    out.fields(8, &fields.map(|(label, text)| (label, clean(&text))))?;
+    out.fields(8, &fields.map(|(label, text)| (label, sanitize(&text))))?;
     let mut table = Table::new(&["DATE", "WEEKDAY", "SOURCE", "NAME"]);
     for day in &calendar.days {
         let weekday = input::time::day(&day.date).map(|date| date.strftime("%a").to_string()).unwrap_or_default();
@@ -151,15 +161,15 @@ fn detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
     out.section(&table)
 }
 
-fn list(all: &[Calendar]) -> Table {
+fn calendar_table(calendars: &[Calendar]) -> Table {
     let mut table = Table::new(&["ID", "VERSION", "DAYS"]);
-    for calendar in all {
-        table.row([calendar.id.clone(), calendar.version.to_string(), size(calendar)]);
+    for calendar in calendars {
+        table.row([calendar.id.clone(), calendar.version.to_string(), describe_size(calendar)]);
     }
     table
 }
 
-fn size(calendar: &Calendar) -> String {
+fn describe_size(calendar: &Calendar) -> String {
     let days = plural(calendar.day_count, "day");
     match calendar.built_in {
         true => format!("the public holidays, {days} added, {} removed", calendar.removed.len()),

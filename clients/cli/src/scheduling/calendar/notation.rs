@@ -8,12 +8,13 @@ use jiff::civil::Date;
 
 /// The words between the two ends of a period, besides a hyphen.
 const SEPARATORS: [&str; 7] = ["~", "∼", "〜", "부터", "..", " to ", " - "];
-/// The longest period whose end may be in the next year without saying so. A longer one is more likely a mistake.
+/// In `12/30~1/2`, the end is taken to be in the next year. If the period would then be longer than this, it is more
+/// likely a mistake.
 const INTO_NEXT_YEAR_MAX: SignedDuration = SignedDuration::from_hours(92 * 24);
 
 /// The order and the year for dates that do not show them.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Notation {
+pub struct DateNotation {
     pub order: Option<Order>,
     /// The year of dates that have only a month and a day.
     pub year: Option<i16>,
@@ -42,54 +43,57 @@ impl Error {
     }
 }
 
-impl Notation {
+impl DateNotation {
     /// Parses a period or a single day, and returns its first and its last day.
     pub fn period(self, text: &str) -> Result<(Date, Date), Error> {
-        let Some((first, last)) = split(text) else { return self.day(text).map(|day| (day, day)) };
+        let Some((first, last)) = split_period(text) else { return self.day(text).map(|day| (day, day)) };
         // A marker anywhere makes both ends lunar.
-        let marker = if lunar_formats::to_solar(text) == Ok(None) { "" } else { "lunar " };
-        let day = self.day(&format!("{marker}{first}"))?;
-        let is_read = |order| complete(&first, Some(order)).is_ok_and(|(found, _)| found == day);
-        let is_day_first = is_read(Order::DayMonthYear) && !is_read(Order::YearMonthDay);
-        Ok((day, self.last_day(day, marker, &last, is_day_first)?))
+        let lunar_prefix = if lunar_formats::to_solar(text) == Ok(None) { "" } else { "lunar " };
+        let day = self.day(&format!("{lunar_prefix}{first}"))?;
+        let matches_order = |order| parse_with_year(&first, Some(order)).is_ok_and(|(parsed, _)| parsed == day);
+        let is_day_first = matches_order(Order::DayMonthYear) && !matches_order(Order::YearMonthDay);
+        Ok((day, self.last_day(day, lunar_prefix, &last, is_day_first)?))
     }
 
     /// Parses a day. A time of day other than 00:00 would be lost, so it is rejected.
     pub fn day(self, text: &str) -> Result<Date, Error> {
-        self.day_and_time(text).and_then(whole)
+        self.day_and_time(text).and_then(require_whole_day)
     }
 
     /// Parses a day, and returns it with the time since midnight if one is given.
     pub fn day_and_time(self, text: &str) -> Result<(Date, Option<SignedDuration>), Error> {
-        match complete(text, self.order) {
+        match parse_with_year(text, self.order) {
             Err(Error::Unreadable) if self.order != Some(Order::DayMonthYear) => match self.year {
-                Some(year) => complete(&format!("{year}-{text}"), None),
-                None => match complete(&format!("2028-{text}"), None) {
+                Some(year) => parse_with_year(&format!("{year}-{text}"), None),
+                // A leap year is tried, so that 2/29 too is reported as a date without a year.
+                None => match parse_with_year(&format!("2028-{text}"), None) {
                     Err(Error::Unreadable) => Err(Error::Unreadable),
                     _ => Err(Error::NoYear),
                 },
             },
-            found => found,
+            parsed => parsed,
         }
     }
 
     /// Parses the end of a period, which may omit the year, or the year and the month.
-    fn last_day(self, first: Date, marker: &str, text: &str, is_day_first: bool) -> Result<Date, Error> {
-        let (year, month) = match lunar::month_of(first).filter(|_| !marker.is_empty()) {
+    fn last_day(self, first: Date, lunar_prefix: &str, text: &str, is_day_first: bool) -> Result<Date, Error> {
+        let (year, month) = match lunar::month_of(first).filter(|_| !lunar_prefix.is_empty()) {
             Some(month) => (month.year, format!("{}{}", month.number, if month.is_leap { "L" } else { "" })),
             None => (first.year(), first.month().to_string()),
         };
-        let after = |start: String| complete(&format!("{marker}{start}{text}"), self.order).and_then(whole);
-        match after(String::new()) {
+        let parse_with_prefix = |start: String| {
+            parse_with_year(&format!("{lunar_prefix}{start}{text}"), self.order).and_then(require_whole_day)
+        };
+        match parse_with_prefix(String::new()) {
             Err(Error::Unreadable) => {}
-            found => return found,
+            parsed => return parsed,
         }
-        match if is_day_first { Err(Error::Unreadable) } else { after(format!("{year}-")) } {
+        match if is_day_first { Err(Error::Unreadable) } else { parse_with_prefix(format!("{year}-")) } {
             Ok(last) if last >= first => Ok(last),
-            found => match after(format!("{}-", year + 1)) {
+            parsed => match parse_with_prefix(format!("{}-", year + 1)) {
                 Ok(last) if !is_day_first && last.duration_since(first) <= INTO_NEXT_YEAR_MAX => Ok(last),
-                _ if found == Err(Error::Unreadable) => after(format!("{year}-{month}-")),
-                _ => found,
+                _ if parsed == Err(Error::Unreadable) => parse_with_prefix(format!("{year}-{month}-")),
+                _ => parsed,
             },
         }
     }
@@ -97,25 +101,25 @@ impl Notation {
 
 /// Returns whether a text has two ends.
 pub fn is_period(text: &str) -> bool {
-    split(text).is_some()
+    split_period(text).is_some()
 }
 
 /// Returns the two ends of a period.
-fn split(given: &str) -> Option<(String, String)> {
-    if complete(given, None).is_ok() {
+fn split_period(given: &str) -> Option<(String, String)> {
+    if parse_with_year(given, None).is_ok() {
         return None;
     }
     // `plain` would make a dash look like the hyphens of the dates.
     let has_one_dash = given.matches(['–', '—']).count() == 1;
     let text = plain(&composed(&if has_one_dash { given.replace(['–', '—'], "~") } else { given.to_owned() }));
     let is_date = |text: &str| text.contains(['/', '.', '월']) || text.len() >= 8;
-    let hyphen = || text.split_once('-').filter(|(first, last)| is_date(first) && !last.contains('-'));
-    let (first, last) = SEPARATORS.iter().find_map(|word| text.split_once(word)).or_else(hyphen)?;
+    let split_at_hyphen = || text.split_once('-').filter(|(first, last)| is_date(first) && !last.contains('-'));
+    let (first, last) = SEPARATORS.iter().find_map(|word| text.split_once(word)).or_else(split_at_hyphen)?;
     Some((first.trim().to_owned(), last.trim_end_matches("까지").trim().to_owned()))
 }
 
 /// Parses a solar or lunar date that has its year.
-fn complete(text: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+fn parse_with_year(text: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
     let solar = lunar_formats::to_solar(text).map_err(|error| match error {
         lunar_formats::Error::Unreadable(_) => Error::Unreadable,
         lunar_formats::Error::Missing(reason) => Error::Lunar(reason),
@@ -127,7 +131,7 @@ fn complete(text: &str, order: Option<Order>) -> Result<(Date, Option<SignedDura
     })
 }
 
-fn whole((day, time): (Date, Option<SignedDuration>)) -> Result<Date, Error> {
+fn require_whole_day((day, time): (Date, Option<SignedDuration>)) -> Result<Date, Error> {
     if time.is_none_or(|time| time.is_zero()) { Ok(day) } else { Err(Error::Unreadable) }
 }
 
@@ -136,7 +140,7 @@ mod tests {
     use super::*;
 
     fn period(text: &str, year: Option<i16>) -> Result<String, Error> {
-        Notation { order: None, year }.period(text).map(|(first, last)| format!("{first} {last}"))
+        DateNotation { order: None, year }.period(text).map(|(first, last)| format!("{first} {last}"))
     }
 
     #[test]

@@ -7,10 +7,10 @@ use input::date_formats::Order;
 use proto::series::v1::CalendarDay;
 use tables::import::date_order;
 use tables::spreadsheet::FILE_MIB_MAX;
-use tables::text::cut;
+use tables::text::truncate;
 
-use super::days::Days;
-use super::notation::Notation;
+use super::days::DayCollector;
+use super::notation::DateNotation;
 use super::{ics, table};
 use crate::common::failure::Failure;
 use crate::common::format::Format;
@@ -19,7 +19,7 @@ use crate::common::text_file;
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("given").required(true).args(["days", "file"])))]
-pub struct Source {
+pub struct DaySource {
     /// Days or periods, each with an optional name, as in 2027-05-03 or 2027-08-02..2027-08-06=Vacation.
     #[arg(value_name = "DAY")]
     days: Vec<String>,
@@ -41,11 +41,11 @@ pub struct Source {
     year: Option<i16>,
 }
 
-impl Source {
+impl DaySource {
     /// Returns the days in order, and prints the warnings about them.
     pub fn read(self, format: Format) -> Result<Vec<CalendarDay>, Failure> {
-        let notation = Notation { order: self.date_order, year: self.year };
-        let wrong = |error: String| {
+        let notation = DateNotation { order: self.date_order, year: self.year };
+        let usage_error = |error: String| {
             let (argument, error) = match &self.file {
                 Some(path) => ("--file", format!("{}: {error}", path.display())),
                 None => ("DAY", error),
@@ -56,16 +56,16 @@ impl Source {
             Some(path) => self.read_file(path, notation),
             None => from_arguments(&self.days, notation),
         };
-        let (days, warnings) = days.map_err(wrong)?.finish();
+        let (days, warnings) = days.map_err(usage_error)?.finish();
         warnings.iter().for_each(|warning| warn(format, warning));
         // An empty file must not erase a calendar.
-        if days.is_empty() { Err(wrong("expected at least one day".to_owned())) } else { Ok(days) }
+        if days.is_empty() { Err(usage_error("expected at least one day".to_owned())) } else { Ok(days) }
     }
 
-    fn read_file(&self, path: &Path, notation: Notation) -> Result<Days, String> {
+    fn read_file(&self, path: &Path, notation: DateNotation) -> Result<DayCollector, String> {
         let extension = path.extension().unwrap_or_default();
         let is_ics = ["ics", "ical"].iter().any(|known| extension.eq_ignore_ascii_case(known));
-        let bytes = text_file::bytes(path, if is_ics { ics::FILE_MIB_MAX } else { FILE_MIB_MAX })?;
+        let bytes = text_file::read_bytes(path, if is_ics { ics::FILE_MIB_MAX } else { FILE_MIB_MAX })?;
         if !is_ics && !ics::is_calendar(&bytes) {
             return table::read(&bytes, self.sheet.as_deref(), &self.ignored, notation);
         }
@@ -76,15 +76,15 @@ impl Source {
     }
 }
 
-fn from_arguments(arguments: &[String], notation: Notation) -> Result<Days, String> {
-    let mut days = Days::default();
+fn from_arguments(arguments: &[String], notation: DateNotation) -> Result<DayCollector, String> {
+    let mut days = DayCollector::default();
     for argument in arguments {
         let (text, name) = argument.split_once('=').unwrap_or((argument, ""));
         // Each of two complete dates around ".." is lunar only if it has a marker of its own.
-        let day = |text| Notation { year: None, ..notation }.day(text).ok();
-        let complete = text.split_once("..").and_then(|(first, last)| day(first).zip(day(last)));
-        let period = complete.map_or_else(|| notation.period(text), Ok);
-        let period = period.map_err(|error| format!("expected {}, got {:?}", error.expected(), cut(text, 40)))?;
+        let day = |text| DateNotation { year: None, ..notation }.day(text).ok();
+        let two_full_dates = text.split_once("..").and_then(|(first, last)| day(first).zip(day(last)));
+        let period = two_full_dates.map_or_else(|| notation.period(text), Ok);
+        let period = period.map_err(|error| format!("expected {}, got {:?}", error.expected(), truncate(text, 40)))?;
         days.add([period], name)?;
     }
     Ok(days)
@@ -96,7 +96,7 @@ mod tests {
 
     fn read(arguments: &[&str]) -> Result<String, String> {
         let arguments: Vec<_> = arguments.iter().map(|text| (*text).to_owned()).collect();
-        Ok(from_arguments(&arguments, Notation::default())?.shown().0)
+        Ok(from_arguments(&arguments, DateNotation::default())?.shown().0)
     }
 
     #[test]

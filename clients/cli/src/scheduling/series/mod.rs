@@ -11,20 +11,18 @@ use proto::series::v1::{
     PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series,
 };
 
-use crate::common::context::Context;
 use crate::common::failure::{CONFLICT, Failure};
-use crate::common::plural::plural;
-use crate::common::table::clean;
-use crate::common::{omissions, paging};
+use crate::common::table::sanitize;
+use crate::common::{Context, omissions, paging, plural};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum SeriesSubcommand {
     /// Lists the next occurrences of a rule or of a stored series. Stores nothing.
-    Preview(Box<options::Preview>),
+    Preview(Box<options::PreviewOptions>),
     /// Creates or replaces a series. Repeating the command changes nothing, and a paused series stays paused.
     ///
     /// An omitted setting is reset to its default. On a terminal, the command asks first.
-    Put(Box<options::Put>),
+    Put(Box<options::PutOptions>),
     /// Shows a series, and its latest occurrences that did not run.
     Get {
         /// The id of the series.
@@ -97,102 +95,110 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<u8, Failure> {
     let client = context.client.clone();
-    match verb {
-        Verb::Preview(options) => {
+    match subcommand {
+        SeriesSubcommand::Preview(options) => {
             let request = options.request();
             show::preview(&mut context.out, &client.send(request).await?)?;
         }
-        Verb::Put(options) => {
+        SeriesSubcommand::Put(options) => {
             let confirm = options.confirm;
             let mut request = options.request()?;
-            let (omitted, version) = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
-            let dropped =
-                omissions::ask(confirm, context.out.format, &omitted, "the same with the options of these settings")?;
+            let (omitted, version) = omitted::find(&client, request.series.clone().unwrap_or_default()).await?;
+            let dropped = omissions::confirm_dropping(
+                confirm,
+                context.out.format,
+                &omitted,
+                "the same with the options of these settings",
+            )?;
             request.expected_version = dropped.expected_version(request.expected_version, version);
-            let answer = client.send(request).await?;
+            let response = client.send(request).await?;
             dropped.warn(context.out.format);
-            let status = answer.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
-            print_state(context, answer.series, answer.replayed)?;
-            show::meaning(&mut context.out, &status)?;
+            let status = response.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
+            print_state(context, response.series, response.replayed)?;
+            show::print_schedule(&mut context.out, &status)?;
         }
-        Verb::Get { id } => {
-            let answer = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
-            show::detail(&mut context.out, &answer.series.unwrap_or_default())?;
+        SeriesSubcommand::Get { id } => {
+            let response = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
+            show::detail(&mut context.out, &response.series.unwrap_or_default())?;
         }
-        Verb::List { limit } => list(context, paging::items_max(limit)).await?,
-        Verb::Pause { id } => {
-            let answer = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
-            print_state(context, answer.series, answer.replayed)?;
+        SeriesSubcommand::List { limit } => list(context, paging::items_max(limit)).await?,
+        SeriesSubcommand::Pause { id } => {
+            let response = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
+            print_state(context, response.series, response.replayed)?;
         }
-        Verb::Resume { id, catch_up } => {
-            let answer = client.send(ResumeSeriesRequest { id, catch_up, ..Default::default() }).await?;
-            print_state(context, answer.series, answer.replayed)?;
+        SeriesSubcommand::Resume { id, catch_up } => {
+            let response = client.send(ResumeSeriesRequest { id, catch_up, ..Default::default() }).await?;
+            print_state(context, response.series, response.replayed)?;
         }
-        Verb::Exclude { id, local_time, undo } => {
+        SeriesSubcommand::Exclude { id, local_time, undo } => {
             let request = ExcludeOccurrenceRequest { id: id.clone(), local_time, undo, ..Default::default() };
-            let answer = client.send(request).await?;
-            let what = if undo { "is no longer excluded" } else { "does not run" };
-            let preposition = if answer.local_time.contains('T') { "at" } else { "on" };
-            print(context, &answer, &format!("{id} {what} {preposition} {}", answer.local_time))?;
+            let response = client.send(request).await?;
+            let effect = if undo { "is no longer excluded" } else { "does not run" };
+            let preposition = if response.local_time.contains('T') { "at" } else { "on" };
+            print(context, &response, &format!("{id} {effect} {preposition} {}", response.local_time))?;
         }
-        Verb::Backfill { id, name, from: from_time, to: to_time } => {
-            let answer = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
-            let text = format!("{} scheduled, {} existed", plural(answer.scheduled, "trigger"), answer.existed);
-            print(context, &answer, &text)?;
+        SeriesSubcommand::Backfill { id, name, from: from_time, to: to_time } => {
+            let response = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
+            let text = format!("{} scheduled, {} existed", plural(response.scheduled, "trigger"), response.existed);
+            print(context, &response, &text)?;
         }
-        Verb::RunNow { id, request_id } => return run_now(context, id, request_id.unwrap_or_default()).await,
-        Verb::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
+        SeriesSubcommand::RunNow { id, request_id } => {
+            return run_now(context, id, request_id.unwrap_or_default()).await;
+        }
+        SeriesSubcommand::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
     }
     Ok(0)
 }
 
 async fn run_now(context: &mut Context, id: String, request_id: String) -> Result<u8, Failure> {
     let request = RunSeriesNowRequest { id: id.clone(), request_id, ..Default::default() };
-    let answer = context.client.run_series_now(request).await?;
-    let trigger = &answer.trigger_id;
-    let (text, code) = match answer.result() {
+    let response = context.client.run_series_now(request).await?;
+    let trigger = &response.trigger_id;
+    let (text, code) = match response.result() {
         RunNowResult::Skipped => (format!("{id} does not run: its trigger {trigger} has not ended"), CONFLICT),
         RunNowResult::Buffered => (format!("{id} runs when its trigger {trigger} has ended"), 0),
         RunNowResult::Started | RunNowResult::Unspecified => (format!("{id} runs now as trigger {trigger}"), 0),
     };
-    let again = if answer.replayed { " (requested before)" } else { "" };
-    print(context, &answer, &format!("{text}{again}"))?;
+    let replay_note = if response.replayed { " (requested before)" } else { "" };
+    print(context, &response, &format!("{text}{replay_note}"))?;
     Ok(code)
 }
 
 async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Result<(), Failure> {
     let request = DeleteSeriesRequest { id: id.clone(), abort_pending, ..Default::default() };
-    let answer = context.client.delete_series(request).await?;
-    let mut text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
-    if let Some(aborted) = answer.aborted {
+    let response = context.client.delete_series(request).await?;
+    let mut text = if response.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
+    if let Some(aborted) = response.aborted {
         text += &format!(", {} aborted", plural(aborted, "trigger"));
     }
-    print(context, &answer, &text)
+    print(context, &response, &text)
 }
 
 fn print(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
-    context.out.print(message, &clean(text))
+    context.out.print(message, &sanitize(text))
 }
 
 fn print_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
-    let (series, again) = (series.unwrap_or_default(), if replayed { " (unchanged)" } else { "" });
-    print(context, &series, &format!("{}{again}", show::sentence(&series)))
+    let series = series.unwrap_or_default();
+    let replay_note = if replayed { " (unchanged)" } else { "" };
+    print(context, &series, &format!("{}{replay_note}", show::describe_state(&series)))
 }
 
 async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
-    let (mut all, mut page_token) = (Vec::new(), String::new());
+    let mut series = Vec::new();
+    let mut page_token = String::new();
     loop {
         // Ask for one more than the limit, to learn whether there are more.
-        let page_size = (limit - all.len()).saturating_add(1).min(1_000) as u32;
+        let page_size = (limit - series.len()).saturating_add(1).min(1_000) as u32;
         let page = context.client.send(ListSeriesRequest { page_size, page_token, ..Default::default() }).await?;
-        all.extend(page.series);
+        series.extend(page.series);
         page_token = page.next_page_token;
-        if page_token.is_empty() || all.len() > limit {
+        if page_token.is_empty() || series.len() > limit {
             break;
         }
     }
-    paging::print_first(&mut context.out, "series", &all, limit, show::table)?;
-    show::listed_warnings(&mut context.out, &all[..all.len().min(limit)])
+    paging::print_first(&mut context.out, "series", &series, limit, show::table)?;
+    show::print_list_warnings(&mut context.out, &series[..series.len().min(limit)])
 }

@@ -4,9 +4,9 @@ use client::Client;
 use proto::series::v1::{DayOff, GetSeriesRequest, Series};
 
 use crate::common::failure::Failure;
-use crate::common::omissions::{self, Omission, Rules};
+use crate::common::omissions::{self, Omission, OmissionRules};
 
-const RULES: Rules = Rules {
+const OMISSION_RULES: OmissionRules = OmissionRules {
     ignored: &["status", "unreadable"],
     defaults: &[
         ("clockChange", r#""LOCAL_TIME_POLICY_COMPATIBLE""#),
@@ -19,9 +19,9 @@ const RULES: Rules = Rules {
 };
 
 /// Returns the settings of the stored series that `request` leaves out, and its version.
-pub(super) async fn read(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
-    let read = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
-    match omissions::stored(read)?.and_then(|answer| answer.series) {
+pub(super) async fn find(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
+    let result = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
+    match omissions::stored_record(result)?.and_then(|response| response.series) {
         Some(stored) => {
             let version = stored.status.as_ref().map_or(0, |status| status.version);
             Ok((compare(stored, &request)?, version))
@@ -35,7 +35,7 @@ fn compare(mut stored: Series, request: &Series) -> Result<Vec<Omission>, Failur
     if stored.weekend == default_weekend {
         stored.weekend.clear();
     }
-    omissions::find(&stored, request, &RULES)
+    omissions::find(&stored, request, &OMISSION_RULES)
 }
 
 #[cfg(test)]

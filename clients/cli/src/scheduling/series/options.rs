@@ -7,16 +7,15 @@ use clap::{ArgGroup, Args, ValueEnum};
 use proto::series::v1::{self, PreviewSeriesRequest, PutSeriesRequest, Series, Template, series};
 use proto::v1::{LocalTimePolicy, Priority, RetryPolicy};
 
-use crate::common::confirm::Confirm;
-use crate::common::duration;
 use crate::common::failure::Failure;
+use crate::common::{Confirm, duration};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::list::{label, label_map};
-use crate::scheduling::trigger::schedule::{Class, read};
+use crate::scheduling::trigger::schedule::{PriorityOption, read_input};
 
 /// The recurrence rule of a series.
 #[derive(Args)]
-struct Rule {
+struct RuleOptions {
     /// A cron rule of minute, hour, day, month and weekday, as in "30 9 * * MON-FRI", or a rule of Spring, Quartz or
     /// EventBridge.
     #[arg(long, value_name = "RULE", requires = "zone")]
@@ -108,12 +107,12 @@ enum Overlap {
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("subject").required(true).args(["id", "cron", "every", "rrule"])))]
-pub struct Preview {
+pub struct PreviewOptions {
     /// The id of a stored series.
     #[arg(conflicts_with_all = ["zone", "start", "clock_change", "dialect", "calendars", "day_off", "weekend"])]
     id: Option<String>,
     #[command(flatten)]
-    rule: Rule,
+    rule: RuleOptions,
     /// Starts at this time instead of now: a local time in the zone of the rule, or RFC 3339.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
@@ -124,14 +123,14 @@ pub struct Preview {
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("subject").required(true).args(["cron", "every", "rrule"])))]
-pub struct Put {
+pub struct PutOptions {
     /// The id of the series: 1 to 64 printable ASCII characters without spaces and braces.
     id: String,
     /// The topic of the triggers that the series schedules.
     #[arg(long)]
     topic: String,
     #[command(flatten)]
-    rule: Rule,
+    rule: RuleOptions,
     /// The policy for occurrences that are more than 60 s late, as after an outage.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Missed::Latest)]
     missed: Missed,
@@ -152,7 +151,7 @@ pub struct Put {
     shard_key: Option<String>,
     /// The priority within the topic.
     #[arg(long, value_enum)]
-    priority: Option<Class>,
+    priority: Option<PriorityOption>,
     #[command(flatten)]
     retry: RetryOptions,
     /// A W3C trace context, which is passed to the executor.
@@ -165,9 +164,9 @@ pub struct Put {
     pub confirm: Confirm,
 }
 
-impl Rule {
-    fn series(self) -> Series {
-        let every = self.every.map(|every| series::Rule::Every(duration::proto(every)));
+impl RuleOptions {
+    fn into_series(self) -> Series {
+        let every = self.every.map(|every| series::Rule::Every(duration::to_proto(every)));
         let clock_change = match self.clock_change {
             ClockChange::Compatible => LocalTimePolicy::Compatible,
             ClockChange::Earlier => LocalTimePolicy::Earlier,
@@ -200,10 +199,10 @@ impl Rule {
     }
 }
 
-impl Preview {
+impl PreviewOptions {
     pub fn request(self) -> PreviewSeriesRequest {
         PreviewSeriesRequest {
-            series: self.id.is_none().then(|| self.rule.series()),
+            series: self.id.is_none().then(|| self.rule.into_series()),
             id: self.id.unwrap_or_default(),
             from_time: self.from.unwrap_or_default(),
             count: self.count,
@@ -212,10 +211,10 @@ impl Preview {
     }
 }
 
-impl Put {
+impl PutOptions {
     pub fn request(self) -> Result<PutSeriesRequest, Failure> {
         let payload = match &self.payload_file {
-            Some(file) => read(file, "--payload-file")?,
+            Some(file) => read_input(file, "--payload-file")?,
             None => self.payload.unwrap_or_default().into(),
         };
         let trigger = Template {
@@ -227,7 +226,7 @@ impl Put {
             retry: self.retry.policy().filter(|retry| *retry != RetryPolicy::default()),
             unreadable: false,
         };
-        let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.series() };
+        let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.into_series() };
         series.set_missed(match self.missed {
             Missed::Latest => v1::Missed::Latest,
             Missed::None => v1::Missed::None,

@@ -3,39 +3,40 @@
 use futures::StreamExt;
 use proto::v1::{AbortRequest, Execution, Outcome, Receipt};
 
-use super::batch::{Ids, Results};
-use crate::common::context::Context;
+use super::batch::{BatchResults, TriggerIds};
+use crate::common::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
-use crate::common::table::clean;
+use crate::common::output::print_note;
+use crate::common::table::sanitize;
 
 const CALLS_IN_FLIGHT_MAX: usize = 64;
 
-pub async fn run(context: &mut Context, options: Ids) -> Result<u8, Failure> {
-    let (ids, client) = (options.read()?, context.client.clone());
+pub async fn run(context: &mut Context, options: TriggerIds) -> Result<u8, Failure> {
+    let ids = options.read()?;
+    let client = context.client.clone();
     let calls = ids.iter().map(|id| {
         client.abort(AbortRequest { id: id.clone(), expected_generation: options.expected, ..Default::default() })
     });
-    let answers: Vec<_> = futures::stream::iter(calls).buffered(CALLS_IN_FLIGHT_MAX).collect().await;
-    let mut results = Results::new();
-    for (id, answer) in ids.iter().zip(answers) {
-        results.record(id, answer, |answer| sentence(id, &answer.receipt.unwrap_or_default()))?;
+    let responses: Vec<_> = futures::stream::iter(calls).buffered(CALLS_IN_FLIGHT_MAX).collect().await;
+    let mut results = BatchResults::new();
+    for (id, response) in ids.iter().zip(responses) {
+        results.record(id, response, |response| describe_outcome(id, &response.receipt.unwrap_or_default()))?;
     }
     if ids.len() != 1 {
-        remark(context.out.format, &format!("{} stopped, {} refused", results.done, results.refused()));
+        print_note(context.out.format, &format!("{} stopped, {} refused", results.succeeded, results.failure_count()));
     }
     results.print(context)
 }
 
-fn sentence(id: &str, receipt: &Receipt) -> String {
+fn describe_outcome(id: &str, receipt: &Receipt) -> String {
     match receipt.outcome() {
-        Outcome::Cancelled => format!("{} is cancelled: it had not fired", clean(id)),
-        _ => format!("{} is aborted: {}", clean(id), execution(receipt)),
+        Outcome::Cancelled => format!("{} is cancelled: it had not fired", sanitize(id)),
+        _ => format!("{} is aborted: {}", sanitize(id), describe_execution(receipt)),
     }
 }
 
 /// Describes whether the work of an aborted trigger has reached an executor. Empty for other receipts.
-pub(super) fn execution(receipt: &Receipt) -> &'static str {
+pub(super) fn describe_execution(receipt: &Receipt) -> &'static str {
     match (receipt.outcome(), receipt.execution()) {
         (Outcome::Aborted, Execution::NeverDelivered) => "its work was never delivered",
         (Outcome::Aborted, _) => "its work may have run",

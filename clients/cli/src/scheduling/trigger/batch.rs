@@ -4,19 +4,17 @@ use client::{Error, Reason};
 use proto::v1::CancelRequest;
 use serde_json::{Value, json};
 
-use crate::common::context::Context;
 use crate::common::failure::{Failure, NOT_FOUND, PARTIAL};
-use crate::common::json;
-use crate::common::output::{Format, remark};
-use crate::common::table::clean;
-use crate::common::text_file;
+use crate::common::output::{Format, print_note};
+use crate::common::table::sanitize;
+use crate::common::{Context, json, text_file};
 
 /// The maximum number of items in one call.
-const BATCH: usize = 1_000;
+const BATCH_ITEMS_MAX: usize = 1_000;
 
 /// The triggers that a command applies to.
 #[derive(clap::Args)]
-pub struct Ids {
+pub struct TriggerIds {
     /// The ids of the triggers. A single - reads them from standard input, one per line.
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
@@ -25,11 +23,11 @@ pub struct Ids {
     pub expected: u64,
 }
 
-impl Ids {
+impl TriggerIds {
     /// Returns the ids, from the arguments or from standard input.
     pub fn read(&self) -> Result<Vec<String>, Failure> {
         let ids = match self.ids.as_slice() {
-            [dash] if dash == "-" => lines()?,
+            [dash] if dash == "-" => read_ids_from_stdin()?,
             ids => ids.to_vec(),
         };
         check_expected(&ids, self.expected)?;
@@ -45,118 +43,124 @@ pub fn check_expected(ids: &[String], expected: u64) -> Result<(), Failure> {
     }
 }
 
-fn is_too_old<T>(answer: &Result<T, Error>) -> bool {
-    matches!(answer, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
+fn is_too_old<T>(response: &Result<T, Error>) -> bool {
+    matches!(response, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
 }
 
-pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> {
+pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Failure> {
     let ids = options.read()?;
-    let mut results = Results::new();
-    for chunk in ids.chunks(BATCH) {
-        let item = |id: &String| CancelRequest {
+    let mut results = BatchResults::new();
+    for chunk in ids.chunks(BATCH_ITEMS_MAX) {
+        let cancel_request = |id: &String| CancelRequest {
             id: id.clone(),
             expected_generation: options.expected,
             ..CancelRequest::default()
         };
-        let mut answers = context.client.batch_cancel(chunk.iter().map(item).collect()).await;
-        if answers.as_ref().is_ok_and(|answers| answers.iter().all(is_too_old)) {
+        let mut responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
+        if responses.as_ref().is_ok_and(|responses| responses.iter().all(is_too_old)) {
             // Nothing was done. The client has now learned the server's time from this first response, so try again.
-            answers = context.client.batch_cancel(chunk.iter().map(item).collect()).await;
+            responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
         }
-        match answers {
-            Ok(answers) => {
-                for (id, answer) in chunk.iter().zip(answers) {
-                    results.record(id, answer, |_| format!("{} is cancelled", clean(id)))?;
+        match responses {
+            Ok(responses) => {
+                for (id, response) in chunk.iter().zip(responses) {
+                    results.record(id, response, |_| format!("{} is cancelled", sanitize(id)))?;
                 }
             }
-            Err(error) => chunk.iter().for_each(|id| results.failed(id, error.clone())),
+            Err(error) => chunk.iter().for_each(|id| results.record_failure(id, error.clone())),
         }
     }
     if ids.len() > 1 {
-        remark(context.out.format, &format!("{} cancelled, {} refused", results.done, results.refused()));
+        print_note(
+            context.out.format,
+            &format!("{} cancelled, {} refused", results.succeeded, results.failure_count()),
+        );
     }
     results.print(context)
 }
 
-fn lines() -> Result<Vec<String>, Failure> {
-    let bytes = text_file::all_bytes("-".as_ref())?;
+fn read_ids_from_stdin() -> Result<Vec<String>, Failure> {
+    let bytes = text_file::read_unlimited("-".as_ref())?;
     Ok(input::file::decode(&bytes)?.lines().map(input::text::plain).filter(|id| !id.is_empty()).collect())
 }
 
 /// A response as JSON and as text.
-type Done = (Value, String);
-
-/// The result for each trigger, in input order.
-pub struct Results {
-    rows: Vec<(String, Result<Done, Failure>)>,
-    /// The number of successes.
-    pub done: usize,
+struct Success {
+    json: Value,
+    sentence: String,
 }
 
-impl Results {
+/// The result for each trigger, in input order.
+pub struct BatchResults {
+    rows: Vec<(String, Result<Success, Failure>)>,
+    /// The number of successes.
+    pub succeeded: usize,
+}
+
+impl BatchResults {
     pub fn new() -> Self {
-        Results { rows: Vec::new(), done: 0 }
+        BatchResults { rows: Vec::new(), succeeded: 0 }
     }
 
     /// Records a success or a failure. `sentence` describes a success.
     pub fn record<M: prost::Name>(
         &mut self,
         id: &str,
-        answer: Result<M, Error>,
+        response: Result<M, Error>,
         sentence: impl FnOnce(M) -> String,
     ) -> Result<(), Failure> {
-        match answer {
-            Ok(answer) => self.done(id, json::value(&answer)?, sentence(answer)),
-            Err(error) => self.failed(id, error),
+        match response {
+            Ok(response) => self.record_success(id, json::value(&response)?, sentence(response)),
+            Err(error) => self.record_failure(id, error),
         }
         Ok(())
     }
 
     /// Records a success, with its response as JSON and as text.
-    pub fn done(&mut self, id: &str, answer: Value, sentence: String) {
-        self.done += 1;
-        self.rows.push((id.to_owned(), Ok((answer, sentence))));
+    pub fn record_success(&mut self, id: &str, response: Value, sentence: String) {
+        self.succeeded += 1;
+        self.rows.push((id.to_owned(), Ok(Success { json: response, sentence })));
     }
 
     /// Records a failure.
-    pub fn failed(&mut self, id: &str, error: Error) {
+    pub fn record_failure(&mut self, id: &str, error: Error) {
         self.rows.push((id.to_owned(), Err(Failure::from(error))));
     }
 
     /// Returns the number of failures.
-    pub fn refused(&self) -> usize {
-        self.rows.len() - self.done
+    pub fn failure_count(&self) -> usize {
+        self.rows.len() - self.succeeded
     }
 
     /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and [`PARTIAL`] if
     /// only some did.
     pub fn print(self, context: &mut Context) -> Result<u8, Failure> {
         let Context { out, namespace, .. } = context;
-        let first = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::code);
-        let code = match first {
+        let first_failure_code = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::code);
+        let code = match first_failure_code {
             None => 0,
-            Some(_) if self.done > 0 => PARTIAL,
+            Some(_) if self.succeeded > 0 => PARTIAL,
             Some(code) => code,
         };
         if out.format == Format::Table {
             for (id, result) in self.rows {
                 match result {
-                    Ok((_, sentence)) => out.line(&sentence)?,
+                    Ok(Success { sentence, .. }) => out.line(&sentence)?,
                     Err(failure) => {
                         // Flush first, so that stdout and stderr appear in the order of the results.
                         out.flush()?;
                         let subject = match failure.code() {
                             NOT_FOUND => format!("trigger {id:?} in namespace {namespace:?}"),
-                            _ => clean(&id),
+                            _ => sanitize(&id),
                         };
-                        failure.about(&subject).print(out.format, &mut std::io::stderr());
+                        failure.with_subject(&subject).print(out.format, &mut std::io::stderr());
                     }
                 }
             }
             return Ok(code);
         }
         let values = self.rows.into_iter().map(|(id, result)| match result {
-            Ok((answer, _)) => json!({ "id": id, "ok": answer }),
+            Ok(Success { json: response, .. }) => json!({ "id": id, "ok": response }),
             Err(failure) => json!({ "id": id, "error": failure.to_json() }),
         });
         out.list("results", values.collect(), None)?;

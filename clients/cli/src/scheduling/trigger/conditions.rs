@@ -8,7 +8,7 @@ use crate::common::when;
 
 // An empty text is rejected, because an unset shell variable would otherwise select every dead letter.
 #[derive(clap::Args, Debug, Default)]
-pub struct Conditions {
+pub struct DeadLetterConditions {
     /// Only dead letters whose error contains this text, in upper or lower case.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     error: Option<String>,
@@ -23,10 +23,10 @@ pub struct Conditions {
     died_to: Option<String>,
 }
 
-impl Conditions {
+impl DeadLetterConditions {
     /// Returns `None` if no option was given.
     pub fn to_proto(&self) -> Result<Option<DeadLetterFilter>, Failure> {
-        let [died_from, died_to] = when::period("--died", self.died_from.as_deref(), self.died_to.as_deref())?;
+        let [died_from, died_to] = when::parse_period("--died", self.died_from.as_deref(), self.died_to.as_deref())?;
         let filter = DeadLetterFilter {
             error_contains: self.error.clone().unwrap_or_default(),
             error_group: self.error_group.clone().unwrap_or_default(),

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use proto::v1::DebounceRequest;
 
-use super::schedule::Content;
-use crate::common::context::Context;
+use super::schedule::ContentOptions;
 use crate::common::failure::Failure;
-use crate::common::table::clean;
-use crate::common::{duration, timestamp};
+use crate::common::table::sanitize;
+use crate::common::{Context, duration, timestamp};
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct DebounceOptions {
     /// The debounce id: 1 to 64 printable ASCII characters without spaces and braces. Calls with the same id are
     /// merged.
     id: String,
@@ -26,20 +25,20 @@ pub struct Options {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_wait: Option<Duration>,
     #[command(flatten)]
-    content: Content,
+    content: ContentOptions,
     /// Your id for this request. A retry with the same id returns the first response, and does not count as a call. A
     /// debounce id remembers its last 32 request ids.
     #[arg(long, value_name = "TEXT")]
     request_id: Option<String>,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, Failure> {
     let content = options.content.request()?;
     let request = DebounceRequest {
         id: options.id,
         topic: options.topic,
-        quiet: Some(duration::proto(options.quiet)),
-        max_wait: options.max_wait.map(duration::proto),
+        quiet: Some(duration::to_proto(options.quiet)),
+        max_wait: options.max_wait.map(duration::to_proto),
         request_id: options.request_id.unwrap_or_default(),
         shard_key: content.shard_key,
         payload: content.payload,
@@ -50,15 +49,18 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         traceparent: content.traceparent,
         ..DebounceRequest::default()
     };
-    let answer = context.client.debounce(request).await?;
+    let response = context.client.debounce(request).await?;
     if context.out.is_json() {
-        context.out.message(&answer)?;
+        context.out.message(&response)?;
     } else {
-        let (id, due) = (clean(&answer.trigger_id), timestamp::both(answer.due));
-        let again = if answer.replayed { " (called before)" } else { "" };
-        context.out.line(&format!("{id} is due {due}, call {}{again}", answer.calls))?;
-        if !answer.waits_for.is_empty() {
-            context.out.line(&format!("it waits until the previous round has ended: {}", clean(&answer.waits_for)))?;
+        let id = sanitize(&response.trigger_id);
+        let due = timestamp::with_relative(response.due);
+        let replay_note = if response.replayed { " (called before)" } else { "" };
+        context.out.line(&format!("{id} is due {due}, call {}{replay_note}", response.calls))?;
+        if !response.waits_for.is_empty() {
+            context
+                .out
+                .line(&format!("it waits until the previous round has ended: {}", sanitize(&response.waits_for)))?;
         }
     }
     Ok(0)

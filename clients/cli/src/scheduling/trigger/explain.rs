@@ -1,4 +1,7 @@
 //! `bosingak trigger explain`: shows why a trigger is waiting, and suggests commands.
+//!
+//! If other triggers block it, the command follows the first of them, and so on, to one that is not blocked. It then
+//! reports that trigger's state, and what holds up its topic.
 
 use client::{Client, Reason};
 use futures::StreamExt;
@@ -8,9 +11,8 @@ use proto::v1::{
 };
 
 use super::links;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::timestamp;
+use crate::common::{Context, timestamp};
 use crate::scheduling::backlog::{Finding, executor_command};
 use crate::scheduling::pause;
 
@@ -22,19 +24,20 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let mut next = Some(client.get(GetRequest { id, ..Default::default() }).await?);
     let mut findings = Vec::new();
     while let Some(trigger) = next.take() {
-        let Some(obstacles) = links::obstacles(&trigger) else {
-            findings.extend(unblocked(client, &trigger).await?);
+        let Some(obstacles) = links::describe_blockers(&trigger) else {
+            findings.extend(explain_unblocked(client, &trigger).await?);
             break;
         };
         if findings.len() == CHAIN_MAX {
             let text = format!("{} is blocked too; the chain continues there", trigger.id);
-            findings.push(Finding { text, command: command(&trigger, "trigger explain") });
+            findings.push(Finding { text, command: command_line(&trigger, "trigger explain") });
             break;
         }
-        let is_open = trigger.child_counts.is_some_and(|counts| !counts.closed);
-        let close = if is_open { command(&trigger, "trigger close-children") } else { String::new() };
-        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), command: close });
-        match first_obstacle(client, &trigger).await {
+        let accepts_children = trigger.child_counts.is_some_and(|counts| !counts.closed);
+        let close_command =
+            if accepts_children { command_line(&trigger, "trigger close-children") } else { String::new() };
+        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), command: close_command });
+        match first_blocker(client, &trigger).await {
             Ok(obstacle) => next = obstacle,
             Err(error) => findings.push(Finding {
                 text: format!("the trigger that it waits for is unknown: {error}"),
@@ -51,62 +54,76 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
 }
 
 /// Returns a trigger that a blocked one waits for: a dependency, a holder of its key, or a child.
-async fn first_obstacle(client: &Client, trigger: &Trigger) -> Result<Option<Trigger>, client::Error> {
-    let mut named = trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders));
-    if let Some(id) = named.next() {
+async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trigger>, client::Error> {
+    let mut blocker_ids =
+        trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders));
+    if let Some(id) = blocker_ids.next() {
         return client.get(GetRequest { id: id.clone(), ..Default::default() }).await.map(Some);
     }
     if trigger.child_counts.is_none_or(|counts| counts.pending == 0) {
         return Ok(None);
     }
     // A dead letter comes first, because it needs an operator.
-    let dead = trigger.children.filter(|it| it.wait_for_dead_letters).map(|_| TriggerState::DeadLettered);
-    let lists = dead.into_iter().chain([TriggerState::Fired, TriggerState::Scheduled]).map(|state| {
+    let dead_letter_state =
+        trigger.children.filter(|options| options.wait_for_dead_letters).map(|_| TriggerState::DeadLettered);
+    let lists = dead_letter_state.into_iter().chain([TriggerState::Fired, TriggerState::Scheduled]).map(|state| {
         let labels = [("parent".to_owned(), trigger.id.clone())].into();
         let filter = Some(TriggerFilter { labels, states: vec![state.into()], ..Default::default() });
         client.list_all(ListRequest { filter, page_size: 1, ..Default::default() })
     });
     let mut children = std::pin::pin!(futures::stream::iter(lists).flatten());
-    let after = client.policy().total;
-    tokio::time::timeout(after, children.next()).await.map_err(|_| client::Error::TimedOut { after })?.transpose()
+    let timeout = client.policy().total;
+    tokio::time::timeout(timeout, children.next())
+        .await
+        .map_err(|_| client::Error::TimedOut { after: timeout })?
+        .transpose()
 }
 
 /// Returns the findings for a trigger that no other one blocks.
-async fn unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Finding>, Failure> {
-    let (topic, partition) = (trigger.topic.clone(), trigger.receipt.as_ref().map(|receipt| receipt.partition));
+async fn explain_unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Finding>, Failure> {
+    let topic = trigger.topic.clone();
+    let partition = trigger.receipt.as_ref().map(|receipt| receipt.partition);
     let mut backlog =
         match client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await {
             Err(error) if error.reason() == Some(&Reason::PermissionDenied) => {
-                return Ok(for_marketer(client, trigger).await);
+                return Ok(explain_without_backlog(client, trigger).await);
             }
             backlog => backlog?,
         };
     // Internal topics cannot be read, and have no limits.
-    let limits =
-        client.get_topic(GetTopicRequest { name: topic, ..Default::default() }).await.ok().and_then(|it| it.limits);
+    let limits = client
+        .get_topic(GetTopicRequest { name: topic, ..Default::default() })
+        .await
+        .ok()
+        .and_then(|stored| stored.limits);
     let is_due = is_due_at(trigger, backlog.as_of.unwrap_or_default());
-    let mut findings = vec![state(trigger, is_due)];
+    let mut findings = vec![describe_state(trigger, is_due)];
     if is_waiting(trigger) {
-        findings.extend(obstacles(&backlog.topics.pop().unwrap_or_default(), &limits.unwrap_or_default(), is_due));
+        findings.extend(topic_obstacles(
+            &backlog.topics.pop().unwrap_or_default(),
+            &limits.unwrap_or_default(),
+            is_due,
+        ));
     }
     if trigger.blocks_others {
         let text = "other triggers wait until it is requeued or dropped; a drop cancels those that depend on it".into();
-        findings.push(Finding { text, command: command(trigger, "dead-letter drop") });
+        findings.push(Finding { text, command: command_line(trigger, "dead-letter drop") });
     }
     Ok(findings)
 }
 
 /// Returns the findings for a key that may read a trigger and its topic's campaigns, but not the backlog.
-async fn for_marketer(client: &Client, trigger: &Trigger) -> Vec<Finding> {
+async fn explain_without_backlog(client: &Client, trigger: &Trigger) -> Vec<Finding> {
     let has_fired = trigger.state() == TriggerState::Fired && trigger.retry_at.is_none();
-    let mut findings = vec![state(trigger, has_fired || is_due_at(trigger, std::time::SystemTime::now().into()))];
+    let mut findings =
+        vec![describe_state(trigger, has_fired || is_due_at(trigger, std::time::SystemTime::now().into()))];
     if is_waiting(trigger) {
         let topic = &trigger.topic;
         let request = ListCampaignsRequest { topic: topic.clone(), page_size: 1, ..Default::default() };
         let mut add = |text| findings.push(Finding { text, command: String::new() });
-        match client.send(request).await.map(|mut answer| answer.topics.pop().unwrap_or_default()) {
-            Ok(found) if found.paused => add(format!("{topic} is paused")),
-            Ok(found) if !found.has_executor => add(format!("no executor is connected for {topic}")),
+        match client.send(request).await.map(|mut response| response.topics.pop().unwrap_or_default()) {
+            Ok(status) if status.paused => add(format!("{topic} is paused")),
+            Ok(status) if !status.has_executor => add(format!("no executor is connected for {topic}")),
             Ok(_) => {}
             Err(error) => add(format!("the state of {topic} is unknown: {error}")),
         }
@@ -122,22 +139,25 @@ fn is_waiting(trigger: &Trigger) -> bool {
     matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered
 }
 
-/// Returns the command line that applies `verb` to a trigger.
-fn command(trigger: &Trigger, verb: &str) -> String {
-    format!("bosingak -n {} {verb} '{}'", trigger.namespace, trigger.id.replace('\'', r"'\''"))
+/// Returns the command line that applies `subcommand` to a trigger.
+fn command_line(trigger: &Trigger, subcommand: &str) -> String {
+    format!("bosingak -n {} {subcommand} '{}'", trigger.namespace, trigger.id.replace('\'', r"'\''"))
 }
 
-fn state(trigger: &Trigger, is_due: bool) -> Finding {
+fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
     let Trigger { namespace, id, attempt, last_error, .. } = trigger;
     let receipt = trigger.receipt.clone().unwrap_or_default();
-    let (due, decided) = (timestamp::show(trigger.due), timestamp::show(receipt.decided));
+    let due = timestamp::show(trigger.due);
+    let decided = timestamp::show(receipt.decided);
     let text = match trigger.state() {
         TriggerState::Completed => format!("{id} was completed at {decided} by {}", receipt.executor),
         TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {decided}: {last_error}"),
         TriggerState::Cancelled => format!("{id} was cancelled at {decided}"),
-        TriggerState::Aborted => format!("{id} was aborted at {decided}: {}", super::abort::execution(&receipt)),
+        TriggerState::Aborted => {
+            format!("{id} was aborted at {decided}: {}", super::abort::describe_execution(&receipt))
+        }
         TriggerState::DeadLettered => {
-            let command = command(trigger, "dead-letter requeue");
+            let command = command_line(trigger, "dead-letter requeue");
             return Finding { text: format!("{id} was dead-lettered at {decided}: {last_error}"), command };
         }
         _ if trigger.delivered => {
@@ -150,11 +170,11 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
             let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
             return Finding {
                 text,
-                command: if is_due { String::new() } else { command(trigger, "trigger retry-now") },
+                command: if is_due { String::new() } else { command_line(trigger, "trigger retry-now") },
             };
         }
         _ if is_due => format!("{id} has been due since {due}"),
-        _ if is_parked_round(trigger) => {
+        _ if waits_for_previous_debounce(trigger) => {
             let name = trigger.labels.get("debounce").map_or("", String::as_str);
             let command = format!("bosingak -n {namespace} trigger list -l debounce={name}");
             return Finding { text: format!("{id} waits for the previous round of its debounce id to end"), command };
@@ -164,37 +184,39 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
     Finding { text, command: String::new() }
 }
 
-/// Returns whether this is a debounce round that waits for the previous one. No other round lasts longer than a day.
-fn is_parked_round(trigger: &Trigger) -> bool {
+/// Returns whether a debounced trigger waits for the previous one of its debounce id. Such a trigger is parked with a
+/// due time far ahead; any other debounced trigger is due within a day.
+fn waits_for_previous_debounce(trigger: &Trigger) -> bool {
     let seconds = |at: Option<prost_types::Timestamp>| at.unwrap_or_default().seconds;
     trigger.id.starts_with("bosingak.debounce.") && seconds(trigger.due) - seconds(trigger.created) > 365 * 86_400
 }
 
 /// Returns the reasons why a trigger of this topic is not dispatched, now or when it becomes due.
-fn obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -> Vec<Finding> {
+fn topic_obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, outstanding, .. } = backlog;
     let update = |option: &str| format!("bosingak -n {namespace} topic update {topic} {option} N");
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     if let Some(pause) = &backlog.pause {
-        found.push((format!("{topic} is {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic)));
+        findings
+            .push((format!("{topic} is {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic)));
     }
     if backlog.executors == 0 && !topic.starts_with("bosingak.") {
-        found.push((format!("no executor is connected for {topic}"), executor_command(namespace, topic)));
+        findings.push((format!("no executor is connected for {topic}"), executor_command(namespace, topic)));
     }
-    if is_due && found.is_empty() {
+    if is_due && findings.is_empty() {
         if limits.rate_per_second() > 0 {
-            found.push((format!("{topic} is limited to {} a second", limits.rate_per_second()), update("--rate")));
+            findings.push((format!("{topic} is limited to {} a second", limits.rate_per_second()), update("--rate")));
         }
         if limits.max_concurrency() > 0 {
-            found.push((
+            findings.push((
                 format!("{topic} is limited to {} at a time", limits.max_concurrency()),
                 update("--max-concurrency"),
             ));
         }
-        found.push((
+        findings.push((
             format!("in its partition {waiting} wait and {outstanding} are with executors"),
             "bosingak executor list".to_owned(),
         ));
     }
-    found.into_iter().map(|(text, command)| Finding { text, command }).collect()
+    findings.into_iter().map(|(text, command)| Finding { text, command }).collect()
 }

@@ -6,7 +6,7 @@ use proto::v1::{
 };
 
 use super::state_name;
-use crate::common::table::clean;
+use crate::common::table::sanitize;
 
 /// The options of `trigger schedule` that link a trigger to others.
 #[derive(clap::Args)]
@@ -42,7 +42,8 @@ pub struct Links {
 impl Links {
     /// Returns the request with these links.
     pub fn added_to(self, request: ScheduleRequest) -> ScheduleRequest {
-        let (limit, strict) = (self.limit.unwrap_or_default(), self.strict);
+        let limit = self.limit.unwrap_or_default();
+        let strict = self.strict;
         ScheduleRequest {
             depends_on: self.depends_on,
             ignore_failed_dependencies: self.ignore_failed_dependencies,
@@ -56,29 +57,34 @@ impl Links {
 
 /// Returns the rows of `trigger get` for links and progress. Those that do not apply are empty.
 pub fn detail(trigger: &Trigger) -> [(&'static str, String); 7] {
-    let flag = |is_set: bool, text: &'static str| if is_set { text } else { "" };
-    let dependency = |id: &String| match trigger.dependencies.iter().find(|one| one.id == *id).map(Dependency::state) {
-        None | Some(TriggerState::Unspecified) => id.clone(),
-        Some(state) => format!("{id} ({})", state_name(state)),
-    };
+    let text_if = |is_set: bool, text: &'static str| if is_set { text } else { "" };
+    let dependency =
+        |id: &String| match trigger.dependencies.iter().find(|entry| entry.id == *id).map(Dependency::state) {
+            None | Some(TriggerState::Unspecified) => id.clone(),
+            Some(state) => format!("{id} ({})", state_name(state)),
+        };
     let dependencies: Vec<String> = trigger.depends_on.iter().map(dependency).collect();
-    let waits = trigger.children.is_some_and(|children| children.wait_for_dead_letters);
-    let children = trigger.child_counts.map(|it| counts(it) + flag(waits, "; waits for dead letters"));
-    let key = |it: &Concurrency| format!("{}, limit {}{}", it.key, it.limit.max(1), flag(it.strict, ", strict"));
+    let waits_for_dead_letters = trigger.children.is_some_and(|children| children.wait_for_dead_letters);
+    let children = trigger.child_counts.map(|child_counts| {
+        describe_children(child_counts) + text_if(waits_for_dead_letters, "; waits for dead letters")
+    });
+    let key = |concurrency: &Concurrency| {
+        format!("{}, limit {}{}", concurrency.key, concurrency.limit.max(1), text_if(concurrency.strict, ", strict"))
+    };
     [
-        ("DEPENDS ON", dependencies.join(", ") + flag(trigger.ignore_failed_dependencies, "; failures are ignored")),
+        ("DEPENDS ON", dependencies.join(", ") + text_if(trigger.ignore_failed_dependencies, "; failures are ignored")),
         ("PARENT", trigger.parent.clone()),
         ("CHILDREN", children.unwrap_or_default()),
         ("CONCURRENCY", trigger.concurrency.as_ref().map(key).unwrap_or_default()),
-        ("WAITS FOR", obstacles(trigger).unwrap_or_default()),
-        ("BLOCKS", flag(trigger.blocks_others, "other triggers, until it is requeued or dropped").to_owned()),
+        ("WAITS FOR", describe_blockers(trigger).unwrap_or_default()),
+        ("BLOCKS", text_if(trigger.blocks_others, "other triggers, until it is requeued or dropped").to_owned()),
         ("PROGRESS", trigger.progress.as_ref().map(progress).unwrap_or_default()),
     ]
-    .map(|(label, text)| (label, clean(&text)))
+    .map(|(label, text)| (label, sanitize(&text)))
 }
 
 /// Lists the things that a blocked trigger waits for, or returns `None` if it is not blocked.
-pub fn obstacles(trigger: &Trigger) -> Option<String> {
+pub fn describe_blockers(trigger: &Trigger) -> Option<String> {
     let Blocked { dependencies, children, key_holders } = trigger.blocked.as_ref()?;
     let mut parts = Vec::from_iter((!dependencies.is_empty()).then(|| dependencies.join(", ")));
     if *children {
@@ -94,7 +100,7 @@ pub fn obstacles(trigger: &Trigger) -> Option<String> {
 }
 
 /// Describes the children of a parent in one line.
-pub fn counts(ChildCounts { closed, total, pending, completed, failed, cancelled }: ChildCounts) -> String {
+pub fn describe_children(ChildCounts { closed, total, pending, completed, failed, cancelled }: ChildCounts) -> String {
     let state = if closed { "closed" } else { "open" };
     format!(
         "{state}, {total} in total: {pending} pending, {completed} completed, {failed} failed, {cancelled} cancelled"

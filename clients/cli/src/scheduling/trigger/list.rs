@@ -4,26 +4,25 @@ use std::collections::BTreeMap;
 
 use proto::v1::{ListOrder, ListRequest, Trigger, TriggerFilter, TriggerState};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
-use crate::common::table::{Table, cut};
-use crate::common::{json, timestamp, when};
-use crate::scheduling::trigger::conditions::Conditions;
-use crate::scheduling::trigger::{payload_of, state};
+use crate::common::output::{Format, print_note};
+use crate::common::table::{Table, truncate};
+use crate::common::{Context, json, timestamp, when};
+use crate::scheduling::trigger::conditions::DeadLetterConditions;
+use crate::scheduling::trigger::{format_payload_of, state};
 
 /// The maximum number of triggers in one call.
-const PAGE: u32 = 1_000;
+const PAGE_SIZE_MAX: u32 = 1_000;
 
 /// A filter for triggers.
 #[derive(clap::Args, Debug, Default)]
-pub struct Filter {
+pub struct FilterOptions {
     /// Only triggers of this topic.
     #[arg(long)]
     pub topic: Option<String>,
     /// Only triggers in this state. Can be repeated.
     #[arg(long = "state", value_enum, ignore_case = true)]
-    pub states: Vec<State>,
+    pub states: Vec<StateOption>,
     /// Only triggers with this label, as in customer=42. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub labels: Vec<(String, String)>,
@@ -36,17 +35,17 @@ pub struct Filter {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct Options {
+pub struct ListOptions {
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterOptions,
     /// Only triggers that wait for dependencies, children or a slot of a concurrency key.
     #[arg(long)]
     blocked: bool,
     #[command(flatten)]
-    conditions: Conditions,
+    conditions: DeadLetterConditions,
     /// The order of the list.
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
-    order: Order,
+    order: OrderOption,
     /// The maximum number of results; 0 means no limit.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
     limit: u32,
@@ -60,7 +59,7 @@ pub struct Options {
 
 /// The order of a list.
 #[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
-pub enum Order {
+pub enum OrderOption {
     /// One partition after another, which is the fastest.
     #[default]
     Partition,
@@ -68,18 +67,18 @@ pub enum Order {
     Time,
 }
 
-impl From<Order> for i32 {
-    fn from(order: Order) -> i32 {
+impl From<OrderOption> for i32 {
+    fn from(order: OrderOption) -> i32 {
         match order {
-            Order::Partition => ListOrder::Unspecified.into(),
-            Order::Time => ListOrder::Time.into(),
+            OrderOption::Partition => ListOrder::Unspecified.into(),
+            OrderOption::Time => ListOrder::Time.into(),
         }
     }
 }
 
 /// The states of a trigger, as the command line names them.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum State {
+pub enum StateOption {
     /// Waiting for its due time.
     Scheduled,
     /// Released for delivery.
@@ -95,15 +94,15 @@ pub enum State {
     Aborted,
 }
 
-impl From<State> for TriggerState {
-    fn from(state: State) -> Self {
+impl From<StateOption> for TriggerState {
+    fn from(state: StateOption) -> Self {
         match state {
-            State::Scheduled => TriggerState::Scheduled,
-            State::Fired => TriggerState::Fired,
-            State::Completed => TriggerState::Completed,
-            State::DeadLettered => TriggerState::DeadLettered,
-            State::Cancelled => TriggerState::Cancelled,
-            State::Aborted => TriggerState::Aborted,
+            StateOption::Scheduled => TriggerState::Scheduled,
+            StateOption::Fired => TriggerState::Fired,
+            StateOption::Completed => TriggerState::Completed,
+            StateOption::DeadLettered => TriggerState::DeadLettered,
+            StateOption::Cancelled => TriggerState::Cancelled,
+            StateOption::Aborted => TriggerState::Aborted,
         }
     }
 }
@@ -127,9 +126,9 @@ pub fn label_map(labels: &[(String, String)]) -> Result<BTreeMap<String, String>
     Ok(map)
 }
 
-impl Filter {
+impl FilterOptions {
     pub fn to_proto(&self) -> Result<TriggerFilter, Failure> {
-        let [due_from, due_to] = when::period("--due", self.due_from.as_deref(), self.due_to.as_deref())?;
+        let [due_from, due_to] = when::parse_period("--due", self.due_from.as_deref(), self.due_to.as_deref())?;
         Ok(TriggerFilter {
             topic: self.topic.clone().unwrap_or_default(),
             states: self.states.iter().map(|state| TriggerState::from(*state).into()).collect(),
@@ -141,7 +140,7 @@ impl Filter {
     }
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let dead_letters = options.conditions.to_proto()?;
     let mut request = ListRequest {
         filter: Some(TriggerFilter { blocked: options.blocked, dead_letters, ..options.filter.to_proto()? }),
@@ -150,43 +149,43 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         ..ListRequest::default()
     };
     let mut triggers: Vec<Trigger> = Vec::new();
-    let mut have = 0u32;
+    let mut received = 0u32;
     // Pages end where the limit does, so that the token continues right after what was printed.
     loop {
         request.page_size = match options.limit {
-            0 => PAGE,
-            limit => limit.saturating_sub(have).clamp(1, PAGE),
+            0 => PAGE_SIZE_MAX,
+            limit => limit.saturating_sub(received).clamp(1, PAGE_SIZE_MAX),
         };
         let mut page = context.client.list(request.clone()).await?;
         // Releases before 0.4.0 ignore this filter, and the ids may be piped into `trigger cancel`.
         page.triggers.retain(|trigger| !options.blocked || trigger.blocked.is_some());
-        have = have.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
+        received = received.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
         triggers.extend(page.triggers);
         request.page_token = page.next_page_token;
-        let full = options.limit > 0 && have >= options.limit;
+        let is_at_limit = options.limit > 0 && received >= options.limit;
         // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
             for trigger in triggers.drain(..) {
                 context.out.event(&json::value(&trigger)?)?;
             }
         }
-        if full || request.page_token.is_empty() {
+        if is_at_limit || request.page_token.is_empty() {
             break;
         }
     }
-    let more = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
+    let next_page_token = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
     if options.quiet {
         for trigger in &triggers {
             context.out.line(&trigger.id)?;
         }
     } else if context.out.format == Format::Json {
-        context.out.list("triggers", json::values(&triggers)?, more)?;
+        context.out.list("triggers", json::values(&triggers)?, next_page_token)?;
     } else if context.out.format == Format::Table {
         context.out.table(&table(&triggers))?;
     }
-    if let Some(token) = more {
+    if let Some(token) = next_page_token {
         let text = format!("there are more: --limit 0 for all, or --page-token {token}");
-        remark(context.out.format, &text);
+        print_note(context.out.format, &text);
     }
     Ok(0)
 }
@@ -201,7 +200,7 @@ fn table(triggers: &[Trigger]) -> Table {
             timestamp::show(trigger.due),
             timestamp::relative(trigger.due),
             trigger.attempt.to_string(),
-            cut(&payload_of(trigger), 40),
+            truncate(&format_payload_of(trigger), 40),
         ]);
     }
     table

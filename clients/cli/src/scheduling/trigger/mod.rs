@@ -18,23 +18,21 @@ use proto::v1::{
     TriggerState,
 };
 
-use crate::common::context::Context;
-use crate::common::duration;
 use crate::common::failure::Failure;
-use crate::common::table::clean;
-use crate::common::timestamp;
+use crate::common::table::sanitize;
 use crate::common::when::WhenOptions;
+use crate::common::{Context, duration, timestamp};
 
-pub use batch::{Results, check_expected};
+pub use batch::{BatchResults, check_expected};
 
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum TriggerSubcommand {
     /// Schedules one trigger, or many from a file.
-    Schedule(Box<schedule::Options>),
+    Schedule(Box<schedule::ScheduleOptions>),
     /// Merges calls with the same id into one trigger, which fires when the calls have stopped.
-    Debounce(Box<debounce::Options>),
+    Debounce(Box<debounce::DebounceOptions>),
     /// Changes up to 32 triggers atomically. Their ids must have the same {tag}.
-    Transact(transact::Options),
+    Transact(transact::TransactOptions),
     /// Shows a trigger.
     #[command(visible_alias = "describe")]
     Get {
@@ -46,7 +44,7 @@ pub enum Verb {
     /// A pipe or a file gets the output unchanged. With -o json, the whole trigger is printed.
     ///
     /// Exit codes: 0 if it has completed, 4 for another ending, 6 at the deadline, and 3 for an unknown id.
-    Wait(wait::Options),
+    Wait(wait::WaitOptions),
     /// Lets a parent fire once all its children have ended.
     CloseChildren {
         /// The id of the parent.
@@ -56,7 +54,7 @@ pub enum Verb {
         expected: u64,
     },
     /// Lists triggers in order of partition, topic, priority and due time.
-    List(list::Options),
+    List(list::ListOptions),
     /// Explains why a trigger is waiting, and suggests what to do.
     ///
     /// If other triggers block it, they are followed to the first one that is not blocked.
@@ -65,12 +63,12 @@ pub enum Verb {
         id: String,
     },
     /// Cancels triggers that have not fired.
-    Cancel(batch::Ids),
+    Cancel(batch::TriggerIds),
     /// Stops triggers that have fired: waiting, retrying or running. Cancels those that have not fired.
     ///
     /// The output shows for each trigger whether its work was never delivered or may have run. A running handler is
     /// signalled. Triggers of gifts, orders and payments cannot be aborted.
-    Abort(batch::Ids),
+    Abort(batch::TriggerIds),
     /// Starts the next attempt of a trigger that waits for a retry or is snoozed.
     RetryNow {
         /// The id of the trigger.
@@ -90,7 +88,7 @@ pub enum Verb {
         expected: u64,
     },
     /// Prints one trigger, or all triggers that match a filter, and then their changes.
-    Watch(watch::Options),
+    Watch(watch::WatchOptions),
     /// Fires a scheduled trigger now.
     RunNow {
         /// The id of the trigger.
@@ -101,55 +99,56 @@ pub enum Verb {
     },
 }
 
-pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
-    match verb {
-        Verb::Schedule(options) => schedule::run(context, *options).await,
-        Verb::Debounce(options) => debounce::run(context, *options).await,
-        Verb::Transact(options) => transact::run(context, options).await,
-        Verb::Get { id } => get(context, id).await,
-        Verb::Wait(options) => wait::run(context, options).await,
-        Verb::CloseChildren { id, expected } => {
+pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result<u8, Failure> {
+    match subcommand {
+        TriggerSubcommand::Schedule(options) => schedule::run(context, *options).await,
+        TriggerSubcommand::Debounce(options) => debounce::run(context, *options).await,
+        TriggerSubcommand::Transact(options) => transact::run(context, options).await,
+        TriggerSubcommand::Get { id } => get(context, id).await,
+        TriggerSubcommand::Wait(options) => wait::run(context, options).await,
+        TriggerSubcommand::CloseChildren { id, expected } => {
             let request = CloseChildrenRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
-            let answer = context.client.close_children(request).await?;
-            let text = answer.child_counts.map_or_else(|| "it has ended".to_owned(), links::counts);
-            context.out.print(&answer, &format!("{}: {text}", clean(&id)))?;
+            let response = context.client.close_children(request).await?;
+            let text = response.child_counts.map_or_else(|| "it has ended".to_owned(), links::describe_children);
+            context.out.print(&response, &format!("{}: {text}", sanitize(&id)))?;
             Ok(0)
         }
-        Verb::Explain { id } => explain::run(context, id).await,
-        Verb::List(options) => list::run(context, options).await,
-        Verb::Cancel(options) => batch::cancel(context, options).await,
-        Verb::Abort(ids) => abort::run(context, ids).await,
-        Verb::RetryNow { id, expected } => {
+        TriggerSubcommand::Explain { id } => explain::run(context, id).await,
+        TriggerSubcommand::List(options) => list::run(context, options).await,
+        TriggerSubcommand::Cancel(options) => batch::cancel(context, options).await,
+        TriggerSubcommand::Abort(ids) => abort::run(context, ids).await,
+        TriggerSubcommand::RetryNow { id, expected } => {
             let request = RetryNowRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
-            let answer = context.client.retry_now(request).await?;
-            context.out.print(&answer, &format!("the next attempt of {} is due now", clean(&id)))?;
+            let response = context.client.retry_now(request).await?;
+            context.out.print(&response, &format!("the next attempt of {} is due now", sanitize(&id)))?;
             Ok(0)
         }
-        Verb::Reschedule { id, when, expected } => {
+        TriggerSubcommand::Reschedule { id, when, expected } => {
             let request = RescheduleRequest {
                 id: id.clone(),
                 when: Some(when.required()?),
                 expected_generation: expected,
                 ..RescheduleRequest::default()
             };
-            let answer = context.client.reschedule(request).await?;
-            let (due, generation) = (timestamp::both(answer.due), answer.generation);
-            context.out.print(&answer, &format!("{} is due {due}, generation {generation}", clean(&id)))?;
+            let response = context.client.reschedule(request).await?;
+            let due = timestamp::with_relative(response.due);
+            let generation = response.generation;
+            context.out.print(&response, &format!("{} is due {due}, generation {generation}", sanitize(&id)))?;
             Ok(0)
         }
-        Verb::Watch(options) => watch::run(context, options).await,
-        Verb::RunNow { id, expected } => {
+        TriggerSubcommand::Watch(options) => watch::run(context, options).await,
+        TriggerSubcommand::RunNow { id, expected } => {
             let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
-            let answer = context.client.run_now(request).await?;
+            let response = context.client.run_now(request).await?;
             // The response does not show obstacles. The call has succeeded even if this read fails.
             let trigger = context.client.get(GetRequest { id: id.clone(), ..GetRequest::default() }).await;
-            let text = match trigger.ok().as_ref().and_then(links::obstacles) {
+            let text = match trigger.ok().as_ref().and_then(links::describe_blockers) {
                 Some(obstacles) => {
-                    format!("{id} is due now, generation {}, but waits for {obstacles}", answer.generation)
+                    format!("{id} is due now, generation {}, but waits for {obstacles}", response.generation)
                 }
-                None => format!("{id} fires now, generation {}", answer.generation),
+                None => format!("{id} fires now, generation {}", response.generation),
             };
-            context.out.print(&answer, &clean(&text))?;
+            context.out.print(&response, &sanitize(&text))?;
             Ok(0)
         }
     }
@@ -171,9 +170,9 @@ pub fn state_name(state: TriggerState) -> &'static str {
 }
 
 /// Formats a payload on one line: its text if it is UTF-8, and its size otherwise.
-pub fn payload(bytes: &[u8]) -> String {
+pub fn format_payload(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) => clean(text),
+        Ok(text) => sanitize(text),
         Err(_) => format!("{} bytes", bytes.len()),
     }
 }
@@ -182,12 +181,12 @@ pub fn payload(bytes: &[u8]) -> String {
 pub const UNREADABLE: &str = "(sealed, and the key is missing)";
 
 /// Formats the payload of a trigger on one line, or returns [`UNREADABLE`].
-fn payload_of(trigger: &Trigger) -> String {
-    if trigger.unreadable { UNREADABLE.to_owned() } else { payload(&trigger.payload) }
+fn format_payload_of(trigger: &Trigger) -> String {
+    if trigger.unreadable { UNREADABLE.to_owned() } else { format_payload(&trigger.payload) }
 }
 
 fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
-    let labels: Vec<String> = trigger.labels.iter().map(|(k, v)| clean(&format!("{k}={v}"))).collect();
+    let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| sanitize(&format!("{key}={value}"))).collect();
     let local = trigger
         .local_time
         .as_ref()
@@ -197,41 +196,42 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         Priority::Low => "low",
         Priority::Normal | Priority::Unspecified => "",
     };
-    let late = trigger.late.and_then(|late| duration::of_proto(late.skip_when_later_than));
-    let attempt = if trigger.attempt == 0 { String::new() } else { trigger.attempt.to_string() };
+    let lateness_limit =
+        trigger.late.and_then(|lateness_limit| duration::from_proto(lateness_limit.skip_when_later_than));
+    let failed_attempts = if trigger.attempt == 0 { String::new() } else { trigger.attempt.to_string() };
     let mut rows = vec![
-        ("ID", clean(&trigger.id)),
-        ("NAMESPACE", clean(&trigger.namespace)),
-        ("TOPIC", clean(&trigger.topic)),
+        ("ID", sanitize(&trigger.id)),
+        ("NAMESPACE", sanitize(&trigger.namespace)),
+        ("TOPIC", sanitize(&trigger.topic)),
         ("STATE", if trigger.delivered { format!("{} (delivered)", state(trigger)) } else { state(trigger) }),
-        ("DUE", timestamp::both(trigger.due)),
+        ("DUE", timestamp::with_relative(trigger.due)),
         ("REQUESTED", timestamp::show(trigger.requested_due)),
-        ("LOCAL TIME", clean(&local.unwrap_or_default())),
+        ("LOCAL TIME", sanitize(&local.unwrap_or_default())),
         ("GENERATION", trigger.generation.to_string()),
         ("PRIORITY", priority.to_owned()),
-        ("SHARD KEY", clean(&trigger.shard_key)),
+        ("SHARD KEY", sanitize(&trigger.shard_key)),
         ("LABELS", labels.join(" ")),
-        ("SKIP LATE", late.map(duration::show).unwrap_or_default()),
-        ("FAILED", attempt),
-        ("LAST ERROR", clean(&trigger.last_error)),
-        ("RETRY AT", timestamp::both(trigger.retry_at)),
+        ("SKIP LATE", lateness_limit.map(duration::show).unwrap_or_default()),
+        ("FAILED", failed_attempts),
+        ("LAST ERROR", sanitize(&trigger.last_error)),
+        ("RETRY AT", timestamp::with_relative(trigger.retry_at)),
         ("CREATED", timestamp::show(trigger.created)),
-        ("TRACEPARENT", clean(&trigger.traceparent)),
+        ("TRACEPARENT", sanitize(&trigger.traceparent)),
     ];
     rows.extend(links::detail(trigger));
     // A completed trigger has an output and no payload.
     rows.push(match trigger.state() {
         TriggerState::Completed if trigger.unreadable => ("OUTPUT", UNREADABLE.to_owned()),
-        TriggerState::Completed => ("OUTPUT", payload(&trigger.output)),
-        _ => ("PAYLOAD", payload_of(trigger)),
+        TriggerState::Completed => ("OUTPUT", format_payload(&trigger.output)),
+        _ => ("PAYLOAD", format_payload_of(trigger)),
     });
     if let Some(receipt) = &trigger.receipt {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
-        rows.push(("FIRED", timestamp::both(receipt.fired)));
+        rows.push(("FIRED", timestamp::with_relative(receipt.fired)));
         rows.push(("OUTCOME", outcome));
-        rows.push(("EXECUTION", abort::execution(receipt).to_owned()));
+        rows.push(("EXECUTION", abort::describe_execution(receipt).to_owned()));
         rows.push(("DECIDED", timestamp::show(receipt.decided)));
-        rows.push(("EXECUTOR", clean(&receipt.executor)));
+        rows.push(("EXECUTOR", sanitize(&receipt.executor)));
         rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));
     }
     rows

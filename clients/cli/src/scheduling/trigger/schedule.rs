@@ -13,23 +13,22 @@ use proto::v1::{
 };
 use protojson::{Document, Error as JsonError, Json, Member};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
-use crate::common::table::clean;
+use crate::common::output::{Format, print_note};
+use crate::common::table::sanitize;
 use crate::common::when::WhenOptions;
-use crate::common::{duration, json, text_file, timestamp, when as words};
+use crate::common::{Context, duration, json, text_file, timestamp, when as time_arguments};
 use crate::scheduling::retry::RetryOptions;
-use crate::scheduling::trigger::batch::Results;
+use crate::scheduling::trigger::batch::BatchResults;
 use crate::scheduling::trigger::links::Links;
 use crate::scheduling::trigger::list::{label, label_map};
 use crate::scheduling::trigger::state_name;
 
 /// The maximum number of items in one call.
-const BATCH: usize = 1_000;
+const BATCH_ITEMS_MAX: usize = 1_000;
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct ScheduleOptions {
     /// The topic, which selects the handler.
     #[arg(long, required_unless_present = "batch")]
     topic: Option<String>,
@@ -40,12 +39,12 @@ pub struct Options {
     #[command(flatten)]
     when: WhenOptions,
     #[command(flatten)]
-    content: Content,
+    content: ContentOptions,
     #[command(flatten)]
     links: Links,
     /// The rule for an id that is already in use. With --batch, the default for lines without a rule.
     #[arg(long, value_enum, value_name = "RULE")]
-    if_exists: Option<Rule>,
+    if_exists: Option<IfExistsRule>,
     /// Your id for this request, with --if-exists replace or restart. A retry with the same id returns the first
     /// response, and does not undo a later replacement.
     #[arg(long, value_name = "TEXT", requires = "if_exists")]
@@ -60,7 +59,7 @@ pub struct Options {
 
 /// The fields of a trigger other than its topic, id and due time.
 #[derive(clap::Args)]
-pub(super) struct Content {
+pub(super) struct ContentOptions {
     /// The payload for the executor, as text.
     #[arg(long, value_name = "TEXT", group = "what")]
     payload: Option<String>,
@@ -75,7 +74,7 @@ pub(super) struct Content {
     shard_key: Option<String>,
     /// The priority within the topic.
     #[arg(long, value_enum)]
-    priority: Option<Class>,
+    priority: Option<PriorityOption>,
     #[command(flatten)]
     retry: RetryOptions,
     /// Dead-letters the trigger if its first delivery would be later than this: 1s to 30d.
@@ -88,7 +87,7 @@ pub(super) struct Content {
 
 /// The rule for an id that is already in use.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Rule {
+enum IfExistsRule {
     /// The default: identical content changes nothing, and different content is rejected.
     Same,
     /// Keeps the existing trigger.
@@ -101,7 +100,7 @@ enum Rule {
 
 /// The priority within a topic.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum Class {
+pub enum PriorityOption {
     /// Dispatched first.
     High,
     /// The default.
@@ -110,50 +109,50 @@ pub enum Class {
     Low,
 }
 
-impl From<Class> for Priority {
-    fn from(class: Class) -> Priority {
+impl From<PriorityOption> for Priority {
+    fn from(class: PriorityOption) -> Priority {
         match class {
-            Class::High => Priority::High,
-            Class::Normal => Priority::Normal,
-            Class::Low => Priority::Low,
+            PriorityOption::High => Priority::High,
+            PriorityOption::Normal => Priority::Normal,
+            PriorityOption::Low => Priority::Low,
         }
     }
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, Failure> {
     let if_exists = match options.if_exists {
         None => IfExists::Unspecified,
-        Some(Rule::Same) => IfExists::Same,
-        Some(Rule::Keep) => IfExists::Keep,
-        Some(Rule::Replace) => IfExists::Replace,
-        Some(Rule::Restart) => IfExists::Restart,
+        Some(IfExistsRule::Same) => IfExists::Same,
+        Some(IfExistsRule::Keep) => IfExists::Keep,
+        Some(IfExistsRule::Replace) => IfExists::Replace,
+        Some(IfExistsRule::Restart) => IfExists::Restart,
     };
     if let Some(file) = &options.batch {
-        return batch(context, file, if_exists).await;
+        return schedule_batch(context, file, if_exists).await;
     }
     let content = options.links.added_to(options.content.request()?);
-    let generated = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
+    let generate_id = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),
-        id: options.id.unwrap_or_else(generated),
+        id: options.id.unwrap_or_else(generate_id),
         when: if content.has_links() { options.when.when()? } else { Some(options.when.required()?) },
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
         ..content
     };
-    let answer = context.client.schedule_request(request).await?;
-    context.out.print(&answer, &sentence(&answer, if_exists))?;
+    let response = context.client.schedule_request(request).await?;
+    context.out.print(&response, &describe_scheduled(&response, if_exists))?;
     context.out.flush()?;
-    warn_if_ended(context.out.format, &answer, if_exists);
+    warn_if_ended(context.out.format, &response, if_exists);
     Ok(0)
 }
 
-impl Content {
+impl ContentOptions {
     /// Returns a request in which only these fields are set.
     pub fn request(self) -> Result<ScheduleRequest, Failure> {
         let payload = match (self.payload, &self.payload_file) {
             (Some(text), _) => Bytes::from(text),
-            (None, Some(file)) => read(file, "--payload-file")?,
+            (None, Some(file)) => read_input(file, "--payload-file")?,
             (None, None) => Bytes::new(),
         };
         let priority = self.priority.map_or(Priority::Unspecified, Priority::from);
@@ -166,58 +165,64 @@ impl Content {
             retry: self.retry.policy(),
             late: self
                 .skip_when_later_than
-                .map(|lateness| LatePolicy { skip_when_later_than: Some(duration::proto(lateness)) }),
+                .map(|lateness| LatePolicy { skip_when_later_than: Some(duration::to_proto(lateness)) }),
             ..ScheduleRequest::default()
         })
     }
 }
 
 /// Describes a response in one line.
-pub(super) fn sentence(answer: &ScheduleResponse, if_exists: IfExists) -> String {
-    let outcome = answer.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
-    let (id, generation) = (clean(&answer.id), answer.generation);
-    let again = match (answer.existed, if_exists) {
+pub(super) fn describe_scheduled(response: &ScheduleResponse, if_exists: IfExists) -> String {
+    let outcome = response.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
+    let id = sanitize(&response.id);
+    let generation = response.generation;
+    let note = match (response.existed, if_exists) {
         (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
             let state = outcome.as_str_name().trim_start_matches("OUTCOME_");
             return format!("{id} is {state}, generation {generation} (kept)");
         }
         (true, IfExists::Keep) => " (kept)",
-        _ if answer.replayed => " (scheduled before)",
+        _ if response.replayed => " (scheduled before)",
         (true, IfExists::Restart) => " (restarted)",
         (true, _) => " (replaced)",
         (false, _) => "",
     };
-    match answer.state() {
+    match response.state() {
         // Servers before 0.3.0 leave the state unset.
         TriggerState::Unspecified | TriggerState::Scheduled => {}
-        TriggerState::Fired if !answer.replayed => {}
-        state => return format!("{id} is {}, generation {generation}{again}", state_name(state)),
+        TriggerState::Fired if !response.replayed => {}
+        state => return format!("{id} is {}, generation {generation}{note}", state_name(state)),
     }
-    format!("{id} is due {}, generation {generation}{again}", timestamp::both(answer.due))
+    format!("{id} is due {}, generation {generation}{note}", timestamp::with_relative(response.due))
 }
 
-fn has_ended(answer: &ScheduleResponse) -> bool {
-    !matches!(answer.state(), TriggerState::Unspecified | TriggerState::Scheduled | TriggerState::Fired)
+fn has_ended(response: &ScheduleResponse) -> bool {
+    !matches!(response.state(), TriggerState::Unspecified | TriggerState::Scheduled | TriggerState::Fired)
 }
 
 /// Warns if a request has succeeded without scheduling anything, because its id names a trigger that has ended.
-pub(super) fn warn_if_ended(format: Format, answer: &ScheduleResponse, if_exists: IfExists) {
-    if !has_ended(answer) {
+pub(super) fn warn_if_ended(format: Format, response: &ScheduleResponse, if_exists: IfExists) {
+    if !has_ended(response) {
         return;
     }
-    let (id, state) = (clean(&answer.id), state_name(answer.state()));
+    let id = sanitize(&response.id);
+    let state = state_name(response.state());
     let hint = if if_exists == IfExists::Restart { "another --request-id" } else { "--if-exists restart" };
-    remark(format, &format!("warning: nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"));
+    print_note(
+        format,
+        &format!("warning: nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"),
+    );
 }
 
-async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
-    let text = read(file, "--batch")?;
+/// Reads the requests of `--batch`. `if_exists` applies to the lines that have no rule of their own.
+fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, Failure> {
+    let text = read_input(file, "--batch")?;
     let text = input::file::decode(&text)
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
     // Parse all lines before sending any, so that a typo in the last line schedules nothing.
     for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::plain(line).is_empty()) {
-        items.push(item(line).map_err(|failure| {
+        items.push(parse_line(line).map_err(|failure| {
             let message = format!("line {}: {}", number + 1, failure.message());
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
         })?);
@@ -225,57 +230,73 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
     for item in items.iter_mut().filter(|item| item.if_exists() == IfExists::Unspecified) {
         item.set_if_exists(if_exists);
     }
-    let (mut results, mut ended) = (Results::new(), 0);
-    // Once an item has failed temporarily, later items of its key are not sent. A second run then keeps their order.
-    let mut stopped: HashMap<_, Error> = HashMap::new();
-    let key = |item: &ScheduleRequest| item.concurrency.as_ref().map(|it| (item.namespace.clone(), it.key.clone()));
-    for chunk in items.chunks(BATCH) {
-        let held: Vec<Option<Error>> = chunk.iter().map(|item| stopped.get(&key(item)?).cloned()).collect();
-        let sent = chunk.iter().zip(&held).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
-        let answers = context.client.batch_schedule(sent.collect()).await;
+    Ok(items)
+}
+
+async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
+    let items = read_batch(file, if_exists)?;
+    let mut results = BatchResults::new();
+    let mut already_ended = 0;
+    // Triggers with the same concurrency key must keep their order. So after a temporary failure, later chunks leave
+    // out the items of that key, and a second run sends them in order.
+    let mut failed_keys: HashMap<_, Error> = HashMap::new();
+    let key = |item: &ScheduleRequest| {
+        item.concurrency.as_ref().map(|concurrency| (item.namespace.clone(), concurrency.key.clone()))
+    };
+    for chunk in items.chunks(BATCH_ITEMS_MAX) {
+        let held_back: Vec<Option<Error>> = chunk.iter().map(|item| failed_keys.get(&key(item)?).cloned()).collect();
+        let sent = chunk.iter().zip(&held_back).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
+        let responses = context.client.batch_schedule(sent.collect()).await;
         // Every item has an id, given or generated. Report it, so that the caller can retry safely.
-        let mut answers = answers.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
-        for (item, held) in chunk.iter().zip(held) {
-            match held.map(Err).or_else(|| answers.next()).expect("every item that was sent has a result") {
-                Ok(answer) => {
-                    ended += usize::from(has_ended(&answer));
-                    warn_if_ended(context.out.format, &answer, item.if_exists());
-                    results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists()));
+        let mut responses = responses.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
+        for (item, held_back) in chunk.iter().zip(held_back) {
+            match held_back.map(Err).or_else(|| responses.next()).expect("every item that was sent has a result") {
+                Ok(response) => {
+                    already_ended += usize::from(has_ended(&response));
+                    warn_if_ended(context.out.format, &response, item.if_exists());
+                    results.record_success(
+                        &response.id,
+                        json::value(&response)?,
+                        describe_scheduled(&response, item.if_exists()),
+                    );
                 }
                 Err(error) => {
-                    let is_temporary =
-                        error.is_retryable() || error.reason().is_some_and(|it| it.as_str() == "QUOTA_EXCEEDED");
-                    stopped.extend(key(item).filter(|_| is_temporary).map(|key| (key, error.clone())));
-                    results.failed(&item.id, error);
+                    let is_temporary = error.is_retryable()
+                        || error.reason().is_some_and(|reason| reason.as_str() == "QUOTA_EXCEEDED");
+                    failed_keys.extend(key(item).filter(|_| is_temporary).map(|key| (key, error.clone())));
+                    results.record_failure(&item.id, error);
                 }
             }
         }
     }
-    let note = if ended > 0 { format!(", {ended} had ended before") } else { String::new() };
-    remark(context.out.format, &format!("{} scheduled, {} refused{note}", results.done - ended, results.refused()));
+    let note = if already_ended > 0 { format!(", {already_ended} had ended before") } else { String::new() };
+    print_note(
+        context.out.format,
+        &format!("{} scheduled, {} refused{note}", results.succeeded - already_ended, results.failure_count()),
+    );
     results.print(context)
 }
 
 /// Reads a request that may have `at` or `in` instead of `when`. They are parsed as on the command line.
-pub(super) fn read_timed<M: Name + Default>(
+pub(super) fn read_with_due_time<M: Name + Default>(
     object: Json<'_>,
-    when_of: fn(&mut M) -> &mut Option<When>,
+    when_field: fn(&mut M) -> &mut Option<When>,
 ) -> Result<M, Failure> {
     let when = match (text_of(object, "at")?, text_of(object, "in")?) {
         (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
-        (Some(at), None) => Some(words::at(&at)?),
+        (Some(at), None) => Some(time_arguments::parse_at(&at)?),
         (None, Some(after)) => {
-            Some(when::When::After(duration::proto(duration::parse(&after).map_err(Failure::error)?)))
+            Some(when::When::After(duration::to_proto(duration::parse(&after).map_err(Failure::error)?)))
         }
         (None, None) => None,
     };
     // Some programs write an empty `payload` beside `payloadText`.
     let has_text = text_of(object, "payloadText")?.is_some();
     let is_left_out = |(name, value): &Member<'_>| has_text && name == "payload" && value.text() == Ok(Some("".into()));
-    let members = object.without(&["at", "in"]).map_err(invalid)?.filter(|member| !is_left_out(member));
-    let mut request = protojson::read(members).map_err(invalid)?;
+    let members = object.without(&["at", "in"]).map_err(json_failure)?.filter(|member| !is_left_out(member));
+    let mut request = protojson::read(members).map_err(json_failure)?;
     if let Some(when) = when {
-        let before = when_of(&mut request).get_or_insert_default().when.replace(when.clone());
+        let before = when_field(&mut request).get_or_insert_default().when.replace(when.clone());
         if before.is_some_and(|before| before != when) {
             return Err(Failure::error("when: expected one of at, in, when, got different times"));
         }
@@ -284,18 +305,18 @@ pub(super) fn read_timed<M: Name + Default>(
 }
 
 fn text_of<'a>(object: Json<'a>, key: &str) -> Result<Option<Cow<'a, str>>, Failure> {
-    let Some(value) = object.get(key).map_err(invalid)? else { return Ok(None) };
-    value.text().map_err(invalid)?.ok_or_else(|| Failure::error(format!("{key}: {value} is not text"))).map(Some)
+    let Some(value) = object.get(key).map_err(json_failure)? else { return Ok(None) };
+    value.text().map_err(json_failure)?.ok_or_else(|| Failure::error(format!("{key}: {value} is not text"))).map(Some)
 }
 
-fn invalid(error: JsonError) -> Failure {
+fn json_failure(error: JsonError) -> Failure {
     Failure::error(error.to_string())
 }
 
 /// Parses one line of a batch.
-fn item(line: &str) -> Result<ScheduleRequest, Failure> {
-    let line = Document::parse(line).map_err(invalid)?;
-    let mut request = read_timed(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
+fn parse_line(line: &str) -> Result<ScheduleRequest, Failure> {
+    let line = Document::parse(line).map_err(json_failure)?;
+    let mut request = read_with_due_time(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
     if request.when.is_none() && !request.has_links() {
         return Err(Failure::error("a due time is required: at, in or when"));
     }
@@ -309,11 +330,11 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
 }
 
 /// Reads a file, or standard input for `-`.
-pub fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
-    let failed = |error: std::io::Error| {
+pub fn read_input(file: &Path, flag: &str) -> Result<Bytes, Failure> {
+    let usage_error = |error: std::io::Error| {
         Failure::usage(flag, format!("{}: {error}", file.display()), "a file that can be read, or -")
     };
-    text_file::all_bytes(file).map(Bytes::from).map_err(failed)
+    text_file::read_unlimited(file).map(Bytes::from).map_err(usage_error)
 }
 
 #[cfg(test)]
@@ -322,14 +343,14 @@ mod tests {
 
     #[test]
     fn lines_may_be_short_or_in_full() {
-        let short = item(r#"{"topic":"t","id":"x","in":"5m","payloadText":"종"}"#).expect("it is right");
+        let short = parse_line(r#"{"topic":"t","id":"x","in":"5m","payloadText":"종"}"#).expect("it is right");
         assert_eq!(short.payload, "종".as_bytes());
         let full = r#"{"topic":"t","id":"x","when":{"after":"300s"},"payload":"7KKF"}"#;
-        assert_eq!(item(full).expect("it is right"), short);
-        assert_eq!(item(r#"{"topic":"t","in":"1s"}"#).expect("it is right").id.len(), 36);
-        let both = item(r#"{"topic":"t","id":"x","in":"5m","payload":"","payloadText":"종"}"#);
+        assert_eq!(parse_line(full).expect("it is right"), short);
+        assert_eq!(parse_line(r#"{"topic":"t","in":"1s"}"#).expect("it is right").id.len(), 36);
+        let both = parse_line(r#"{"topic":"t","id":"x","in":"5m","payload":"","payloadText":"종"}"#);
         assert_eq!(both.expect("it is right"), short);
-        let exact = item(r#"{"topic":"t","in":"5m","when":{"after":"300s"},"payloadJson":{"won": 1.10}}"#);
+        let exact = parse_line(r#"{"topic":"t","in":"5m","when":{"after":"300s"},"payloadJson":{"won": 1.10}}"#);
         assert_eq!(exact.expect("it is right").payload, r#"{"won":1.10}"#);
     }
 
@@ -353,7 +374,7 @@ mod tests {
             (r#"{"topic":"t","in":"5m","when":{"after":"6m"}}"#, "when: expected one of"),
             (r#"{"topic":"t","in":"5m","payload":"YQ==","payloadText":"b"}"#, "payload: expected one of"),
         ] {
-            let failure = item(line).expect_err(line);
+            let failure = parse_line(line).expect_err(line);
             assert!(failure.message().contains(expected), "{line}: {}", failure.message());
         }
     }

@@ -7,13 +7,12 @@ use client::Error;
 use proto::v1::{TriggerState, WaitRequest};
 
 use super::state;
-use crate::common::context::Context;
-use crate::common::duration;
 use crate::common::failure::{CONFLICT, Failure, UNAVAILABLE};
-use crate::common::table::clean;
+use crate::common::table::sanitize;
+use crate::common::{Context, duration};
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct WaitOptions {
     /// The id of the trigger.
     id: String,
     /// How long to wait, also through outages of the cluster.
@@ -21,11 +20,11 @@ pub struct Options {
     longest: Duration,
 }
 
-pub async fn run(context: &mut Context, Options { id, longest }: Options) -> Result<u8, Failure> {
-    let name = clean(&id);
-    let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, longest).await {
-        Err(Error::TimedOut { after }) if after == longest => {
-            let failure = Failure::error(format!("{name} has not ended within {}", duration::show(longest)));
+pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: WaitOptions) -> Result<u8, Failure> {
+    let shown_id = sanitize(&id);
+    let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, wait_max).await {
+        Err(Error::TimedOut { after }) if after == wait_max => {
+            let failure = Failure::error(format!("{shown_id} has not ended within {}", duration::show(wait_max)));
             return Err(failure.with_code(UNAVAILABLE).or_hint("a longer --for, or `bosingak trigger explain ID`"));
         }
         other => other?,
@@ -33,23 +32,27 @@ pub async fn run(context: &mut Context, Options { id, longest }: Options) -> Res
     if context.out.is_json() {
         context.out.message(&trigger)?;
     } else if std::io::stdout().is_terminal() {
-        for_terminal(&trigger.output).iter().try_for_each(|line| context.out.line(line))?;
+        terminal_lines(&trigger.output).iter().try_for_each(|line| context.out.line(line))?;
     } else {
         context.out.bytes(&trigger.output)?;
     }
     if trigger.state() != TriggerState::Completed {
         let cause = if trigger.last_error.is_empty() { String::new() } else { format!(": {}", trigger.last_error) };
-        return Err(Failure::error(format!("{name} is {}{}", state(&trigger), clean(&cause))).with_code(CONFLICT));
+        return Err(
+            Failure::error(format!("{shown_id} is {}{}", state(&trigger), sanitize(&cause))).with_code(CONFLICT)
+        );
     }
     if trigger.unreadable {
-        return Err(Failure::error(format!("{name} is COMPLETED, but its output is sealed, and the key is missing")));
+        return Err(Failure::error(format!(
+            "{shown_id} is COMPLETED, but its output is sealed, and the key is missing"
+        )));
     }
     Ok(0)
 }
 
 /// Returns the lines of an output with escaped control characters, or a description if it is not text.
-fn for_terminal(output: &[u8]) -> Vec<String> {
-    let line = |line: &str| line.split('\t').map(clean).collect::<Vec<_>>().join("\t");
+fn terminal_lines(output: &[u8]) -> Vec<String> {
+    let line = |line: &str| line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
     match std::str::from_utf8(output) {
         Ok(text) => text.lines().map(line).collect(),
         Err(_) => vec![format!("({} bytes that are not text: redirect the output to a file)", output.len())],
@@ -62,8 +65,8 @@ mod tests {
 
     #[test]
     fn an_output_cannot_control_the_terminal() {
-        assert_eq!(for_terminal("종\t1\r\n\x1b[2Jb\rc\n".as_bytes()), ["종\t1", "\\u{1b}[2Jb\\rc"]);
-        assert_eq!(for_terminal(b"\xff\x1b"), ["(2 bytes that are not text: redirect the output to a file)"]);
-        assert!(for_terminal(b"").is_empty());
+        assert_eq!(terminal_lines("종\t1\r\n\x1b[2Jb\rc\n".as_bytes()), ["종\t1", "\\u{1b}[2Jb\\rc"]);
+        assert_eq!(terminal_lines(b"\xff\x1b"), ["(2 bytes that are not text: redirect the output to a file)"]);
+        assert!(terminal_lines(b"").is_empty());
     }
 }

@@ -2,20 +2,19 @@
 
 use proto::v1::{WatchEventKind, WatchRequest, WatchResponse};
 
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
-use crate::common::table::{clean, cut};
-use crate::common::{json, timestamp};
-use crate::scheduling::trigger::list::Filter;
-use crate::scheduling::trigger::{payload_of, state};
+use crate::common::output::{Format, print_note};
+use crate::common::table::{sanitize, truncate};
+use crate::common::{Context, json, timestamp};
+use crate::scheduling::trigger::list::FilterOptions;
+use crate::scheduling::trigger::{format_payload_of, state};
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct WatchOptions {
     /// The id of one trigger (default: all triggers that match the filter).
     id: Option<String>,
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterOptions,
     /// Continues an earlier watch from the cursor that it printed.
     #[arg(long, default_value = "", hide_default_value = true)]
     cursor: String,
@@ -27,14 +26,14 @@ pub struct Options {
     until_synced: bool,
 }
 
-pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: WatchOptions) -> Result<u8, Failure> {
     let mut watch = context.client.watch(WatchRequest {
         id: options.id.unwrap_or_default(),
         filter: Some(options.filter.to_proto()?),
         cursor: options.cursor,
         ..WatchRequest::default()
     });
-    let mut seen = 0;
+    let mut event_count = 0;
     loop {
         let event = tokio::select! {
             event = watch.next() => event?,
@@ -42,14 +41,14 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
             _ = tokio::signal::ctrl_c() => break,
         };
         show(context, &event)?;
-        seen += 1;
+        event_count += 1;
         let synced = options.until_synced && event.kind() == WatchEventKind::Synced;
-        if synced || (options.count > 0 && seen >= options.count) {
+        if synced || (options.count > 0 && event_count >= options.count) {
             break;
         }
     }
     if !watch.cursor().is_empty() {
-        remark(context.out.format, &format!("continue with --cursor {}", watch.cursor()));
+        print_note(context.out.format, &format!("continue with --cursor {}", watch.cursor()));
     }
     Ok(0)
 }
@@ -65,10 +64,10 @@ fn show(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
         Some(trigger) => format!(
             "{kind:<8} {:<13} {} {} due {} {}",
             state(trigger),
-            clean(&trigger.topic),
-            clean(&trigger.id),
+            sanitize(&trigger.topic),
+            sanitize(&trigger.id),
             timestamp::show(trigger.due),
-            cut(&payload_of(trigger), 40),
+            truncate(&format_payload_of(trigger), 40),
         ),
     };
     context.out.line(line.trim_end())?;

@@ -4,9 +4,9 @@ use crate::message::Message;
 use crate::spreadsheet::formats::unreadable;
 
 /// The unread bytes of a record. Numbers are little-endian.
-pub struct Fields<'a>(pub &'a [u8]);
+pub struct FieldReader<'a>(pub &'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Message> {
         self.0.split_off(..count).ok_or_else(too_short)
     }
@@ -20,7 +20,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads a number of 16 bits.
-    pub fn short(&mut self) -> Result<u32, Message> {
+    pub fn u16_as_u32(&mut self) -> Result<u32, Message> {
         self.array().map(u16::from_le_bytes).map(u32::from)
     }
 
@@ -32,7 +32,8 @@ impl<'a> Fields<'a> {
         self.array().map(f64::from_le_bytes)
     }
 
-    /// Reads a number in the form RK: two flags, and 30 bits that are an integer or the start of a float.
+    /// Reads an RK number, Excel's compact form. Bit 0 means "divide by 100". Bit 1 means that the other 30 bits are an
+    /// integer; otherwise they are the high bits of a float.
     pub fn packed_number(&mut self) -> Result<f64, Message> {
         let bits = self.u32()?;
         let number =

@@ -9,7 +9,7 @@ pub mod xlsx;
 
 use std::sync::Arc;
 
-use super::book::{self, Book};
+use super::chooser::{self, SheetChooser};
 use super::unreadable;
 use crate::message::Message;
 use crate::spreadsheet::shared_texts::SharedTexts;
@@ -23,41 +23,41 @@ pub use styles::{clock_text, number_text};
 struct Workbook {
     styles: Styles,
     texts: Arc<SharedTexts>,
-    sheets: Vec<Listed>,
+    sheets: Vec<SheetEntry>,
     /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
     /// saves 0 or an empty text in place of each result.
     needs_calculation: bool,
 }
 
 /// A worksheet in the list of a workbook.
-struct Listed {
+struct SheetEntry {
     name: String,
     is_hidden: bool,
     /// The index of its part, or its offset in an xls file. `None` if the part is missing.
-    place: Option<usize>,
+    location: Option<usize>,
 }
 
 impl Workbook {
-    fn list(&mut self, name: &str, is_hidden: bool, place: Option<usize>) -> Result<(), Message> {
-        self.sheets.push(Listed { name: book::short_name(name).to_owned(), is_hidden, place });
-        book::check_count(self.sheets.len())
+    fn add_sheet(&mut self, name: &str, is_hidden: bool, location: Option<usize>) -> Result<(), Message> {
+        self.sheets.push(SheetEntry { name: chooser::truncate_name(name).to_owned(), is_hidden, location });
+        chooser::check_sheet_count(self.sheets.len())
     }
 
-    /// Adds each worksheet to the book. `fill` reads its cells from its place.
+    /// Passes each worksheet to the chooser. `fill` reads the cells at a sheet's location.
     fn read_sheets(
         &self,
-        book: &mut Book<'_>,
+        chooser: &mut SheetChooser<'_>,
         mut fill: impl FnMut(usize, &mut Sheet<'_>) -> Result<(), Message>,
     ) -> Result<(), Message> {
-        book.has_several = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;
-        for listed in &self.sheets {
-            let mut sheet = book.start(&listed.name, listed.is_hidden);
+        chooser.has_several_visible = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;
+        for entry in &self.sheets {
+            let mut sheet = chooser.start(&entry.name, entry.is_hidden);
             sheet.counts_from_1904 = self.styles.counts_from_1904;
             if sheet.error.is_none() {
-                let place = listed.place.ok_or_else(|| unreadable("a workbook", "a sheet is missing"));
-                sheet.error = place.and_then(|place| fill(place, &mut sheet)).err();
+                let location = entry.location.ok_or_else(|| unreadable("a workbook", "a sheet is missing"));
+                sheet.error = location.and_then(|location| fill(location, &mut sheet)).err();
             }
-            book.add(sheet)?;
+            chooser.add(sheet)?;
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Workbook {
     }
 }
 
-fn without_formats(format: &str) -> Message {
+fn ignored_formatting_warning(format: &str) -> Message {
     message!(
         "in an {format} file, hidden rows are read like all others, and a number that is only formatted as 007 is read \
          as 7: save it as xlsx if that matters",
@@ -76,6 +76,6 @@ fn without_formats(format: &str) -> Message {
     )
 }
 
-fn truth_text(value: bool) -> &'static str {
+fn boolean_text(value: bool) -> &'static str {
     if value { "TRUE" } else { "FALSE" }
 }

@@ -6,7 +6,7 @@ use super::Workbook;
 use crate::message::Message;
 use crate::spreadsheet::formats::archive::Archive;
 use crate::spreadsheet::formats::unreadable;
-use crate::spreadsheet::formats::xml::{self, Xml, attributes};
+use crate::spreadsheet::formats::xml::{self, XmlEvent, attributes};
 
 /// The memory of an entry, without its id.
 const RELATION_BYTES: usize = 128;
@@ -21,16 +21,17 @@ enum Target {
 }
 
 impl Relations {
-    /// `folder` ends with a slash, unless it is empty.
+    /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash.
     pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, Message> {
-        let (part, budget) = (archive.require(&format!("{folder}_rels/{workbook}.rels"))?, archive.budget);
+        let part = archive.require(&format!("{folder}_rels/{workbook}.rels"))?;
+        let budget = archive.budget;
         let mut paths = BTreeMap::new();
-        xml::walk(archive, part, |piece| {
-            let Xml::Start("Relationship", element) = piece else { return Ok(()) };
+        xml::walk(archive, part, |event| {
+            let XmlEvent::Start("Relationship", element) = event else { return Ok(()) };
             let [id, kind, target] = attributes(element, ["Id", "Type", "Target"]).map(Option::unwrap_or_default);
             let path = (kind.ends_with("/worksheet") || target.starts_with("worksheets/"))
                 .then(|| target.strip_prefix('/').map_or_else(|| format!("{folder}{target}"), str::to_owned));
-            budget.hold(2 * RELATION_BYTES + id.len() + path.as_ref().map_or(0, String::capacity))?;
+            budget.charge_memory(2 * RELATION_BYTES + id.len() + path.as_ref().map_or(0, String::capacity))?;
             paths.insert(id.into_owned(), path);
             Ok(())
         })?;
@@ -39,9 +40,9 @@ impl Relations {
     }
 
     /// Lists a sheet in the workbook, unless it is a chart, a dialog or a macro.
-    pub fn list(&self, workbook: &mut Workbook, id: &str, name: &str, is_hidden: bool) -> Result<(), Message> {
+    pub fn add_sheet(&self, workbook: &mut Workbook, id: &str, name: &str, is_hidden: bool) -> Result<(), Message> {
         match self.0.get(id) {
-            Some(Target::Worksheet(part)) => workbook.list(name, is_hidden, *part),
+            Some(Target::Worksheet(part)) => workbook.add_sheet(name, is_hidden, *part),
             Some(Target::Other) => Ok(()),
             None => Err(unreadable("a workbook", "a sheet has no part")),
         }
@@ -50,9 +51,10 @@ impl Relations {
 
 /// Returns the path of the workbook's part.
 pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, Message> {
-    let (part, mut path) = (archive.require("_rels/.rels")?, None);
-    xml::walk(archive, part, |piece| {
-        if let Xml::Start("Relationship", element) = piece
+    let part = archive.require("_rels/.rels")?;
+    let mut path = None;
+    xml::walk(archive, part, |event| {
+        if let XmlEvent::Start("Relationship", element) = event
             && let [Some(kind), Some(target)] = attributes(element, ["Type", "Target"])
             && kind.ends_with("/relationships/officeDocument")
         {

@@ -1,4 +1,7 @@
-//! Number formats. Numbers, dates and times become text in a fixed form.
+//! Converts the numbers of a workbook to text.
+//!
+//! Excel stores dates, times and many codes as plain numbers. Only the number format of the cell's style shows the
+//! meaning: 7 is a date under `yyyy-mm-dd`, and the code 007 under `000`.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +12,9 @@ use crate::message::Message;
 use crate::spreadsheet::budget::Budget;
 use crate::spreadsheet::cell::is_digits;
 
-const PLACES_MAX: usize = 64;
+const PATTERN_CHARS_MAX: usize = 64;
 /// The memory of a format with the longest pattern.
-const FORMAT_BYTES: usize = 128 + PLACES_MAX * size_of::<char>();
+const FORMAT_BYTES: usize = 128 + PATTERN_CHARS_MAX * size_of::<char>();
 /// The day after 9999-12-31. A larger number is a code in a cell that has a date format by mistake.
 const DAYS_END: f64 = 2_958_466.0;
 const DAY_MILLIS: i64 = 86_400_000;
@@ -21,28 +24,29 @@ const DAY_MILLIS: i64 = 86_400_000;
 pub struct Styles {
     pub counts_from_1904: bool,
     /// The formats that the workbook defines, by their id.
-    formats: BTreeMap<u32, Format>,
+    formats: BTreeMap<u32, NumberFormat>,
     /// The id of each style's format.
     styles: Vec<u32>,
+    /// The number of formats and styles that were added.
     count: usize,
 }
 
-enum Format {
+enum NumberFormat {
     Number,
     Date,
     Duration,
-    Code(Pattern),
+    Code(DigitPattern),
 }
 
 impl Styles {
     pub fn add_format(&mut self, id: u32, format: &str, budget: &Budget) -> Result<(), Message> {
-        self.admit(FORMAT_BYTES, budget)?;
-        self.formats.insert(id, Format::parse(format));
+        self.charge_entry(FORMAT_BYTES, budget)?;
+        self.formats.insert(id, NumberFormat::parse(format));
         Ok(())
     }
 
     pub fn add_style(&mut self, format_id: u32, budget: &Budget) -> Result<(), Message> {
-        self.admit(2 * size_of::<u32>(), budget)?;
+        self.charge_entry(2 * size_of::<u32>(), budget)?;
         self.styles.push(format_id);
         Ok(())
     }
@@ -51,44 +55,44 @@ impl Styles {
     pub fn text(&self, number: f64, style: u32) -> String {
         let clock = || clock_text((number * 86_400.0).round() as i64);
         match self.format(style) {
-            Format::Duration => clock(),
-            Format::Date if number <= 1.0 => clock(),
-            Format::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
-            Format::Number | Format::Code(_) => number_text(number),
+            NumberFormat::Duration => clock(),
+            NumberFormat::Date if number <= 1.0 => clock(),
+            NumberFormat::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
+            NumberFormat::Number | NumberFormat::Code(_) => number_text(number),
         }
     }
 
     /// Returns the displayed text of a number whose format is a pattern of digits.
     pub fn code(&self, number: f64, style: u32) -> Option<String> {
-        let Format::Code(pattern) = self.format(style) else { return None };
+        let NumberFormat::Code(pattern) = self.format(style) else { return None };
         pattern.apply(&number_text(number))
     }
 
-    fn admit(&mut self, bytes: usize, budget: &Budget) -> Result<(), Message> {
+    fn charge_entry(&mut self, bytes: usize, budget: &Budget) -> Result<(), Message> {
         self.count += 1;
         budget.check_styles(self.count)?;
-        budget.hold(bytes)
+        budget.charge_memory(bytes)
     }
 
-    fn format(&self, style: u32) -> &Format {
-        let Some(id) = self.styles.get(style as usize) else { return &Format::Number };
+    fn format(&self, style: u32) -> &NumberFormat {
+        let Some(id) = self.styles.get(style as usize) else { return &NumberFormat::Number };
         // The other ids are built in. Those from 27 to 36 and from 50 are East Asian.
         self.formats.get(id).unwrap_or(match id {
-            14..=22 | 27..=36 | 45 | 47 | 50..=58 => &Format::Date,
-            46 => &Format::Duration,
-            _ => &Format::Number,
+            14..=22 | 27..=36 | 45 | 47 | 50..=58 => &NumberFormat::Date,
+            46 => &NumberFormat::Duration,
+            _ => &NumberFormat::Number,
         })
     }
 
     fn date_text(&self, days: f64) -> Option<String> {
-        let zero = match self.counts_from_1904 {
+        let epoch = match self.counts_from_1904 {
             true => date(1904, 1, 1),
             // Excel counts a 29 February 1900.
             false if days < 60.0 => date(1899, 12, 31),
             false => date(1899, 12, 30),
         };
         let millis = (days < DAYS_END).then(|| (days.fract() * DAY_MILLIS as f64).round() as i64)?;
-        let day = zero.checked_add(Span::new().try_days(days as i64 + millis / DAY_MILLIS).ok()?).ok()?;
+        let day = epoch.checked_add(Span::new().try_days(days as i64 + millis / DAY_MILLIS).ok()?).ok()?;
         let clock = || clock_text(millis / 1_000);
         Some(match (millis % DAY_MILLIS, millis % 1_000) {
             (0, _) => day.to_string(),
@@ -98,10 +102,10 @@ impl Styles {
     }
 }
 
-impl Format {
-    fn parse(format: &str) -> Format {
-        if let Some(pattern) = Pattern::parse(format) {
-            return Format::Code(pattern);
+impl NumberFormat {
+    fn parse(format: &str) -> NumberFormat {
+        if let Some(pattern) = DigitPattern::parse(format) {
+            return NumberFormat::Code(pattern);
         }
         let lower = format.to_ascii_lowercase();
         let mut chars = lower.chars();
@@ -115,59 +119,62 @@ impl Format {
                 '[' => {
                     let Some((inner, after)) = rest.split_once(']') else { break };
                     if !inner.is_empty() && ['h', 'm', 's'].iter().any(|unit| inner.chars().all(|c| c == *unit)) {
-                        return Format::Duration;
+                        return NumberFormat::Duration;
                     }
                     chars = after.chars();
                 }
                 'g' if rest.starts_with("eneral") => chars = rest["eneral".len()..].chars(),
                 'e' if rest.starts_with(['+', '-']) => {}
                 // A weekday, or A/P.
-                'a' if rest.starts_with("aa") || rest.starts_with("/p") => return Format::Date,
+                'a' if rest.starts_with("aa") || rest.starts_with("/p") => return NumberFormat::Date,
                 // The last three are years and names of eras.
-                'y' | 'm' | 'd' | 'h' | 's' | 'b' | 'e' | 'g' => return Format::Date,
+                'y' | 'm' | 'd' | 'h' | 's' | 'b' | 'e' | 'g' => return NumberFormat::Date,
                 _ => {}
             }
         }
-        Format::Number
+        NumberFormat::Number
     }
 }
 
-/// A number format that shows a code, such as `00000`, `000\-0000\-0000` or `"CP"0000`. `None` is the place of a digit.
-struct Pattern(Box<[Option<char>]>);
+/// A number format that shows a code, such as `00000`, `000\-0000\-0000` or `"CP"0000`. `None` is a placeholder for a
+/// digit, and `Some` is a literal character.
+struct DigitPattern(Box<[Option<char>]>);
 
-impl Pattern {
-    fn parse(format: &str) -> Option<Pattern> {
-        let (mut places, mut chars) = (Vec::new(), format.chars());
+impl DigitPattern {
+    fn parse(format: &str) -> Option<DigitPattern> {
+        let mut symbols = Vec::new();
+        let mut chars = format.chars();
         while let Some(next) = chars.next() {
             match next {
-                '0' => places.push(None),
-                '-' | ' ' | ':' => places.push(Some(next)),
-                '\\' => places.push(Some(chars.next()?)),
-                '"' => places.extend(chars.by_ref().take_while(|c| *c != '"').take(PLACES_MAX + 1).map(Some)),
+                '0' => symbols.push(None),
+                '-' | ' ' | ':' => symbols.push(Some(next)),
+                '\\' => symbols.push(Some(chars.next()?)),
+                '"' => symbols.extend(chars.by_ref().take_while(|c| *c != '"').take(PATTERN_CHARS_MAX + 1).map(Some)),
                 // The width of a character as space, for alignment.
                 '_' => _ = chars.next(),
                 // Only the first section applies to positive numbers.
                 ';' => break,
                 _ => return None,
             }
-            if places.len() > PLACES_MAX {
+            if symbols.len() > PATTERN_CHARS_MAX {
                 return None;
             }
         }
-        (places.iter().filter(|place| place.is_none()).count() > 1).then(|| Pattern(places.into()))
+        (symbols.iter().filter(|symbol| symbol.is_none()).count() > 1).then(|| DigitPattern(symbols.into()))
     }
 
     fn apply(&self, digits: &str) -> Option<String> {
-        let width = self.0.iter().filter(|place| place.is_none()).count();
+        let width = self.0.iter().filter(|symbol| symbol.is_none()).count();
         let padded = is_digits(digits).then(|| format!("{digits:0>width$}"))?;
-        // The first place takes the digits that do not fit.
+        // The first placeholder also takes the digits that do not fit.
         let (mut surplus, rest) = padded.split_at(padded.len() - width);
-        let (mut rest, mut text) = (rest.chars(), String::new());
-        for place in &self.0 {
-            if place.is_none() {
+        let mut rest = rest.chars();
+        let mut text = String::new();
+        for symbol in &self.0 {
+            if symbol.is_none() {
                 text.push_str(std::mem::take(&mut surplus));
             }
-            text.extend(place.or_else(|| rest.next()));
+            text.extend(symbol.or_else(|| rest.next()));
         }
         Some(text)
     }
@@ -194,7 +201,8 @@ mod tests {
     use super::*;
 
     fn text(format: &str, number: f64, counts_from_1904: bool) -> String {
-        let (mut styles, budget) = (Styles { counts_from_1904, ..Styles::default() }, Budget::of_mib(1));
+        let mut styles = Styles { counts_from_1904, ..Styles::default() };
+        let budget = Budget::with_memory_mib(1);
         styles.add_format(164, format, &budget).and_then(|()| styles.add_style(164, &budget)).expect("a style");
         styles.text(number, 0)
     }

@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use encoding_rs::Encoding;
 
-use super::binary::{Fields, error_text, too_short, utf16_text, utf16_units};
-use super::{Workbook, truth_text, without_formats};
+use super::binary::{FieldReader, error_text, too_short, utf16_text, utf16_units};
+use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
 use crate::spreadsheet::budget::Budget;
-use crate::spreadsheet::formats::book::Book;
-use crate::spreadsheet::formats::{has_password, unreadable};
+use crate::spreadsheet::formats::chooser::SheetChooser;
+use crate::spreadsheet::formats::{password_error, unreadable};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
+// The kinds of records.
 const FORMULA: u32 = 0x0006;
 const END: u32 = 0x000a;
 const DATE_SYSTEM: u32 = 0x0022;
@@ -29,7 +30,7 @@ const SHARED_TEXTS: u32 = 0x00fc;
 const SHARED_TEXT: u32 = 0x00fd;
 const NUMBER: u32 = 0x0203;
 const TEXT: u32 = 0x0204;
-const TRUTH_OR_ERROR: u32 = 0x0205;
+const BOOLEAN_OR_ERROR: u32 = 0x0205;
 /// The result of the preceding formula.
 const FORMULA_TEXT: u32 = 0x0207;
 const PACKED_NUMBER: u32 = 0x027e;
@@ -38,102 +39,111 @@ const START: u32 = 0x0809;
 
 /// The form of the texts in a file.
 #[derive(Clone, Copy, Default)]
-struct Texts {
+struct TextEncoding {
     /// Whether the file is older than Excel 97, whose texts are Unicode.
-    is_old: bool,
+    is_before_97: bool,
     /// The encoding of an old file. `None` is Latin-1.
     encoding: Option<&'static Encoding>,
 }
 
-pub fn read(bytes: &[u8], book: &mut Book<'_>) -> Result<(), Message> {
+pub fn read(bytes: &[u8], chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
     let stream = workbook_stream(bytes)?;
-    book.budget.hold(stream.len())?;
-    let (workbook, texts) = read_workbook(&stream, book.budget)?;
-    workbook.read_sheets(book, |offset, sheet| {
-        sheet.warnings.push(without_formats("xls"));
+    chooser.budget.charge_memory(stream.len())?;
+    let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
+    workbook.read_sheets(chooser, |offset, sheet| {
+        sheet.warnings.push(ignored_formatting_warning("xls"));
         let records = stream.get(offset..).ok_or_else(too_short)?;
-        for Place { row, column, offset } in find_cells(records, sheet)? {
-            let record = Record::first(&records[offset as usize..])?;
-            put_cells(record, (row.into(), column.into()), &workbook, texts, sheet)?;
+        for CellRecord { row, column, offset } in find_cells(records, sheet)? {
+            let record = Record::parse_first(&records[offset as usize..])?;
+            put_cells(record, (row.into(), column.into()), &workbook, text_encoding, sheet)?;
         }
         Ok(())
     })
 }
 
 fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, Message> {
-    let broken = |error: io::Error| unreadable("xls", error);
+    let to_message = |error: io::Error| unreadable("xls", error);
     // The library rejects loops in the chains of sectors, and its tables are proportional to the file.
-    let mut file = cfb::CompoundFile::open(Cursor::new(bytes)).map_err(broken)?;
+    let mut file = cfb::CompoundFile::open(Cursor::new(bytes)).map_err(to_message)?;
     // An xlsx file with a password has the same container.
     if file.exists("EncryptedPackage") {
-        return Err(has_password());
+        return Err(password_error());
     }
     let name = if file.is_stream("Workbook") || !file.is_stream("Book") { "Workbook" } else { "Book" };
-    let stream = file.open_stream(name).map_err(broken)?;
+    let stream = file.open_stream(name).map_err(to_message)?;
     let length = stream.len().min(bytes.len() as u64);
     let mut content = Vec::with_capacity(length as usize);
-    stream.take(length).read_to_end(&mut content).map_err(broken)?;
+    stream.take(length).read_to_end(&mut content).map_err(to_message)?;
     Ok(content)
 }
 
-fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, Texts), Message> {
-    let (mut workbook, mut texts) = (Workbook::default(), Texts::default());
+fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEncoding), Message> {
+    let mut workbook = Workbook::default();
+    let mut text_encoding = TextEncoding::default();
     while !stream.is_empty() {
-        let mut record = Record::first(stream)?;
+        let mut record = Record::parse_first(stream)?;
         stream = record.rest;
         let fields = &mut record.fields;
         match record.kind {
             END => break,
-            PASSWORD => return Err(has_password()),
+            PASSWORD => return Err(password_error()),
             START => {
-                let (version, kind) = (fields.short()?, fields.short().unwrap_or(0));
-                texts.is_old = (1..=0x0500).contains(&version) || (version, kind) == (0, 0x1000);
+                let version = fields.u16_as_u32()?;
+                let kind = fields.u16_as_u32().unwrap_or(0);
+                text_encoding.is_before_97 = (1..=0x0500).contains(&version) || (version, kind) == (0, 0x1000);
             }
             CODE_PAGE => {
-                let encoding = codepage::to_encoding(fields.short()? as u16);
-                texts.encoding = encoding.filter(|encoding| encoding.is_ascii_compatible());
+                let encoding = codepage::to_encoding(fields.u16_as_u32()? as u16);
+                text_encoding.encoding = encoding.filter(|encoding| encoding.is_ascii_compatible());
             }
-            DATE_SYSTEM => workbook.styles.counts_from_1904 = fields.short()? == 1,
+            DATE_SYSTEM => workbook.styles.counts_from_1904 = fields.u16_as_u32()? == 1,
             FORMAT => {
-                let mut read = || -> Result<_, Message> {
-                    let id = record.fields.short()?;
-                    let length = if texts.is_old { record.fields.u8()?.into() } else { record.fields.short()? };
-                    Ok((id, record.text(length, texts)?))
+                let mut read_format = || -> Result<_, Message> {
+                    let id = record.fields.u16_as_u32()?;
+                    let length = if text_encoding.is_before_97 {
+                        record.fields.u8()?.into()
+                    } else {
+                        record.fields.u16_as_u32()?
+                    };
+                    Ok((id, record.text(length, text_encoding)?))
                 };
                 // Some programs write formats that are too short.
-                if let Ok((id, format)) = read() {
+                if let Ok((id, format)) = read_format() {
                     workbook.styles.add_format(id, &format, budget)?;
                 }
             }
             STYLE => {
-                let (_font, format) = (fields.short()?, fields.short()?);
+                let _font = fields.u16_as_u32()?;
+                let format = fields.u16_as_u32()?;
                 workbook.styles.add_style(format, budget)?;
             }
             SHEET => {
-                let (offset, [state, kind, length]) = (fields.u32()?, fields.array()?);
+                let offset = fields.u32()?;
+                let [visibility, kind, length] = fields.array()?;
                 // The other kinds are charts and macros.
                 if kind == 0 {
-                    let name = record.text(length.into(), texts)?.replace('\0', "");
-                    workbook.list(&name, state & 3 != 0, Some(offset as usize))?;
+                    let name = record.text(length.into(), text_encoding)?.replace('\0', "");
+                    workbook.add_sheet(&name, visibility & 3 != 0, Some(offset as usize))?;
                 }
             }
-            SHARED_TEXTS => workbook.texts = Arc::new(read_texts(record, budget)?),
+            SHARED_TEXTS => workbook.texts = Arc::new(read_shared_texts(record, budget)?),
             _ => {}
         }
     }
-    Ok((workbook, texts))
+    Ok((workbook, text_encoding))
 }
 
-fn read_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTexts, Message> {
+fn read_shared_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTexts, Message> {
     let mut texts = SharedTexts::default();
-    // The two counts are often wrong.
+    // Skip the two counts at the start, which are often wrong.
     record.fields.bytes(8)?;
     while record.has_more() {
         let fields = &mut record.fields;
-        let (length, flags) = (fields.short()?, fields.u8()?);
-        let font_runs = if flags & 8 == 0 { 0 } else { fields.short()? };
+        let length = fields.u16_as_u32()?;
+        let flags = fields.u8()?;
+        let font_runs = if flags & 8 == 0 { 0 } else { fields.u16_as_u32()? };
         let phonetic_bytes = if flags & 4 == 0 { 0 } else { fields.u32()? };
-        let units = record.units(length as usize, flags);
+        let units = record.read_utf16(length as usize, flags);
         if units.len() < length as usize {
             return Err(too_short());
         }
@@ -144,19 +154,24 @@ fn read_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTexts, Me
 }
 
 /// The position of a cell, and the offset of its record in the sheet.
-struct Place {
+struct CellRecord {
     row: u16,
     column: u16,
     offset: u32,
 }
 
 /// Returns the records of a sheet that hold cells, in the order of their rows. Records its merged cells.
-fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<Place>, Message> {
+fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, Message> {
+    let mut cell_records = Vec::new();
+    let mut rest = records;
     // A chart in the sheet has a start and an end of its own.
-    let (mut places, mut rest, mut depth, mut last_formula) = (Vec::new(), records, 0, (0, 0));
+    let mut depth = 0;
+    // The row and the column of the latest formula. If its result is a text, that follows in a separate record.
+    let mut last_formula = (0, 0);
     while !rest.is_empty() {
-        let (offset, record) = ((records.len() - rest.len()) as u32, Record::first(rest)?);
-        sheet.budget.unpack(rest.len() - record.rest.len())?;
+        let offset = (records.len() - rest.len()) as u32;
+        let record = Record::parse_first(rest)?;
+        sheet.budget.charge_unpacked(rest.len() - record.rest.len())?;
         rest = record.rest;
         let mut fields = record.fields;
         match record.kind {
@@ -165,16 +180,19 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<Place>, Messa
             END => depth -= 1,
             _ if depth > 1 => {}
             MERGED => {
-                for _ in 0..fields.short()? {
-                    let (row, last_row, column, _) =
-                        (fields.short()?, fields.short()?, fields.short()?, fields.short()?);
+                for _ in 0..fields.u16_as_u32()? {
+                    let row = fields.u16_as_u32()?;
+                    let last_row = fields.u16_as_u32()?;
+                    let column = fields.u16_as_u32()?;
+                    let _ = fields.u16_as_u32()?;
                     sheet.merge((row, column), last_row)?;
                 }
             }
-            FORMULA_TEXT => places.push(Place { row: last_formula.0, column: last_formula.1, offset }),
-            FORMULA | PACKED_NUMBERS | RICH_TEXT | SHARED_TEXT | NUMBER | TEXT | TRUTH_OR_ERROR | PACKED_NUMBER => {
-                let (row, column) = (fields.short()? as u16, fields.short()? as u16);
-                places.push(Place { row, column, offset });
+            FORMULA_TEXT => cell_records.push(CellRecord { row: last_formula.0, column: last_formula.1, offset }),
+            FORMULA | PACKED_NUMBERS | RICH_TEXT | SHARED_TEXT | NUMBER | TEXT | BOOLEAN_OR_ERROR | PACKED_NUMBER => {
+                let row = fields.u16_as_u32()? as u16;
+                let column = fields.u16_as_u32()? as u16;
+                cell_records.push(CellRecord { row, column, offset });
                 if record.kind == FORMULA {
                     last_formula = (row, column);
                 }
@@ -182,22 +200,23 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<Place>, Messa
             _ => {}
         }
     }
-    sheet.budget.spend(size_of_val(&places[..]))?;
-    places.sort_unstable_by_key(|place| (place.row, place.offset));
-    Ok(places)
+    sheet.budget.charge_work(size_of_val(&cell_records[..]))?;
+    cell_records.sort_unstable_by_key(|cell| (cell.row, cell.offset));
+    Ok(cell_records)
 }
 
 fn put_cells(
     mut record: Record<'_>,
     (row, mut column): (u32, u32),
     workbook: &Workbook,
-    texts: Texts,
+    text_encoding: TextEncoding,
     sheet: &mut Sheet<'_>,
 ) -> Result<(), Message> {
-    let (fields, styles) = (&mut record.fields, &workbook.styles);
+    let fields = &mut record.fields;
+    let styles = &workbook.styles;
     let mut style = 0;
     if record.kind != FORMULA_TEXT {
-        style = fields.bytes(4).and_then(|_position| fields.short())?;
+        style = fields.bytes(4).and_then(|_position| fields.u16_as_u32())?;
     }
     let text = match record.kind {
         NUMBER => styles.text(fields.f64()?, style),
@@ -209,23 +228,24 @@ fn put_cells(
                 break text;
             }
             sheet.put(row, column, &text)?;
-            (column, style) = (column + 1, fields.short()?);
+            column += 1;
+            style = fields.u16_as_u32()?;
         },
         SHARED_TEXT => return sheet.put_shared(row, column, &workbook.texts, fields.u32()?),
-        TRUTH_OR_ERROR => match fields.array()? {
-            [value, 0] => truth_text(value != 0).to_owned(),
+        BOOLEAN_OR_ERROR => match fields.array()? {
+            [value, 0] => boolean_text(value != 0).to_owned(),
             [code, _] => error_text(code).to_owned(),
         },
         FORMULA => match fields.array::<8>()? {
-            [1, _, value, .., 0xff, 0xff] => truth_text(value != 0).to_owned(),
+            [1, _, value, .., 0xff, 0xff] => boolean_text(value != 0).to_owned(),
             [2, _, code, .., 0xff, 0xff] => error_text(code).to_owned(),
             // The result is empty, or a text in the next record.
             [.., 0xff, 0xff] => return Ok(()),
             bits => styles.text(f64::from_le_bytes(bits), style),
         },
         _ => {
-            let length = fields.short()?;
-            record.text(length, texts)?
+            let length = fields.u16_as_u32()?;
+            record.text(length, text_encoding)?
         }
     };
     sheet.put(row, column, &text)
@@ -234,23 +254,25 @@ fn put_cells(
 /// A record, whose content may continue in the following ones.
 struct Record<'a> {
     kind: u32,
-    fields: Fields<'a>,
+    fields: FieldReader<'a>,
     /// The stream after the record.
     rest: &'a [u8],
 }
 
 impl<'a> Record<'a> {
-    fn first(stream: &'a [u8]) -> Result<Self, Message> {
-        let mut stream = Fields(stream);
-        let (kind, length) = (stream.short()?, stream.short()?);
-        Ok(Record { kind, fields: Fields(stream.bytes(length as usize)?), rest: stream.0 })
+    fn parse_first(stream: &'a [u8]) -> Result<Self, Message> {
+        let mut stream = FieldReader(stream);
+        let kind = stream.u16_as_u32()?;
+        let length = stream.u16_as_u32()?;
+        Ok(Record { kind, fields: FieldReader(stream.bytes(length as usize)?), rest: stream.0 })
     }
 
     /// Moves to a continuation if this record has been read. Returns whether any bytes are left.
     fn has_more(&mut self) -> bool {
         while self.fields.0.is_empty() && self.rest.starts_with(&CONTINUATION.to_le_bytes()[..2]) {
-            let Ok(next) = Record::first(self.rest) else { break };
-            (self.fields, self.rest) = (next.fields, next.rest);
+            let Ok(next) = Record::parse_first(self.rest) else { break };
+            self.fields = next.fields;
+            self.rest = next.rest;
         }
         !self.fields.0.is_empty()
     }
@@ -269,21 +291,23 @@ impl<'a> Record<'a> {
     }
 
     /// Reads a text of up to `length` characters, or bytes in an old file.
-    fn text(&mut self, length: u32, texts: Texts) -> Result<String, Message> {
+    fn text(&mut self, length: u32, text_encoding: TextEncoding) -> Result<String, Message> {
         if length == 0 {
             Ok(String::new())
-        } else if texts.is_old {
+        } else if text_encoding.is_before_97 {
             let bytes = self.take(length as usize);
             let latin = || bytes.iter().copied().map(char::from).collect();
-            Ok(texts.encoding.map_or_else(latin, |encoding| encoding.decode_without_bom_handling(bytes).0.into_owned()))
+            Ok(text_encoding
+                .encoding
+                .map_or_else(latin, |encoding| encoding.decode_without_bom_handling(bytes).0.into_owned()))
         } else {
             let flags = self.fields.u8()?;
-            Ok(utf16_text(self.units(length as usize, flags)))
+            Ok(utf16_text(self.read_utf16(length as usize, flags)))
         }
     }
 
     /// Reads up to `count` UTF-16 code units. Unless the first flag is set, only their low bytes are stored.
-    fn units(&mut self, count: usize, mut flags: u8) -> Vec<u16> {
+    fn read_utf16(&mut self, count: usize, mut flags: u8) -> Vec<u16> {
         let mut units = Vec::new();
         loop {
             let missing = count - units.len();

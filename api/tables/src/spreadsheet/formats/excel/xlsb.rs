@@ -3,29 +3,30 @@
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
 
-use super::binary::{Fields, error_text, utf16_text, utf16_units};
+use super::binary::{FieldReader, error_text, utf16_text, utf16_units};
 use super::relations::Relations;
 use super::styles::Styles;
-use super::{Workbook, truth_text, without_formats};
+use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
-use crate::spreadsheet::budget::check_piece;
-use crate::spreadsheet::formats::archive::{Archive, explain};
-use crate::spreadsheet::formats::book::Book;
+use crate::spreadsheet::budget::check_piece_size;
+use crate::spreadsheet::formats::archive::{Archive, read_error_message};
+use crate::spreadsheet::formats::chooser::SheetChooser;
 use crate::spreadsheet::formats::unreadable;
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
+// The kinds of records.
 const ROW: usize = 0x00;
 const BLANK: usize = 0x01;
 const PACKED_NUMBER: usize = 0x02;
 const ERROR: usize = 0x03;
-const TRUTH: usize = 0x04;
+const BOOLEAN: usize = 0x04;
 const NUMBER: usize = 0x05;
 const TEXT: usize = 0x06;
 const SHARED_TEXT: usize = 0x07;
 const FORMULA_TEXT: usize = 0x08;
 const FORMULA_NUMBER: usize = 0x09;
-const FORMULA_TRUTH: usize = 0x0a;
+const FORMULA_BOOLEAN: usize = 0x0a;
 const FORMULA_ERROR: usize = 0x0b;
 /// The kinds from `BLANK` to `SHARED_TEXT` again, for a cell that has no column because it follows the previous one.
 const NEXT_BLANK: usize = 0x0c;
@@ -44,17 +45,24 @@ const MERGED: usize = 0xb0;
 const STYLES_START: usize = 0x269;
 const STYLES_END: usize = 0x26a;
 
-pub fn read(archive: &mut Archive<'_>, book: &mut Book<'_>) -> Result<(), Message> {
-    let (relations, part) = (Relations::read(archive, "xl/", "workbook.bin")?, archive.require("xl/workbook.bin")?);
+pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+    let relations = Relations::read(archive, "xl/", "workbook.bin")?;
+    let part = archive.require("xl/workbook.bin")?;
     let mut workbook = Workbook::default();
-    walk(archive, part, |kind, mut fields| {
+    for_each_record(archive, part, |kind, mut fields| {
         if kind == PROPERTIES {
             workbook.styles.counts_from_1904 = fields.u8()? & 1 == 1;
         } else if kind == SHEET {
-            let (state, _tab) = (fields.u32()?, fields.u32()?);
+            let visibility = fields.u32()?;
+            let _tab = fields.u32()?;
             // A sheet of macros may have no part.
             if !fields.0.starts_with(&[0xff; 4]) {
-                relations.list(&mut workbook, &text(&mut fields)?, &text(&mut fields)?, state != 0)?;
+                relations.add_sheet(
+                    &mut workbook,
+                    &read_text(&mut fields)?,
+                    &read_text(&mut fields)?,
+                    visibility != 0,
+                )?;
             }
         }
         Ok(())
@@ -63,19 +71,21 @@ pub fn read(archive: &mut Archive<'_>, book: &mut Book<'_>) -> Result<(), Messag
         read_styles(archive, part, &mut workbook.styles)?;
     }
     if let Some(part) = archive.find("xl/sharedStrings.bin") {
-        workbook.texts = Arc::new(read_texts(archive, part)?);
+        workbook.texts = Arc::new(read_shared_texts(archive, part)?);
     }
-    workbook.read_sheets(book, |part, sheet| read_sheet(archive, part, &workbook, sheet))
+    workbook.read_sheets(chooser, |part, sheet| read_sheet(archive, part, &workbook, sheet))
 }
 
 fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> Result<(), Message> {
-    let (budget, mut is_in_styles) = (archive.budget, false);
-    walk(archive, part, |kind, mut fields| {
+    let budget = archive.budget;
+    let mut is_in_styles = false;
+    for_each_record(archive, part, |kind, mut fields| {
         match kind {
             STYLES_START | STYLES_END => is_in_styles = kind == STYLES_START,
-            FORMAT => styles.add_format(fields.short()?, &text(&mut fields)?, budget)?,
+            FORMAT => styles.add_format(fields.u16_as_u32()?, &read_text(&mut fields)?, budget)?,
             STYLE if is_in_styles => {
-                let (_parent, format) = (fields.short()?, fields.short()?);
+                let _parent = fields.u16_as_u32()?;
+                let format = fields.u16_as_u32()?;
                 styles.add_style(format, budget)?;
             }
             _ => {}
@@ -84,12 +94,14 @@ fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> R
     })
 }
 
-fn read_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTexts, Message> {
-    let (budget, mut texts, mut is_in_extension) = (archive.budget, SharedTexts::default(), false);
-    walk(archive, part, |kind, mut fields| {
+fn read_shared_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTexts, Message> {
+    let budget = archive.budget;
+    let mut texts = SharedTexts::default();
+    let mut is_in_extension = false;
+    for_each_record(archive, part, |kind, mut fields| {
         match kind {
             EXTENSION_START | EXTENSION_END => is_in_extension = kind == EXTENSION_START,
-            TEXT_ITEM if !is_in_extension => texts.push(&rich_text(&mut fields)?, budget)?,
+            TEXT_ITEM if !is_in_extension => texts.push(&read_rich_text(&mut fields)?, budget)?,
             _ => {}
         }
         Ok(())
@@ -103,17 +115,24 @@ fn read_sheet(
     workbook: &Workbook,
     sheet: &mut Sheet<'_>,
 ) -> Result<(), Message> {
-    sheet.warnings.push(without_formats("xlsb"));
-    let (mut row, mut next_column, mut is_in_cells) = (0, 0, false);
-    walk(archive, part, |kind, mut fields| {
+    sheet.warnings.push(ignored_formatting_warning("xlsb"));
+    let mut row = 0;
+    let mut next_column = 0;
+    let mut is_in_cells = false;
+    for_each_record(archive, part, |kind, mut fields| {
         match kind {
             CELLS_START | CELLS_END => is_in_cells = kind == CELLS_START,
             MERGED => {
-                let (first_row, last_row, column) = (fields.u32()?, fields.u32()?, fields.u32()?);
+                let first_row = fields.u32()?;
+                let last_row = fields.u32()?;
+                let column = fields.u32()?;
                 sheet.merge((first_row, column), last_row)?;
             }
             _ if !is_in_cells => {}
-            ROW => (row, next_column) = (fields.u32()?, 0),
+            ROW => {
+                row = fields.u32()?;
+                next_column = 0;
+            }
             BLANK..=NEXT_SHARED_TEXT | RICH_TEXT => {
                 let (kind, column) = match kind {
                     NEXT_BLANK..=NEXT_SHARED_TEXT => (kind - NEXT_BLANK + BLANK, next_column),
@@ -131,7 +150,7 @@ fn read_sheet(
 
 fn put_cell(
     kind: usize,
-    mut fields: Fields<'_>,
+    mut fields: FieldReader<'_>,
     (row, column): (u32, u32),
     workbook: &Workbook,
     sheet: &mut Sheet<'_>,
@@ -145,50 +164,53 @@ fn put_cell(
         PACKED_NUMBER => workbook.styles.text(fields.packed_number()?, style),
         NUMBER | FORMULA_NUMBER => workbook.styles.text(fields.f64()?, style),
         ERROR | FORMULA_ERROR => error_text(fields.u8()?).to_owned(),
-        TRUTH | FORMULA_TRUTH => truth_text(fields.u8()? != 0).to_owned(),
-        TEXT | FORMULA_TEXT => text(&mut fields)?,
+        BOOLEAN | FORMULA_BOOLEAN => boolean_text(fields.u8()? != 0).to_owned(),
+        TEXT | FORMULA_TEXT => read_text(&mut fields)?,
         SHARED_TEXT => return workbook.put_shared(sheet, (row, column), fields.u32()?),
-        _ => rich_text(&mut fields)?,
+        _ => read_rich_text(&mut fields)?,
     };
     sheet.put(row, column, &text)
 }
 
-fn text(fields: &mut Fields<'_>) -> Result<String, Message> {
+fn read_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
     let units = fields.u32()? as usize;
     Ok(utf16_text(utf16_units(fields.bytes(2 * units)?)))
 }
 
 /// Reads the text that follows a byte of flags.
-fn rich_text(fields: &mut Fields<'_>) -> Result<String, Message> {
-    fields.u8().and_then(|_| text(fields))
+fn read_rich_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
+    fields.u8().and_then(|_| read_text(fields))
 }
 
 /// Calls `visit` with the kind and the fields of each record of a part, and stops at its first error.
-fn walk(
+fn for_each_record(
     archive: &mut Archive<'_>,
     part: usize,
-    mut visit: impl FnMut(usize, Fields<'_>) -> Result<(), Message>,
+    mut visit: impl FnMut(usize, FieldReader<'_>) -> Result<(), Message>,
 ) -> Result<(), Message> {
-    let broken = |error: io::Error| explain(&error);
-    let (mut part, mut record) = (archive.part(part)?, Vec::new());
-    while !part.fill_buf().map_err(broken)?.is_empty() {
+    let to_message = |error: io::Error| read_error_message(&error);
+    let mut part = archive.part(part)?;
+    let mut record = Vec::new();
+    while !part.fill_buf().map_err(to_message)?.is_empty() {
         part.get_mut().start_piece();
-        let (kind, length) = (varint(&mut part, 2).map_err(broken)?, varint(&mut part, 4).map_err(broken)?);
-        check_piece(length, "a record")?;
+        let kind = read_varint(&mut part, 2).map_err(to_message)?;
+        let length = read_varint(&mut part, 4).map_err(to_message)?;
+        check_piece_size(length, "a record")?;
         record.resize(length, 0);
-        part.read_exact(&mut record).map_err(broken)?;
-        visit(kind, Fields(&record))?;
+        part.read_exact(&mut record).map_err(to_message)?;
+        visit(kind, FieldReader(&record))?;
     }
     Ok(())
 }
 
 /// Reads a number that has seven bits in each byte.
-fn varint(part: &mut impl Read, bytes_max: usize) -> io::Result<usize> {
-    let (mut number, mut byte) = (0, [0x80]);
-    for at in 0..bytes_max {
+fn read_varint(part: &mut impl Read, bytes_max: usize) -> io::Result<usize> {
+    let mut number = 0;
+    let mut byte = [0x80];
+    for index in 0..bytes_max {
         if byte[0] >= 0x80 {
             part.read_exact(&mut byte)?;
-            number |= usize::from(byte[0] & 0x7f) << (7 * at);
+            number |= usize::from(byte[0] & 0x7f) << (7 * index);
         }
     }
     Ok(number)

@@ -1,4 +1,6 @@
 //! Reads the days of the all-day events in an iCalendar file (RFC 5545).
+//!
+//! An observance is a day that holiday calendars list although it is not a day off, such as Parents' Day.
 
 mod recurrence;
 mod syntax;
@@ -10,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::civil::Date;
 
-use super::days::Days;
+use super::days::DayCollector;
 use syntax::Event;
 
 pub const FILE_MIB_MAX: u64 = 4;
 /// The descriptions in Google's holiday calendars, in English and Korean: of a day off, of an observance, and the
 /// second line of the latter.
-const GOOGLE: [[&str; 3]; 2] =
+const GOOGLE_DESCRIPTIONS: [[&str; 3]; 2] =
     [["Public holiday", "Observance", "To hide observances"], ["공휴일", "기념일", "기념일을 숨기려면"]];
 
 /// Returns whether a file begins like an iCalendar file.
@@ -26,45 +28,49 @@ pub fn is_calendar(bytes: &[u8]) -> bool {
 }
 
 /// Returns the days of all events, except cancelled ones and observances. An event with a time of day is an error.
-pub fn read(bytes: &[u8], this_year: i16) -> Result<Days, String> {
+pub fn read(bytes: &[u8], this_year: i16) -> Result<DayCollector, String> {
     if bytes.len() as u64 > FILE_MIB_MAX << 20 {
         return Err(format!("expected at most {FILE_MIB_MAX} MiB"));
     }
-    let (text, mut days) = (syntax::unfold(bytes)?, Days::default());
+    let text = syntax::unfold(bytes)?;
+    let mut days = DayCollector::default();
     let events = latest_revisions(syntax::events(&text, &mut days.warnings)?);
-    let is_holiday = |event: &Event<'_>| GOOGLE.iter().any(|[holiday, ..]| event.value("DESCRIPTION") == Some(holiday));
-    let (is_holiday_feed, is_from_google) = (events.iter().any(is_holiday), text.contains("PRODID:-//Google"));
-    let file = File { recurring: recurring(&events)?, is_holiday_feed, is_from_google, this_year };
+    let is_holiday =
+        |event: &Event<'_>| GOOGLE_DESCRIPTIONS.iter().any(|[holiday, ..]| event.value("DESCRIPTION") == Some(holiday));
+    let is_holiday_feed = events.iter().any(is_holiday);
+    let is_from_google = text.contains("PRODID:-//Google");
+    let file = CalendarFile { recurring: recurring_events(&events)?, is_holiday_feed, is_from_google, this_year };
     for event in &events {
-        file.add(event, &mut days).map_err(|error| event.named(&error))?;
+        file.add(event, &mut days).map_err(|error| event.locate_error(&error))?;
     }
     Ok(days)
 }
 
 /// The properties of the whole file that are needed to read one event.
-struct File<'a> {
+struct CalendarFile<'a> {
     /// By UID.
-    recurring: BTreeMap<&'a str, Recurring>,
+    recurring: BTreeMap<&'a str, RecurringEvent>,
     is_holiday_feed: bool,
     is_from_google: bool,
     this_year: i16,
 }
 
 /// The state of a recurring event.
-struct Recurring {
+struct RecurringEvent {
     is_cancelled: bool,
     /// The occurrences that other events with the same UID move or cancel.
     replaced: BTreeSet<Date>,
 }
 
-impl File<'_> {
-    fn add(&self, event: &Event<'_>, days: &mut Days) -> Result<(), String> {
+impl CalendarFile<'_> {
+    fn add(&self, event: &Event<'_>, days: &mut DayCollector) -> Result<(), String> {
         let recurring = event.value("UID").and_then(|uid| self.recurring.get(uid));
         let is_replacement = event.value("RECURRENCE-ID").is_some();
-        if is_cancelled(event) || (is_replacement && recurring.is_some_and(|whole| whole.is_cancelled)) {
+        if is_cancelled(event) || (is_replacement && recurring.is_some_and(|series| series.is_cancelled)) {
             return Ok(());
         }
-        let (name, (first, last)) = (event.text("SUMMARY"), value::period(event)?);
+        let name = event.text("SUMMARY");
+        let (first, last) = value::period(event)?;
         if self.is_observance(event) {
             days.warn("observances are not days off, and are left out", &name, first);
             return Ok(());
@@ -76,9 +82,10 @@ impl File<'_> {
         if !recurrence::repeats(event) || is_replacement {
             return days.add([(first, last)], &name);
         }
-        let starts = recurrence::starts(event, first, self.this_year, days)?;
-        let kept = starts.into_iter().filter(|start| recurring.is_none_or(|whole| !whole.replaced.contains(start)));
-        days.add(kept.map(|start| (start, start.saturating_add(last.duration_since(first)))), &name)
+        let starts = recurrence::start_days(event, first, self.this_year, days)?;
+        let remaining =
+            starts.into_iter().filter(|start| recurring.is_none_or(|series| !series.replaced.contains(start)));
+        days.add(remaining.map(|start| (start, start.saturating_add(last.duration_since(first)))), &name)
     }
 
     /// Returns whether Google marks an event as an observance. The word alone may describe a company's own anniversary,
@@ -87,10 +94,10 @@ impl File<'_> {
         let description = event.text("DESCRIPTION");
         let (kind, rest) = description.split_once('\n').unwrap_or((&description, ""));
         // In other languages too, the second line gives the path to the setting that hides observances.
-        let has_path =
+        let has_settings_path =
             self.is_from_google && !rest.trim().contains('\n') && rest.contains("Google") && rest.contains(" > ");
-        has_path
-            || GOOGLE.iter().any(|[_, observance, hint]| {
+        has_settings_path
+            || GOOGLE_DESCRIPTIONS.iter().any(|[_, observance, hint]| {
                 rest.trim_start().starts_with(hint) || (self.is_holiday_feed && kind.trim() == *observance)
             })
     }
@@ -105,33 +112,37 @@ fn latest_revisions<'a>(mut events: Vec<Event<'a>>) -> Vec<Event<'a>> {
     let sequence = |event: &Event<'a>| event.text("SEQUENCE").parse::<u64>().unwrap_or(0);
     let mut highest = BTreeMap::new();
     for event in &events {
-        let known = highest.entry(identity(event)).or_insert(0);
-        *known = sequence(event).max(*known);
+        let highest_so_far = highest.entry(identity(event)).or_insert(0);
+        *highest_so_far = sequence(event).max(*highest_so_far);
     }
     events.retain(|event| identity(event).is_none() || sequence(event) == highest[&identity(event)]);
     events
 }
 
 /// Returns the recurring events by their UID.
-fn recurring<'a>(events: &[Event<'a>]) -> Result<BTreeMap<&'a str, Recurring>, String> {
-    let mut found = BTreeMap::new();
+fn recurring_events<'a>(events: &[Event<'a>]) -> Result<BTreeMap<&'a str, RecurringEvent>, String> {
+    let mut by_uid = BTreeMap::new();
     for event in events.iter().filter(|event| recurrence::repeats(event) && event.value("RECURRENCE-ID").is_none()) {
-        let state = Recurring { is_cancelled: is_cancelled(event), replaced: BTreeSet::new() };
-        found.extend(event.value("UID").map(|uid| (uid, state)));
+        let state = RecurringEvent { is_cancelled: is_cancelled(event), replaced: BTreeSet::new() };
+        by_uid.extend(event.value("UID").map(|uid| (uid, state)));
     }
     for event in events {
-        let whole = event.value("UID").and_then(|uid| found.get_mut(uid)).filter(|whole| !whole.is_cancelled);
-        let Some((whole, id)) = whole.zip(event.all("RECURRENCE-ID").next()) else { continue };
+        let series = event.value("UID").and_then(|uid| by_uid.get_mut(uid)).filter(|series| !series.is_cancelled);
+        let Some((series, id)) = series.zip(event.all("RECURRENCE-ID").next()) else { continue };
         if id.parameters.to_ascii_uppercase().contains("RANGE=") {
-            return Err(event.named("RANGE in RECURRENCE-ID is not supported: end the event, and begin a new one"));
+            return Err(
+                event.locate_error("RANGE in RECURRENCE-ID is not supported: end the event, and begin a new one")
+            );
         }
-        whole.replaced.insert(value::occurrence("RECURRENCE-ID", id.value).map_err(|error| event.named(&error))?);
+        series
+            .replaced
+            .insert(value::occurrence("RECURRENCE-ID", id.value).map_err(|error| event.locate_error(&error))?);
     }
-    Ok(found)
+    Ok(by_uid)
 }
 
 fn is_cancelled(event: &Event<'_>) -> bool {
     event
         .value("STATUS")
-        .is_some_and(|status| ["CANCELLED", "CANCELED"].iter().any(|it| status.eq_ignore_ascii_case(it)))
+        .is_some_and(|status| ["CANCELLED", "CANCELED"].iter().any(|spelling| status.eq_ignore_ascii_case(spelling)))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use input::rrule::Rrule;
 use jiff::civil::{Date, DateTime, date};
 
-use super::super::days::{Days, YEARS, between};
+use super::super::days::{DayCollector, YEARS, days_between};
 use super::syntax::Event;
 use super::value;
 
@@ -19,18 +19,25 @@ pub fn repeats(event: &Event<'_>) -> bool {
 }
 
 /// Returns the first days of an event's occurrences, by its RRULE, RDATE and EXDATE.
-pub fn starts(event: &Event<'_>, start: Date, this_year: i16, days: &mut Days) -> Result<BTreeSet<Date>, String> {
+pub fn start_days(
+    event: &Event<'_>,
+    start: Date,
+    this_year: i16,
+    days: &mut DayCollector,
+) -> Result<BTreeSet<Date>, String> {
     if event.value("EXRULE").is_some() {
         return Err("EXRULE is not supported: list the days in EXDATE".to_owned());
     }
-    let (name, mut starts) = (event.text("SUMMARY"), BTreeSet::new());
+    let name = event.text("SUMMARY");
+    let mut starts = BTreeSet::new();
     let mut rules = event.all("RRULE").map(|rule| rule.value).filter(|rule| !rule.is_empty());
     match (rules.next(), rules.next()) {
         (None, _) => starts.extend([start]),
-        (Some(rule), None) => starts.extend(expand(&parse(rule, start)?, (&name, start), this_year, days)?),
+        (Some(rule), None) => starts.extend(expand(&parse_rule(rule, start)?, (&name, start), this_year, days)?),
         (Some(_), Some(_)) => return Err("expected at most one RRULE".to_owned()),
     }
-    let list = |name| event.all(name).flat_map(|list| list.value.split(',')).map(str::trim).filter(|it| !it.is_empty());
+    let list =
+        |name| event.all(name).flat_map(|list| list.value.split(',')).map(str::trim).filter(|text| !text.is_empty());
     for text in list("RDATE") {
         starts.insert(value::whole_day(text).map_err(|error| format!("RDATE: {error}"))?);
     }
@@ -40,26 +47,32 @@ pub fn starts(event: &Event<'_>, start: Date, this_year: i16, days: &mut Days) -
     Ok(starts)
 }
 
-fn parse(text: &str, start: Date) -> Result<Rrule, String> {
+fn parse_rule(text: &str, start: Date) -> Result<Rrule, String> {
     if text.len() > RULE_BYTES_MAX {
         return Err(format!("expected an RRULE of at most {RULE_BYTES_MAX} bytes, got {}", text.len()));
     }
     Rrule::parse(text, start.into()).map_err(|error| format!("RRULE: {error}"))
 }
 
-fn expand(rule: &Rrule, (name, start): (&str, Date), this_year: i16, days: &mut Days) -> Result<Vec<Date>, String> {
-    let limit = date(*YEARS.end(), 12, 31);
+/// Returns the days that a rule matches. A rule without an end is limited, with a warning.
+fn expand(
+    rule: &Rrule,
+    (name, start): (&str, Date),
+    this_year: i16,
+    days: &mut DayCollector,
+) -> Result<Vec<Date>, String> {
+    let last_supported_day = date(*YEARS.end(), 12, 31);
     let last = match rule.until_utc() {
-        Some(until) => value::local_day(until).unwrap_or(limit),
-        None => rule.last(DateTime::from(limit)).date(),
+        Some(until) => value::local_day(until).unwrap_or(last_supported_day),
+        None => rule.last(DateTime::from(last_supported_day)).date(),
     };
     if !rule.is_endless() {
         // Finding the end of a rule with COUNT has examined these days.
-        days.cover(start, last.min(limit))?;
+        days.count_examined(start, last.min(last_supported_day))?;
     }
     // Some programs write the year 9999 for "never".
-    let (first, last) = if last >= limit {
-        let last = date((this_year.max(start.year()) + YEARS_AHEAD).min(limit.year()), 12, 31);
+    let (first, last) = if last >= last_supported_day {
+        let last = date((this_year.max(start.year()) + YEARS_AHEAD).min(last_supported_day.year()), 12, 31);
         days.warn("events that repeat without an end are listed from last year until the day shown", name, last);
         (start.max(date(this_year - 1, 1, 1)), last)
     } else {
@@ -68,6 +81,6 @@ fn expand(rule: &Rrule, (name, start): (&str, Date), this_year: i16, days: &mut 
     if first == start && !rule.matches(start) {
         days.warn("events whose start does not match their rule begin with the first day that does", name, start);
     }
-    days.cover(first, last)?;
-    Ok(between(first, last).filter(|day| rule.matches(*day)).collect())
+    days.count_examined(first, last)?;
+    Ok(days_between(first, last).filter(|day| rule.matches(*day)).collect())
 }

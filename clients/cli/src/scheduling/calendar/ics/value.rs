@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime};
 use jiff::{SignedDuration, Span};
-use tables::text::cut;
+use tables::text::truncate;
 
 use super::syntax::Event;
 
@@ -17,7 +17,7 @@ pub fn period(event: &Event<'_>) -> Result<(Date, Date), String> {
         (None, Some(duration)) => {
             let end = duration.parse::<Span>().ok().and_then(|span| DateTime::from(first).checked_add(span).ok());
             let end = end.filter(|end| *end == DateTime::from(end.date())).map(DateTime::date);
-            end.ok_or_else(|| format!("expected a DURATION of whole days, got {:?}", cut(duration, 20)))?
+            end.ok_or_else(|| format!("expected a DURATION of whole days, got {:?}", truncate(duration, 20)))?
         }
         (None, None) => first,
     };
@@ -27,8 +27,8 @@ pub fn period(event: &Event<'_>) -> Result<(Date, Date), String> {
 
 /// Parses a date, or the local midnight that some programs write for an all-day event.
 pub fn whole_day(text: &str) -> Result<Date, String> {
-    let found = date(text).filter(|_| text.len() == 8 || text[8..].eq_ignore_ascii_case("T000000"));
-    found.ok_or_else(|| format!("expected an all-day event with dates such as 20270208, got {:?}", cut(text, 40)))
+    let day = date(text).filter(|_| text.len() == 8 || text[8..].eq_ignore_ascii_case("T000000"));
+    day.ok_or_else(|| format!("expected an all-day event with dates such as 20270208, got {:?}", truncate(text, 40)))
 }
 
 /// Returns the date at the start of a value.
@@ -40,17 +40,18 @@ pub fn date(text: &str) -> Option<Date> {
 /// Returns the day of the occurrence that a value of EXDATE or RECURRENCE-ID names.
 pub fn occurrence(name: &str, text: &str) -> Result<Date, String> {
     let time = text.to_ascii_uppercase();
-    let found = match DateTime::strptime("%Y%m%dT%H%M%S", time.trim_end_matches('Z')) {
+    let day = match DateTime::strptime("%Y%m%dT%H%M%S", time.trim_end_matches('Z')) {
         Ok(utc) if time.ends_with('Z') => local_day(utc),
         Ok(local) => Some(local.date()),
         Err(_) => date(text).filter(|_| text.len() == 8),
     };
-    found.ok_or_else(|| format!("expected {name} such as 20270208, got {:?}", cut(text, 40)))
+    day.ok_or_else(|| format!("expected {name} such as 20270208, got {:?}", truncate(text, 40)))
 }
 
 /// Returns the day that a time in UTC stands for. Programs write the first or the last second of the day in the
 /// author's zone, which is the nearest midnight for offsets of up to 12 hours.
 pub fn local_day(utc: DateTime) -> Option<Date> {
-    let is_end = utc.minute() % 15 == 14;
-    utc.checked_add(SignedDuration::from_hours(if is_end { -12 } else { 12 })).ok().map(DateTime::date)
+    // Offsets are multiples of 15 minutes, so 23:59 local time has the minute 14, 29, 44 or 59 in UTC.
+    let is_end_of_day = utc.minute() % 15 == 14;
+    utc.checked_add(SignedDuration::from_hours(if is_end_of_day { -12 } else { 12 })).ok().map(DateTime::date)
 }

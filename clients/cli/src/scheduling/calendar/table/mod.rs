@@ -8,59 +8,70 @@ mod unused;
 use input::date_formats::Order;
 use jiff::SignedDuration;
 use jiff::civil::Date;
-use tables::spreadsheet::{LunarColumns, Record, Table, cell, key};
+use tables::spreadsheet::{LunarColumns, Record, Table, cell, normalize_header};
 
-use super::days::{Days, YEARS};
-use super::notation::{self, Error, Notation};
-use columns::{Column, flag_of};
+use super::days::{DayCollector, YEARS};
+use super::notation::{self, DateNotation, Error};
+use columns::{DayField, parse_field_flag};
 
-type Row<'a> = Record<'a, Column>;
+type Row<'a> = Record<'a, DayField>;
 
-const IGNORE: &str = "or leave out the column with --ignore-column";
+const IGNORE_ADVICE: &str = "or leave out the column with --ignore-column";
 /// The earliest time that means the end of a day.
 const END_OF_DAY: SignedDuration = SignedDuration::from_mins(23 * 60 + 59);
 
 /// Returns the days of a table. `ignored` has the headers of columns to leave out.
-pub fn read(bytes: &[u8], sheet: Option<&str>, ignored: &[String], notation: Notation) -> Result<Days, String> {
-    let table = columns::table(bytes, sheet, ignored)?;
-    let lunar = LunarColumns::find(&table, Column::Date, &[])?;
-    let has_no = |field| {
-        let column = table.columns.of(field);
-        column.is_some_and(|column| table.rows.iter().any(|row| flag_of(field, row.cell(column.index)) == Some(false)))
+pub fn read(
+    bytes: &[u8],
+    sheet: Option<&str>,
+    ignored: &[String],
+    notation: DateNotation,
+) -> Result<DayCollector, String> {
+    let table = columns::read_table(bytes, sheet, ignored)?;
+    let lunar = LunarColumns::find(&table, DayField::Date, &[])?;
+    let has_explicit_no = |field| {
+        let column = table.columns.for_field(field);
+        column.is_some_and(|column| {
+            table.rows.iter().any(|row| parse_field_flag(field, row.cell(column.index)) == Some(false))
+        })
     };
-    let reader = Reader {
+    let reader = DayReader {
         table: &table,
         lunar: &lunar,
-        notation: Notation { order: notation.order.or_else(|| only_order(&table)), ..notation },
-        with_no: [Column::IsDayOff, Column::IsInUse].into_iter().filter(|field| has_no(*field)).collect(),
+        notation: DateNotation { order: notation.order.or_else(|| infer_date_order(&table)), ..notation },
+        fields_with_explicit_no: [DayField::IsDayOff, DayField::IsInUse]
+            .into_iter()
+            .filter(|field| has_explicit_no(*field))
+            .collect(),
         has_inclusive_ends: has_inclusive_ends(&table),
     };
     for column in table.columns.all().iter().filter(|column| column.field.is_none() && !lunar.uses(column)) {
         unused::check(&table, column, reader.notation)?;
     }
-    let mut days = Days::default();
+    let mut days = DayCollector::default();
     table.parse(|row| reader.add(&row, &mut days))?;
     days.warnings = [table.warnings(|column| column.field.is_some() || lunar.uses(column)), lunar.warnings()].concat();
     Ok(days)
 }
 
-/// Returns whether a row ends at 00:00 of its own date. Outlook never writes that for a whole day.
-fn has_inclusive_ends(table: &Table<Column>) -> bool {
+/// Returns whether an end at 00:00 includes its day. Outlook ends a whole day at 00:00 of the next one. So if a row
+/// ends at 00:00 of its own date, the table must mean its ends inclusively.
+fn has_inclusive_ends(table: &Table<DayField>) -> bool {
     let [Some(date), Some(end), Some(time)] =
-        [Column::Date, Column::End, Column::EndTime].map(|it| table.columns.of(it))
+        [DayField::Date, DayField::End, DayField::EndTime].map(|field| table.columns.for_field(field))
     else {
         return false;
     };
-    let mut one_day = table.rows.iter().filter(|row| row.cell(date.index) == row.cell(end.index));
-    one_day.any(|row| cell::time_of_day(row.cell(time.index)).is_some_and(|time| time.is_zero()))
+    let mut single_day_rows = table.rows.iter().filter(|row| row.cell(date.index) == row.cell(end.index));
+    single_day_rows.any(|row| cell::time_of_day(row.cell(time.index)).is_some_and(|time| time.is_zero()))
 }
 
 /// Returns the one order of day and month in which all dates of a table exist, if some are ambiguous by themselves.
-fn only_order(table: &Table<Column>) -> Option<Order> {
-    let columns = || [Column::Date, Column::End].into_iter().filter_map(|field| table.columns.of(field));
+fn infer_date_order(table: &Table<DayField>) -> Option<Order> {
+    let columns = || [DayField::Date, DayField::End].into_iter().filter_map(|field| table.columns.for_field(field));
     let cells = || columns().flat_map(|column| table.rows.iter().map(|row| row.cell(column.index)));
     let error = |text: &str, order| {
-        let notation = Notation { order, year: None };
+        let notation = DateNotation { order, year: None };
         if notation::is_period(text) { notation.period(text).err() } else { notation.day_and_time(text).err() }
     };
     // With a year of two digits, a mistyped date such as 27.02.30 would exist in another order.
@@ -74,37 +85,39 @@ fn only_order(table: &Table<Column>) -> Option<Order> {
     fitting.next().filter(|_| fitting.next().is_none())
 }
 
-struct Reader<'a> {
-    table: &'a Table<Column>,
+struct DayReader<'a> {
+    table: &'a Table<DayField>,
     lunar: &'a LunarColumns,
-    notation: Notation,
+    notation: DateNotation,
     /// The fields whose column says no in some row. In other columns, an empty cell is the way to say no.
-    with_no: Vec<Column>,
+    fields_with_explicit_no: Vec<DayField>,
     has_inclusive_ends: bool,
 }
 
 /// The dates of a row as they are written.
-struct Written {
+struct RowDates {
     first: Date,
     last: Option<Date>,
     start_time: Option<SignedDuration>,
     end_time: Option<SignedDuration>,
 }
 
-impl Reader<'_> {
-    fn add(&self, row: &Row<'_>, days: &mut Days) -> Result<(), String> {
-        let (name, written) = (row.text(Column::Name)?, self.written(row)?);
+impl DayReader<'_> {
+    fn add(&self, row: &Row<'_>, days: &mut DayCollector) -> Result<(), String> {
+        let name = row.text(DayField::Name)?;
+        let dates = self.read_dates(row)?;
         if !self.is_day_off(row)? {
-            days.warn("rows that are marked as no day off are left out", name, written.first);
+            days.warn("rows that are marked as no day off are left out", name, dates.first);
             return Ok(());
         }
-        let repeats = row.text(Column::Repeats)?;
-        if !repeats.is_empty() && flag_of(Column::Repeats, repeats) != Some(false) {
-            let expected = format!("no repetition (list each year or use an iCalendar file, {IGNORE})");
-            return Err(row.wrong(Column::Repeats, &expected));
+        let repeats = row.text(DayField::Repeats)?;
+        if !repeats.is_empty() && parse_field_flag(DayField::Repeats, repeats) != Some(false) {
+            let expected = format!("no repetition (list each year or use an iCalendar file, {IGNORE_ADVICE})");
+            return Err(row.wrong(DayField::Repeats, &expected));
         }
-        let (first, last) = (written.first, self.last_day(row, &written)?);
-        if last > first && self.has(Column::IsAllDay) && written.end_time.is_none() {
+        let first = dates.first;
+        let last = self.last_day(row, &dates)?;
+        if last > first && self.has_column(DayField::IsAllDay) && dates.end_time.is_none() {
             days.warn("all-day rows without an end time include their end date", name, last);
         } else if last > first && self.has_inclusive_ends {
             days.warn("rows include their end date, because a row of one day ends at 00:00 of that day", name, last);
@@ -112,57 +125,57 @@ impl Reader<'_> {
         days.add([(first, last)], name)
     }
 
-    fn has(&self, field: Column) -> bool {
-        self.table.columns.of(field).is_some()
+    fn has_column(&self, field: DayField) -> bool {
+        self.table.columns.for_field(field).is_some()
     }
 
-    fn written(&self, row: &Row<'_>) -> Result<Written, String> {
-        let year = row.text(Column::Year)?.trim_end_matches(['년', '도', ' ']).parse().ok();
+    fn read_dates(&self, row: &Row<'_>) -> Result<RowDates, String> {
+        let year = row.text(DayField::Year)?.trim_end_matches(['년', '도', ' ']).parse().ok();
         let notation =
-            Notation { year: year.filter(|year| YEARS.contains(year)).or(self.notation.year), ..self.notation };
+            DateNotation { year: year.filter(|year| YEARS.contains(year)).or(self.notation.year), ..self.notation };
         let text = |field| {
-            let (marker, text) = self.lunar.read(row, field)?;
-            Ok::<_, String>(format!("{marker}{}", cell::expanded(text)))
+            let (lunar_prefix, text) = self.lunar.read(row, field)?;
+            Ok::<_, String>(format!("{lunar_prefix}{}", cell::expand_scientific(text)))
         };
-        let wrong = |field| move |error: Error| row.wrong(field, &error.expected());
-        let start = text(Column::Date)?;
+        let to_row_error = |field| move |error: Error| row.wrong(field, &error.expected());
+        let start = text(DayField::Date)?;
         let (first, mut last, start_time) = if notation::is_period(&start) {
-            let (first, last) = notation.period(&start).map_err(wrong(Column::Date))?;
+            let (first, last) = notation.period(&start).map_err(to_row_error(DayField::Date))?;
             (first, Some(last), None)
         } else {
-            let (first, time) = notation.day_and_time(&start).map_err(wrong(Column::Date))?;
+            let (first, time) = notation.day_and_time(&start).map_err(to_row_error(DayField::Date))?;
             (first, None, time)
         };
         let mut end_time = None;
-        if !["", "-"].contains(&row.text(Column::End)?) {
-            let (end, time) = notation.day_and_time(&text(Column::End)?).map_err(wrong(Column::End))?;
+        if !["", "-"].contains(&row.text(DayField::End)?) {
+            let (end, time) = notation.day_and_time(&text(DayField::End)?).map_err(to_row_error(DayField::End))?;
             if last.replace(end).is_some_and(|last| last != end) {
-                return Err(row.wrong(Column::End, "the last day of the row's period"));
+                return Err(row.wrong(DayField::End, "the last day of the row's period"));
             }
             // Databases add 00:00 to every date. Only in a table of events does it mean the start of the day.
-            end_time = time.filter(|time| !time.is_zero() || self.has(Column::IsAllDay));
+            end_time = time.filter(|time| !time.is_zero() || self.has_column(DayField::IsAllDay));
         }
-        let start_time = time(row, Column::StartTime)?.or(start_time);
-        Ok(Written { first, last, start_time, end_time: time(row, Column::EndTime)?.or(end_time) })
+        let start_time = read_time(row, DayField::StartTime)?.or(start_time);
+        Ok(RowDates { first, last, start_time, end_time: read_time(row, DayField::EndTime)?.or(end_time) })
     }
 
     /// Returns the last day off of a row. Fails if the row covers only a part of a day.
-    fn last_day(&self, row: &Row<'_>, written: &Written) -> Result<Date, String> {
-        let Written { first, last, start_time, end_time } = *written;
-        let is_all_day = optional_flag(row, Column::IsAllDay)?;
+    fn last_day(&self, row: &Row<'_>, dates: &RowDates) -> Result<Date, String> {
+        let RowDates { first, last, start_time, end_time } = *dates;
+        let is_all_day = optional_flag(row, DayField::IsAllDay)?;
         let last = match last {
             Some(last) => last,
-            None if row.text(Column::Length)?.is_empty() => first,
-            None => row.value(Column::Length, &format!("a number of days ({IGNORE})"), |text| {
+            None if row.text(DayField::Length)?.is_empty() => first,
+            None => row.value(DayField::Length, &format!("a number of days ({IGNORE_ADVICE})"), |text| {
                 let count: i64 = text.trim_end_matches(char::is_alphabetic).trim_end().parse::<u16>().ok()?.into();
-                let is_in_days =
-                    ["", "일", "일간", "d", "day", "days"].contains(&key(text).trim_start_matches(char::is_numeric));
+                let is_in_days = ["", "일", "일간", "d", "day", "days"]
+                    .contains(&normalize_header(text).trim_start_matches(char::is_numeric));
                 first.checked_add(SignedDuration::from_hours(24 * (count - 1))).ok().filter(|_| is_in_days && count > 0)
             })?,
         };
         let starts_at_midnight = start_time.is_none_or(|time| time.is_zero());
         match end_time {
-            Some(time) if starts_at_midnight && time.is_zero() && written.last > Some(first) => {
+            Some(time) if starts_at_midnight && time.is_zero() && dates.last > Some(first) => {
                 Ok(if self.has_inclusive_ends { last } else { last.yesterday().unwrap_or(first) })
             }
             Some(time) if starts_at_midnight && time >= END_OF_DAY => Ok(last),
@@ -178,28 +191,28 @@ impl Reader<'_> {
     }
 
     fn is_day_off(&self, row: &Row<'_>) -> Result<bool, String> {
-        let mut is_off = !columns::is_not_off(row.text(Column::Kind)?, true);
-        for field in [Column::IsDayOff, Column::IsInUse].into_iter().filter(|field| self.has(*field)) {
-            let unmarked = (!self.with_no.contains(&field)).then_some(false);
-            is_off &= optional_flag(row, field)?.or(unmarked).ok_or_else(|| row.wrong(field, "Y or N"))?;
+        let mut is_off = !columns::is_working_kind(row.text(DayField::Kind)?, true);
+        for field in [DayField::IsDayOff, DayField::IsInUse].into_iter().filter(|field| self.has_column(*field)) {
+            let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);
+            is_off &= optional_flag(row, field)?.or(if_empty).ok_or_else(|| row.wrong(field, "Y or N"))?;
         }
-        for field in [Column::IsWorkingDay, Column::IsCancelled] {
+        for field in [DayField::IsWorkingDay, DayField::IsCancelled] {
             is_off &= optional_flag(row, field)? != Some(true);
         }
         Ok(is_off)
     }
 }
 
-fn optional_flag(row: &Row<'_>, field: Column) -> Result<Option<bool>, String> {
+fn optional_flag(row: &Row<'_>, field: DayField) -> Result<Option<bool>, String> {
     if row.text(field)?.is_empty() {
         return Ok(None);
     }
-    row.value(field, &format!("Y or N ({IGNORE})"), |text| flag_of(field, text)).map(Some)
+    row.value(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_field_flag(field, text)).map(Some)
 }
 
-fn time(row: &Row<'_>, field: Column) -> Result<Option<SignedDuration>, String> {
-    if ["", "종일", "하루종일", "전일", "allday"].contains(&key(row.text(field)?).as_str()) {
+fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, String> {
+    if ["", "종일", "하루종일", "전일", "allday"].contains(&normalize_header(row.text(field)?).as_str()) {
         return Ok(None);
     }
-    row.value(field, &format!("a time such as 00:00 ({IGNORE})"), cell::time_of_day).map(Some)
+    row.value(field, &format!("a time such as 00:00 ({IGNORE_ADVICE})"), cell::time_of_day).map(Some)
 }

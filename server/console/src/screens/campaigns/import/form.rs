@@ -127,7 +127,8 @@ pub fn settings(cx: &Cx) -> Result<Settings, Error> {
     let given = |name: &str| Some(input::text::line(cx.param(name))).filter(|text| !text.is_empty());
     let lines =
         |name: &str| cx.param(name).lines().map(input::text::line).filter(|line| !line.is_empty()).collect::<Vec<_>>();
-    let columns: Result<_, _> = lines("column").iter().map(|line| columns::choice(line.trim_matches('"'))).collect();
+    let columns: Result<_, _> =
+        lines("column").iter().map(|line| columns::parse_mapping(line.trim_matches('"'))).collect();
     let time = |text: String| {
         cell::time_of_day(&text)
             .ok_or_else(|| Error::invalid("time", cx.t("09:30과 같이 입력하세요.", "Enter a time such as 09:30.")))

@@ -161,7 +161,10 @@ fn facts(cx: &Cx, rows: &Rows) -> Block {
         (cx.t("토픽", "Topics"), Cell::text(input::text::cut(&topics.join(", "), 300))),
         (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.long_time(dues().min().and_then(moment)))),
         (cx.t("마지막 예정 시각", "Last due"), Cell::Text(cx.long_time(dues().max().and_then(moment)))),
-        (cx.t("시각을 읽은 열", "Column with the time of day"), short(list.found_time.as_deref().unwrap_or_default())),
+        (
+            cx.t("시각을 읽은 열", "Column with the time of day"),
+            short(list.detected_time_header.as_deref().unwrap_or_default()),
+        ),
         (cx.t("음력 여부를 읽은 열", "Columns that mark lunar dates"), short(&list.lunar_columns().join(", "))),
         (cx.t("페이로드가 되는 열", "Columns of the payload"), short(&list.payload_columns::<Triggers>().join(", "))),
         (

@@ -7,49 +7,50 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::CONFIG;
-use super::plan::{self, Plan};
-use crate::common::context::Context;
+use super::CONFIG_FILE;
+use super::plan::{self, SetupPlan};
+use crate::common::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{remark, warn};
+use crate::common::output::{print_note, warn};
 
 /// Updates the folder of the access file, if `setup` wrote it. The cluster must just have changed its members, which
 /// proves that it exists.
-pub fn retire(context: &Context) {
+pub fn convert_to_joining(context: &Context) {
     let Some(dir) = context.access.as_deref().and_then(Path::parent) else { return };
     let format = context.out.format;
     let report = |path: &Path| {
         let path = path.display();
-        remark(format, &format!("{path} now has `join = \"true\"`; make the same change in the node's own copy"));
+        print_note(format, &format!("{path} now has `join = \"true\"`; make the same change in the node's own copy"));
     };
-    if let Err(failure) = update(dir, report) {
+    if let Err(failure) = update_folder(dir, report) {
         warn(format, &format!("the initial members in the folder of `setup` were not updated: {}", failure.message()));
     }
 }
 
-fn update(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
-    let is_outgrown = |plan: &Plan| plan.nodes.iter().any(|it| it.joins) && plan.nodes.iter().any(|it| !it.joins);
-    let Some(mut plan) = Plan::read(dir)?.filter(is_outgrown) else { return Ok(()) };
-    let about = |path: &Path, error: std::io::Error| Failure::error(format!("{}: {error}", path.display()));
+fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
+    let has_grown =
+        |plan: &SetupPlan| plan.nodes.iter().any(|node| node.joins) && plan.nodes.iter().any(|node| !node.joins);
+    let Some(mut plan) = SetupPlan::read(dir)?.filter(has_grown) else { return Ok(()) };
+    let file_error = |path: &Path, error: std::io::Error| Failure::error(format!("{}: {error}", path.display()));
     for node in plan.nodes.iter_mut().filter(|node| !node.joins) {
         node.joins = true;
-        let path = dir.join(format!("node-{}", node.id)).join(CONFIG);
+        let path = dir.join(format!("node-{}", node.id)).join(CONFIG_FILE);
         let text = match input::file::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            text => text.map_err(|error| about(&path, error))?,
+            text => text.map_err(|error| file_error(&path, error))?,
         };
-        if let Some(text) = joining(&text) {
+        if let Some(text) = with_join_option(&text) {
             // Writing in place keeps the owner and the mode, so a node that uses this file can still read it.
-            fs::write(&path, text).map_err(|error| about(&path, error))?;
+            fs::write(&path, text).map_err(|error| file_error(&path, error))?;
             report(&path);
         }
     }
     let path = dir.join(plan::FILE);
-    fs::write(&path, plan.text()?).map_err(|error| about(&path, error))
+    fs::write(&path, plan.text()?).map_err(|error| file_error(&path, error))
 }
 
 /// Replaces the list of members in a configuration. Returns `None` if it has none, or an edit has made that unsafe.
-fn joining(config: &str) -> Option<String> {
+fn with_join_option(config: &str) -> Option<String> {
     let start = config.find("\nmembers = [")? + 1;
     // An IPv6 address has brackets too.
     config[start..].match_indices(']').find_map(|(end, _)| {
@@ -66,10 +67,10 @@ mod tests {
     fn only_the_list_of_members_is_replaced() {
         let config = |line: &str| format!("[cluster]\n{line} # ours\n\n[tls]\nmode = \"on\"\n");
         for members in ["members = [\"1=a:1/a:2\"]", "members = [\n  \"1=[::1]:1/[::1]:2\",\n]"] {
-            assert_eq!(joining(&config(members)), Some(config("join = \"true\"")));
+            assert_eq!(with_join_option(&config(members)), Some(config("join = \"true\"")));
         }
         for other in ["join = \"true\"", "# members = []", "join = \"false\"\nmembers = []"] {
-            assert_eq!(joining(&config(other)), None);
+            assert_eq!(with_join_option(&config(other)), None);
         }
     }
 }
