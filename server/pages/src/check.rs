@@ -35,7 +35,7 @@ pub struct Error {
 
 type Result<T = ()> = std::result::Result<T, Error>;
 
-fn refuse<T>(field: &'static str, expected: impl Into<String>) -> Result<T> {
+fn invalid<T>(field: &'static str, expected: impl Into<String>) -> Result<T> {
     Err(Error { field, expected: expected.into() })
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn gift(view: &GiftView) -> Result {
     secret("token", &view.token)?;
     secret("nonce", &view.nonce)?;
     zone(&view.zone)?;
-    moment("now", view.now)?;
+    timestamp("now", view.now)?;
     product(&view.product)?;
     length("sender_name", &view.sender_name, 0, NAME_MAX)?;
     if let Some(name) = &view.sender_given_name {
@@ -51,12 +51,12 @@ pub(crate) fn gift(view: &GiftView) -> Result {
     }
     length("message", &view.message, 0, MESSAGE_MAX)?;
     match &view.state {
-        GiftState::Arrived { expires_at } => moment("state.expires_at", *expires_at).map(drop),
+        GiftState::Arrived { expires_at } => timestamp("state.expires_at", *expires_at).map(drop),
         GiftState::Accepted { code: number, expires_at, .. } => {
             code(number)?;
-            moment("state.expires_at", *expires_at).map(drop)
+            timestamp("state.expires_at", *expires_at).map(drop)
         }
-        GiftState::Used { at } | GiftState::Expired { at } => moment("state.at", *at).map(drop),
+        GiftState::Used { at } | GiftState::Expired { at } => timestamp("state.at", *at).map(drop),
         GiftState::NotYet | GiftState::Refunded | GiftState::Transferred | GiftState::Cancelled => Ok(()),
     }
 }
@@ -80,28 +80,28 @@ pub(crate) fn confirm(view: &ConfirmView) -> Result {
 /// characters that RFC 3986 allows. The error's field is `product.image`.
 ///
 /// Call this when a product is stored, so that every gift can be displayed.
-pub fn check_image(address: &str) -> std::result::Result<(), Error> {
-    image_origin(address).map(drop)
+pub fn check_image(url: &str) -> std::result::Result<(), Error> {
+    image_origin(url).map(drop)
 }
 
 /// Returns `https://host` or `https://host:port`, for the content security policy.
-pub(crate) fn image_origin(address: &str) -> Result<&str> {
+pub(crate) fn image_origin(url: &str) -> Result<&str> {
     const FIELD: &str = "product.image";
     let expected = "an https address with a host, escaped, of at most 2048 characters";
-    let Some(rest) = address.strip_prefix("https://").filter(|_| address.len() <= IMAGE_MAX) else {
-        return refuse(FIELD, expected);
+    let Some(rest) = url.strip_prefix("https://").filter(|_| url.len() <= IMAGE_MAX) else {
+        return invalid(FIELD, expected);
     };
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
     let (host, port) = authority.split_once(':').map_or((authority, None), |(host, port)| (host, Some(port)));
-    let label = |label: &str| {
+    let is_label = |label: &str| {
         !label.is_empty() && label.len() <= 63 && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
-    let port_is_one = |port: &str| port.parse::<u16>().is_ok_and(|number| number.to_string() == port);
-    let escaped = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#[]@!$&'()*+,;=%".contains(&byte);
-    if !host.split('.').all(label) || !port.is_none_or(port_is_one) || !rest.bytes().all(escaped) {
-        return refuse(FIELD, expected);
+    let is_port = |port: &str| port.parse::<u16>().is_ok_and(|number| number.to_string() == port);
+    let is_url_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#[]@!$&'()*+,;=%".contains(&byte);
+    if !host.split('.').all(is_label) || !port.is_none_or(is_port) || !rest.bytes().all(is_url_byte) {
+        return invalid(FIELD, expected);
     }
-    Ok(&address[.."https://".len() + authority.len()])
+    Ok(&url[.."https://".len() + authority.len()])
 }
 
 /// Validates a voucher code, and returns it without spaces.
@@ -109,30 +109,30 @@ pub(crate) fn code(code: &CodeView) -> Result<String> {
     const FIELD: &str = "state.code.text";
     let number: String = code.text.chars().filter(|character| *character != ' ').collect();
     if code.digits_only && !number.bytes().all(|byte| byte.is_ascii_digit()) {
-        return refuse(FIELD, "digits and spaces, since digits_only is set");
+        return invalid(FIELD, "digits and spaces, since digits_only is set");
     }
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || CHECK_SIGNS.contains(&byte);
-    if !(CODE_MIN..=CODE_MAX).contains(&number.len()) || !number.bytes().all(fits) {
-        return refuse(FIELD, format!("{CODE_MIN} to {CODE_MAX} ASCII letters, digits and *~$=, and spaces between"));
+    let is_code_byte = |byte: u8| byte.is_ascii_alphanumeric() || CHECK_SIGNS.contains(&byte);
+    if !(CODE_MIN..=CODE_MAX).contains(&number.len()) || !number.bytes().all(is_code_byte) {
+        return invalid(FIELD, format!("{CODE_MIN} to {CODE_MAX} ASCII letters, digits and *~$=, and spaces between"));
     }
     Ok(number)
 }
 
 pub(crate) fn symbols(number: &str, digits_only: bool) -> Result<symbols::Symbols> {
     symbols::Symbols::of(number, digits_only)
-        .or_else(|why| refuse("state.code.text", format!("something that bar and QR codes can hold: {why}")))
+        .or_else(|why| invalid("state.code.text", format!("something that bar and QR codes can hold: {why}")))
 }
 
 pub(crate) fn zone(name: &str) -> Result<TimeZone> {
     let known = input::time::zone(name);
-    known.map_or_else(|| refuse("zone", "the name of an IANA time zone such as Asia/Seoul"), Ok)
+    known.map_or_else(|| invalid("zone", "the name of an IANA time zone such as Asia/Seoul"), Ok)
 }
 
-pub(crate) fn moment(field: &'static str, millis: i64) -> Result<Timestamp> {
+pub(crate) fn timestamp(field: &'static str, millis: i64) -> Result<Timestamp> {
     // Stay a day below the maximum timestamp, so that it can be converted to any time zone.
-    let last = Timestamp::MAX.as_millisecond() - 86_400_000;
-    let found = Timestamp::from_millisecond(millis).ok().filter(|_| (0..last).contains(&millis));
-    found.map_or_else(|| refuse(field, "milliseconds since 1970, before the year 9999 ends"), Ok)
+    let millis_max = Timestamp::MAX.as_millisecond() - 86_400_000;
+    let parsed = Timestamp::from_millisecond(millis).ok().filter(|_| (0..millis_max).contains(&millis));
+    parsed.map_or_else(|| invalid(field, "milliseconds since 1970, before the year 9999 ends"), Ok)
 }
 
 fn product(product: &ProductView) -> Result {
@@ -143,9 +143,9 @@ fn product(product: &ProductView) -> Result {
 
 /// Checks that a token or nonce is safe in a path, a header and an HTML attribute.
 pub(crate) fn secret(field: &'static str, text: &str) -> Result {
-    let plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
-    if text.is_empty() || text.len() > SECRET_MAX || !plain {
-        return refuse(field, format!("1 to {SECRET_MAX} of A-Z a-z 0-9 - _"));
+    let is_url_safe = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
+    if text.is_empty() || text.len() > SECRET_MAX || !is_url_safe {
+        return invalid(field, format!("1 to {SECRET_MAX} of A-Z a-z 0-9 - _"));
     }
     Ok(())
 }
@@ -153,7 +153,7 @@ pub(crate) fn secret(field: &'static str, text: &str) -> Result {
 fn length(field: &'static str, text: &str, min: usize, max: usize) -> Result {
     let count = input::text::count(text);
     if count > max || text.trim().chars().count() < min {
-        return refuse(field, format!("{min} to {max} characters, found {count}"));
+        return invalid(field, format!("{min} to {max} characters, found {count}"));
     }
     Ok(())
 }
@@ -164,15 +164,15 @@ mod tests {
 
     #[test]
     fn a_picture_is_an_https_address_and_cannot_inject_a_header() {
-        for (address, origin) in [
+        for (url, origin) in [
             ("https://img.example/a/b.jpg?w=600", "https://img.example"),
             ("https://img.example:8443/b.jpg", "https://img.example:8443"),
             ("https://a-b.example", "https://a-b.example"),
             ("https://img.example#x", "https://img.example"),
         ] {
-            assert_eq!(image_origin(address), Ok(origin), "{address}");
+            assert_eq!(image_origin(url), Ok(origin), "{url}");
         }
-        for address in [
+        for url in [
             "",
             "https://",
             "http://img.example/a.jpg",
@@ -193,7 +193,7 @@ mod tests {
             "https://그림.example/a.jpg",
             &format!("https://img.example/{}", "a".repeat(IMAGE_MAX)),
         ] {
-            assert_eq!(check_image(address).map_err(|error| error.field), Err("product.image"), "{address}");
+            assert_eq!(check_image(url).map_err(|error| error.field), Err("product.image"), "{url}");
         }
     }
 
@@ -235,10 +235,10 @@ mod tests {
     #[test]
     fn timestamps_must_be_valid_in_every_zone() {
         for millis in [0, 1_802_000_000_000, 253_402_000_000_000] {
-            assert!(moment("now", millis).is_ok(), "{millis}");
+            assert!(timestamp("now", millis).is_ok(), "{millis}");
         }
         for millis in [-1, i64::MIN, i64::MAX, 253_402_300_799_999] {
-            assert_eq!(moment("now", millis).map_err(|error| error.field), Err("now"), "{millis}");
+            assert_eq!(timestamp("now", millis).map_err(|error| error.field), Err("now"), "{millis}");
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::Language;
 
 /// A timestamp formatted in one time zone, for a `<time>` element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Reading {
+pub(crate) struct FormattedTime {
     /// `2027년 2월 14일 (일) 09:00` or `Sunday, 14 February 2027, 09:00`.
     pub text: String,
     /// `한국 시간` or `Europe/Berlin, UTC+1`.
@@ -22,13 +22,13 @@ const KOREA: &str = "Asia/Seoul";
 
 /// Formats a deadline in the recipient's time zone, and then in Korean time if that is another zone. 00:00 is shown as
 /// 24:00 of the previous day, so that it is not mistaken for one more day.
-pub(crate) fn deadline(moment: Timestamp, zone: &TimeZone, language: Language) -> Vec<Reading> {
-    readings(moment, zone, language, true)
+pub(crate) fn deadline(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
+    format_in_zones(time, zone, language, true)
 }
 
 /// Formats the time of a past event, in the same zones as [`deadline`].
-pub(crate) fn happened(moment: Timestamp, zone: &TimeZone, language: Language) -> Vec<Reading> {
-    readings(moment, zone, language, false)
+pub(crate) fn past_event(time: Timestamp, zone: &TimeZone, language: Language) -> Vec<FormattedTime> {
+    format_in_zones(time, zone, language, false)
 }
 
 /// Returns the number of midnights between now and a deadline, which is truncated to the minute as it is displayed. 0
@@ -36,12 +36,13 @@ pub(crate) fn happened(moment: Timestamp, zone: &TimeZone, language: Language) -
 pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) -> i32 {
     let minute = expires_at.as_second().div_euclid(60) * 60;
     let last = Timestamp::from_second(minute - 1).unwrap_or(expires_at);
-    let (today, last) = (now.to_zoned(zone.clone()).date(), last.to_zoned(zone.clone()).date());
+    let today = now.to_zoned(zone.clone()).date();
+    let last = last.to_zoned(zone.clone()).date();
     // The difference between two valid dates cannot overflow.
     today.until(last).map_or(0, |span| span.get_days())
 }
 
-fn readings(moment: Timestamp, zone: &TimeZone, language: Language, deadline: bool) -> Vec<Reading> {
+fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_deadline: bool) -> Vec<FormattedTime> {
     // The time zone database is bundled, so this lookup does not fail.
     let korea = TimeZone::get(KOREA).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));
     // ROK is an alias of Asia/Seoul, so show only one of them.
@@ -49,39 +50,38 @@ fn readings(moment: Timestamp, zone: &TimeZone, language: Language, deadline: bo
     if is_korea(zone) {
         zones.remove(0);
     }
-    zones
-        .into_iter()
-        .map(|zone| {
-            let name = if is_korea(&zone) { None } else { zone.iana_name().map(str::to_owned) };
-            let zoned = moment.to_zoned(zone);
-            Reading {
-                text: if deadline { until(&zoned, language) } else { point(&zoned, language) },
-                zone: label(&zoned, name.as_deref(), language),
-                datetime: zoned.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string(),
-            }
-        })
-        .collect()
+    zones.into_iter().map(|zone| format_in_zone(time, zone, language, is_deadline)).collect()
+}
+
+fn format_in_zone(time: Timestamp, zone: TimeZone, language: Language, is_deadline: bool) -> FormattedTime {
+    let name = if is_korea(&zone) { None } else { zone.iana_name().map(str::to_owned) };
+    let zoned = time.to_zoned(zone);
+    FormattedTime {
+        text: if is_deadline { deadline_text(&zoned, language) } else { day_and_time(&zoned, language) },
+        zone: zone_label(&zoned, name.as_deref(), language),
+        datetime: zoned.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string(),
+    }
 }
 
 fn is_korea(zone: &TimeZone) -> bool {
     matches!(zone.iana_name(), Some(KOREA | "ROK"))
 }
 
-fn point(zoned: &Zoned, language: Language) -> String {
-    format!("{} {:02}:{:02}", day(zoned, language), zoned.hour(), zoned.minute())
+fn day_and_time(zoned: &Zoned, language: Language) -> String {
+    format!("{} {:02}:{:02}", day_text(zoned, language), zoned.hour(), zoned.minute())
 }
 
-fn until(zoned: &Zoned, language: Language) -> String {
+fn deadline_text(zoned: &Zoned, language: Language) -> String {
     if zoned.hour() == 0
         && zoned.minute() == 0
         && let Ok(before) = zoned.yesterday()
     {
-        return format!("{} 24:00", day(&before, language));
+        return format!("{} 24:00", day_text(&before, language));
     }
-    point(zoned, language)
+    day_and_time(zoned, language)
 }
 
-fn day(zoned: &Zoned, language: Language) -> String {
+fn day_text(zoned: &Zoned, language: Language) -> String {
     match language {
         Language::Korean => {
             format!("{}년 {}월 {}일 ({})", zoned.year(), zoned.month(), zoned.day(), korean_weekday(zoned.weekday()))
@@ -103,7 +103,7 @@ fn korean_weekday(weekday: Weekday) -> char {
 }
 
 /// Returns a zone's name and UTC offset. `None` means Korea, which is shown without an offset.
-fn label(zoned: &Zoned, name: Option<&str>, language: Language) -> String {
+fn zone_label(zoned: &Zoned, name: Option<&str>, language: Language) -> String {
     let Some(name) = name else {
         return match language {
             Language::Korean => "한국 시간".to_owned(),
@@ -111,7 +111,8 @@ fn label(zoned: &Zoned, name: Option<&str>, language: Language) -> String {
         };
     };
     let seconds = zoned.offset().seconds();
-    let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
+    let sign = if seconds < 0 { '-' } else { '+' };
+    let minutes = seconds.abs() / 60;
     let offset = match (minutes / 60, minutes % 60) {
         (hours, 0) => format!("UTC{sign}{hours}"),
         (hours, minutes) => format!("UTC{sign}{hours}:{minutes:02}"),
@@ -123,40 +124,40 @@ fn label(zoned: &Zoned, name: Option<&str>, language: Language) -> String {
 mod tests {
     use super::*;
 
-    fn texts(moment: &str, zone: &str, language: Language, deadline: bool) -> Vec<String> {
+    fn texts(time: &str, zone: &str, language: Language, is_deadline: bool) -> Vec<String> {
         let zone = TimeZone::get(zone).unwrap();
-        let readings = readings(moment.parse().unwrap(), &zone, language, deadline);
+        let readings = format_in_zones(time.parse().unwrap(), &zone, language, is_deadline);
         readings.into_iter().map(|reading| format!("{} · {}", reading.text, reading.zone)).collect()
     }
 
     #[test]
     fn times_are_formatted_for_the_language() {
-        let moment = "2027-02-14T05:30:59Z";
-        assert_eq!(texts(moment, "Asia/Seoul", Language::Korean, false), ["2027년 2월 14일 (일) 14:30 · 한국 시간"]);
-        assert_eq!(texts(moment, "ROK", Language::Korean, false), ["2027년 2월 14일 (일) 14:30 · 한국 시간"]);
+        let time = "2027-02-14T05:30:59Z";
+        assert_eq!(texts(time, "Asia/Seoul", Language::Korean, false), ["2027년 2월 14일 (일) 14:30 · 한국 시간"]);
+        assert_eq!(texts(time, "ROK", Language::Korean, false), ["2027년 2월 14일 (일) 14:30 · 한국 시간"]);
         assert_eq!(
-            texts(moment, "America/New_York", Language::English, false),
+            texts(time, "America/New_York", Language::English, false),
             [
                 "Sunday, 14 February 2027, 00:30 · America/New York, UTC-5",
                 "Sunday, 14 February 2027, 14:30 · Korean time"
             ]
         );
         assert_eq!(
-            texts(moment, "Asia/Kathmandu", Language::Korean, false),
+            texts(time, "Asia/Kathmandu", Language::Korean, false),
             ["2027년 2월 14일 (일) 11:15 · Asia/Kathmandu, UTC+5:45", "2027년 2월 14일 (일) 14:30 · 한국 시간"]
         );
     }
 
     #[test]
     fn a_deadline_at_midnight_is_the_end_of_the_day_before() {
-        let moment = "2027-03-15T15:00:00Z";
-        assert_eq!(texts(moment, "Asia/Seoul", Language::Korean, true), ["2027년 3월 15일 (월) 24:00 · 한국 시간"]);
+        let time = "2027-03-15T15:00:00Z";
+        assert_eq!(texts(time, "Asia/Seoul", Language::Korean, true), ["2027년 3월 15일 (월) 24:00 · 한국 시간"]);
         // 24:00 is used only in the zone where it is midnight.
         assert_eq!(
-            texts(moment, "Europe/Berlin", Language::English, true),
+            texts(time, "Europe/Berlin", Language::English, true),
             ["Monday, 15 March 2027, 16:00 · Europe/Berlin, UTC+1", "Monday, 15 March 2027, 24:00 · Korean time"]
         );
-        assert_eq!(texts(moment, "Asia/Seoul", Language::Korean, false), ["2027년 3월 16일 (화) 00:00 · 한국 시간"]);
+        assert_eq!(texts(time, "Asia/Seoul", Language::Korean, false), ["2027년 3월 16일 (화) 00:00 · 한국 시간"]);
         // A gift that arrived seconds after midnight expires seconds after midnight.
         assert_eq!(
             texts("2027-03-15T15:00:02.5Z", "Asia/Seoul", Language::Korean, true),

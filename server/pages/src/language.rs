@@ -48,40 +48,40 @@ pub fn negotiate(query: Option<&str>, accept_language: Option<&str>) -> Language
         return language;
     }
     let ranges: Vec<(&str, u16)> =
-        accept_language.unwrap_or_default().split(',').take(RANGES_MAX).filter_map(range).collect();
-    let named = |language: Language| {
+        accept_language.unwrap_or_default().split(',').take(RANGES_MAX).filter_map(parse_range).collect();
+    let best_named = |language: Language| {
         let matching = ranges.iter().enumerate().filter(|(_, (tag, _))| Language::from_tag(tag) == Some(language));
         matching
-            .map(|(place, (_, quality))| (*quality, place))
-            .max_by_key(|(quality, place)| (*quality, -(*place as i64)))
+            .map(|(index, (_, quality))| (*quality, index))
+            .max_by_key(|(quality, index)| (*quality, -(*index as i64)))
     };
-    let any =
-        ranges.iter().enumerate().find(|(_, (tag, _))| *tag == "*").map(|(place, (_, quality))| (*quality, place));
-    let wanted = Language::ALL.into_iter().filter_map(|language| {
-        let (quality, place) = named(language).or(any)?;
-        (quality > 0).then_some((language, quality, place))
+    let wildcard =
+        ranges.iter().enumerate().find(|(_, (tag, _))| *tag == "*").map(|(index, (_, quality))| (*quality, index));
+    let acceptable = Language::ALL.into_iter().filter_map(|language| {
+        let (quality, index) = best_named(language).or(wildcard)?;
+        (quality > 0).then_some((language, quality, index))
     });
     // On a tie, `min_by_key` keeps the first element, which for a lone `*` is Korean.
-    let best = wanted.min_by_key(|(_, quality, place)| (u16::MAX - quality, *place));
+    let best = acceptable.min_by_key(|(_, quality, index)| (u16::MAX - quality, *index));
     best.map_or(Language::Korean, |(language, ..)| language)
 }
 
 /// Parses a language range and its quality value in thousandths.
-fn range(item: &str) -> Option<(&str, u16)> {
+fn parse_range(item: &str) -> Option<(&str, u16)> {
     let mut parts = item.split(';').map(str::trim);
     let tag = parts.next().filter(|tag| !tag.is_empty())?;
     let mut quality = 1_000;
     for parameter in parts {
         let (name, value) = parameter.split_once('=')?;
         if name.trim().eq_ignore_ascii_case("q") {
-            quality = thousandths(value.trim())?;
+            quality = parse_quality(value.trim())?;
         }
     }
     Some((tag, quality))
 }
 
 /// Parses a quality value from 0 to 1 with at most three decimals, such as `0`, `0.5` or `1.000`.
-fn thousandths(text: &str) -> Option<u16> {
+fn parse_quality(text: &str) -> Option<u16> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !matches!(whole, "0" | "1") || fraction.len() > 3 || !fraction.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;

@@ -24,7 +24,7 @@ pub struct Page {
 impl Page {
     /// Returns the value of a header.
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(have, _)| name.eq_ignore_ascii_case(have)).map(|(_, value)| value.as_str())
+        self.headers.iter().find(|(key, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
     }
 
     /// Creates an HTML response. `image_origin` is the validated origin from which images may be loaded.
@@ -34,7 +34,7 @@ impl Page {
 
     /// Creates an HTML response with its own content security policy.
     pub(crate) fn with_policy(status: u16, language: Language, policy: String, body: String) -> Self {
-        let mut headers = common();
+        let mut headers = privacy_headers();
         headers.extend([
             ("content-type", "text/html; charset=utf-8".to_owned()),
             ("content-language", language.to_string()),
@@ -50,7 +50,7 @@ impl Page {
 
     /// Creates a 303 redirect.
     pub(crate) fn see_other(location: String) -> Self {
-        let mut headers = common();
+        let mut headers = privacy_headers();
         headers.push(("location", location));
         Self { status: 303, headers, body: String::new() }
     }
@@ -58,7 +58,7 @@ impl Page {
 
 /// Returns the headers that keep the link secret, since it gives access to the gift: no caching, no indexing and no
 /// referrer.
-fn common() -> Vec<(&'static str, String)> {
+fn privacy_headers() -> Vec<(&'static str, String)> {
     [
         ("cache-control", "no-store"),
         ("referrer-policy", "no-referrer"),

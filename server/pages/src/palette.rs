@@ -5,18 +5,18 @@ type Rgb = [u8; 3];
 const BLACK: Rgb = [0; 3];
 const WHITE: Rgb = [255; 3];
 /// The backgrounds in `waiting_room/style.css` that give accented text the least contrast: `--well` in each scheme.
-const LIGHT_WELL: Rgb = [0xf2, 0xf3, 0xf6];
-const DARK_WELL: Rgb = [0x2a, 0x2d, 0x36];
+const LIGHT_BACKGROUND: Rgb = [0xf2, 0xf3, 0xf6];
+const DARK_BACKGROUND: Rgb = [0x2a, 0x2d, 0x36];
 /// The contrast that level AA requires of small text.
 const CONTRAST_MIN: f64 = 4.5;
 
 /// Returns a CSS rule that defines the seller's colour, the colour of text on it, and an accent for each colour scheme.
-pub(crate) fn variables(brand: Rgb) -> String {
+pub(crate) fn css_variables(brand: Rgb) -> String {
     let colors = [
         ("brand", brand),
         ("on-brand", text_on(brand)),
-        ("accent-light", accent(brand, LIGHT_WELL)),
-        ("accent-dark", accent(brand, DARK_WELL)),
+        ("accent-light", accent(brand, LIGHT_BACKGROUND)),
+        ("accent-dark", accent(brand, DARK_BACKGROUND)),
     ];
     let declarations = colors.map(|(name, [red, green, blue])| format!("--{name}:#{red:02x}{green:02x}{blue:02x}"));
     format!(":root{{{}}}", declarations.join(";"))
@@ -29,15 +29,18 @@ fn text_on(background: Rgb) -> Rgb {
 
 /// Darkens or lightens `brand` just enough to be readable on `background`.
 fn accent(brand: Rgb, background: Rgb) -> Rgb {
-    let end = text_on(background);
+    let extreme = text_on(background);
     let mix = |percent: u32| -> Rgb {
-        std::array::from_fn(|at| ((u32::from(brand[at]) * (100 - percent) + u32::from(end[at]) * percent) / 100) as u8)
+        std::array::from_fn(|channel| {
+            ((u32::from(brand[channel]) * (100 - percent) + u32::from(extreme[channel]) * percent) / 100) as u8
+        })
     };
-    (0..100).map(mix).find(|color| contrast(*color, background) >= CONTRAST_MIN).unwrap_or(end)
+    (0..100).map(mix).find(|color| contrast(*color, background) >= CONTRAST_MIN).unwrap_or(extreme)
 }
 
 fn contrast(one: Rgb, other: Rgb) -> f64 {
-    let (one, other) = (luminance(one) + 0.05, luminance(other) + 0.05);
+    let one = luminance(one) + 0.05;
+    let other = luminance(other) + 0.05;
     one.max(other) / one.min(other)
 }
 
@@ -64,7 +67,7 @@ mod tests {
         for number in 0..16 * 16 * 16_u32 {
             let brand = [number >> 8, (number >> 4) & 15, number & 15].map(|digit| digit as u8 * 17);
             assert!(contrast(text_on(brand), brand) >= CONTRAST_MIN, "{brand:?}");
-            for background in [LIGHT_WELL, DARK_WELL] {
+            for background in [LIGHT_BACKGROUND, DARK_BACKGROUND] {
                 assert!(contrast(accent(brand, background), background) >= CONTRAST_MIN, "{brand:?}");
             }
         }
@@ -72,6 +75,6 @@ mod tests {
 
     #[test]
     fn a_readable_colour_is_not_changed() {
-        assert_eq!(accent([0x0b, 0x6b, 0x4f], LIGHT_WELL), [0x0b, 0x6b, 0x4f]);
+        assert_eq!(accent([0x0b, 0x6b, 0x4f], LIGHT_BACKGROUND), [0x0b, 0x6b, 0x4f]);
     }
 }

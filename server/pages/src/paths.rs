@@ -49,21 +49,21 @@ pub fn base_from(path: &str) -> String {
 
 /// Returns the URL of a gift's page in a language.
 pub fn gift(base: &str, token: &str, language: Language) -> String {
-    at(GIFT, base, token, language)
+    url_of(GIFT, base, token, language)
 }
 
 pub(crate) fn accept(base: &str, token: &str, language: Language) -> String {
-    at(ACCEPT, base, token, language)
+    url_of(ACCEPT, base, token, language)
 }
 
 pub(crate) fn transfer(base: &str, token: &str, language: Language) -> String {
-    at(TRANSFER, base, token, language)
+    url_of(TRANSFER, base, token, language)
 }
 
 pub(crate) fn confirm(base: &str, token: &str, language: Language) -> String {
-    at(CONFIRM, base, token, language)
+    url_of(CONFIRM, base, token, language)
 }
 
-fn at(route: &str, base: &str, token: &str, language: Language) -> String {
+fn url_of(route: &str, base: &str, token: &str, language: Language) -> String {
     format!("{}?{LANG}={language}", route.replace("/g/{token}", &format!("{base}{token}")))
 }

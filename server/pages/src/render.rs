@@ -6,10 +6,11 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::check::{self, CONTACT_MAX, Error, NEW_NAME_MAX};
-use crate::dates::{self, Reading};
+use crate::dates::{self, FormattedTime};
 use crate::page::Page;
 use crate::templates::{
-    AcceptedPage, ArrivedPage, ConfirmPage, FormField, Frame, PlainPage, Preview, SummaryEntry, Switch, TransferPage,
+    AcceptedPage, ArrivedPage, ConfirmPage, FormField, Frame, LanguageSwitch, LinkPreview, PlainPage, SummaryEntry,
+    TransferPage,
 };
 use crate::texts::{Texts, fill};
 use crate::view::{
@@ -23,25 +24,25 @@ pub fn gift(view: &GiftView) -> Result<Page, Error> {
     check::gift(view)?;
     let zone = check::zone(&view.zone)?;
     let texts = Texts::of(view.language);
-    let expires = |at: i64| check::moment("state.expires_at", at);
-    let ended = |at: i64| check::moment("state.at", at);
+    let expires = |at: i64| check::timestamp("state.expires_at", at);
+    let ended = |at: i64| check::timestamp("state.at", at);
     match &view.state {
-        GiftState::NotYet => over(view, 200, texts.not_yet, texts.not_yet_text, None),
-        GiftState::Arrived { expires_at } => arrived(view, &zone, expires(*expires_at)?),
+        GiftState::NotYet => status_page(view, 200, texts.not_yet, texts.not_yet_text, None),
+        GiftState::Arrived { expires_at } => arrived_page(view, &zone, expires(*expires_at)?),
         GiftState::Accepted { code, expires_at, can_transfer } => {
-            accepted(view, &zone, expires(*expires_at)?, code, *can_transfer)
+            accepted_page(view, &zone, expires(*expires_at)?, code, *can_transfer)
         }
         GiftState::Used { at } => {
-            let when = (texts.used_at, dates::happened(ended(*at)?, &zone, view.language));
-            over(view, 410, texts.used, texts.used_text, Some(when))
+            let when = (texts.used_at, dates::past_event(ended(*at)?, &zone, view.language));
+            status_page(view, 410, texts.used, texts.used_text, Some(when))
         }
         GiftState::Expired { at } => {
             let when = (texts.expired_at, dates::deadline(ended(*at)?, &zone, view.language));
-            over(view, 410, texts.expired, texts.expired_text, Some(when))
+            status_page(view, 410, texts.expired, texts.expired_text, Some(when))
         }
-        GiftState::Refunded => over(view, 410, texts.refunded, texts.refunded_text, None),
-        GiftState::Transferred => over(view, 410, texts.transferred, texts.transferred_text, None),
-        GiftState::Cancelled => over(view, 410, texts.cancelled, texts.cancelled_text, None),
+        GiftState::Refunded => status_page(view, 410, texts.refunded, texts.refunded_text, None),
+        GiftState::Transferred => status_page(view, 410, texts.transferred, texts.transferred_text, None),
+        GiftState::Cancelled => status_page(view, 410, texts.cancelled, texts.cancelled_text, None),
     }
 }
 
@@ -50,28 +51,31 @@ pub fn gift(view: &GiftView) -> Result<Page, Error> {
 pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     check::transfer(view)?;
     let texts = Texts::of(view.language);
-    let untouched = view.errors.is_empty() && view.name.is_empty() && view.contact.is_empty();
+    let is_untouched = view.errors.is_empty() && view.name.is_empty() && view.contact.is_empty();
     let title = match view.errors.is_empty() {
         true => texts.transfer.to_owned(),
         false => fill(texts.title_error, &[("title", texts.transfer)]),
     };
     let mut frame = Frame::new(&view.seller, view.language, "form", title);
-    frame.caution = true;
+    frame.warns_against_sharing = true;
     // The input is never put into a URL, so switching the language would lose it.
-    frame.switch =
-        untouched.then(|| Switch::to(view.language, |other| paths::transfer(&view.base, &view.token, other)));
+    frame.language_switch = is_untouched
+        .then(|| LanguageSwitch::to(view.language, |other| paths::transfer(&view.base, &view.token, other)));
     let fields = [
         form_field(Field::Name, &view.name, &view.errors, texts),
         form_field(Field::Contact, &view.contact, &view.errors, texts),
     ];
-    let errors =
-        view.errors.iter().map(|error| SummaryEntry { id: id(error.field), text: error_text(*error, texts) }).collect();
+    let errors = view
+        .errors
+        .iter()
+        .map(|error| SummaryEntry { id: field_id(error.field), text: error_text(*error, texts) })
+        .collect();
     let status = if view.errors.is_empty() { 200 } else { 422 };
     let body = TransferPage {
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
         action: paths::transfer(&view.base, &view.token, view.language),
-        back: paths::gift(&view.base, &view.token, view.language),
+        back_url: paths::gift(&view.base, &view.token, view.language),
         nonce: &view.nonce,
         errors,
         fields,
@@ -84,15 +88,15 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
 pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
     check::confirm(view)?;
     let mut frame = Frame::new(&view.seller, view.language, "form", Texts::of(view.language).confirm.to_owned());
-    frame.caution = true;
+    frame.warns_against_sharing = true;
     let body = ConfirmPage {
         product: &view.product,
         name: &view.name,
         contact: &view.contact,
         nonce: &view.nonce,
-        confirm: paths::confirm(&view.base, &view.token, view.language),
-        transfer: paths::transfer(&view.base, &view.token, view.language),
-        back: paths::gift(&view.base, &view.token, view.language),
+        confirm_url: paths::confirm(&view.base, &view.token, view.language),
+        transfer_url: paths::transfer(&view.base, &view.token, view.language),
+        back_url: paths::gift(&view.base, &view.token, view.language),
         frame,
     };
     page(200, view.language, Some(&view.product), &body)
@@ -123,25 +127,25 @@ pub fn see_other(base: &str, token: &str, language: Language) -> Result<Page, Er
 
 // ---- gift states ----
 
-fn arrived(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Page, Error> {
+fn arrived_page(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Page, Error> {
     let frame = gift_frame(view);
     let texts = frame.texts;
     let body = ArrivedPage {
-        from: text_of(view, texts.arrived_from, texts.arrived_unnamed),
-        signature: text_of(view, texts.message_from, texts.message_unnamed),
+        sender_line: with_sender_name(view, texts.arrived_from, texts.arrived_unnamed),
+        signature: with_sender_name(view, texts.message_from, texts.message_unnamed),
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
         message: view.message.trim(),
-        accept: paths::accept(&view.base, &view.token, view.language),
+        accept_url: paths::accept(&view.base, &view.token, view.language),
         nonce: &view.nonce,
-        left: left(view, zone, expires_at)?,
+        time_left: time_left_text(view, zone, expires_at)?,
         deadline: dates::deadline(expires_at, zone, view.language),
         frame,
     };
     page(200, view.language, Some(&view.product), &body)
 }
 
-fn accepted(
+fn accepted_page(
     view: &GiftView,
     zone: &TimeZone,
     expires_at: Timestamp,
@@ -151,16 +155,16 @@ fn accepted(
     let frame = gift_frame(view);
     let texts = frame.texts;
     let body = AcceptedPage {
-        from: text_of(view, texts.accepted_from, texts.accepted_unnamed),
-        signature: text_of(view, texts.message_from, texts.message_unnamed),
+        sender_line: with_sender_name(view, texts.accepted_from, texts.accepted_unnamed),
+        signature: with_sender_name(view, texts.message_from, texts.message_unnamed),
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
         price: view.product.price_won.map(|won| fill(texts.won, &[("won", &grouped(won))])),
         message: view.message.trim(),
         symbols: check::symbols(&check::code(code)?, code.digits_only)?,
         code: code.text.trim(),
-        transfer: can_transfer.then(|| paths::transfer(&view.base, &view.token, view.language)),
-        left: left(view, zone, expires_at)?,
+        transfer_url: can_transfer.then(|| paths::transfer(&view.base, &view.token, view.language)),
+        time_left: time_left_text(view, zone, expires_at)?,
         deadline: dates::deadline(expires_at, zone, view.language),
         frame,
     };
@@ -168,15 +172,16 @@ fn accepted(
 }
 
 /// Renders a gift that has ended or is not sent yet. The page shows no details of the gift.
-fn over(
+fn status_page(
     view: &GiftView,
     status: u16,
     heading: &'static str,
     text: &str,
-    when: Option<(&'static str, Vec<Reading>)>,
+    when: Option<(&'static str, Vec<FormattedTime>)>,
 ) -> Result<Page, Error> {
     let mut frame = Frame::new(&view.seller, view.language, "over", heading.to_owned());
-    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
+    frame.language_switch =
+        Some(LanguageSwitch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
     page(status, view.language, None, &PlainPage { frame, heading, text: text.to_owned(), when })
 }
 
@@ -189,19 +194,20 @@ fn gift_frame(view: &GiftView) -> Frame<'_> {
         None => texts.title_gift.to_owned(),
     };
     let mut frame = Frame::new(&view.seller, view.language, "gift", title.clone());
-    frame.preview = Preview {
+    frame.preview = LinkPreview {
         title,
         description: fill(texts.preview_gift, &[("product", &view.product.name)]),
         image: view.product.image.as_deref(),
     };
-    frame.caution = true;
-    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
+    frame.warns_against_sharing = true;
+    frame.language_switch =
+        Some(LanguageSwitch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
     frame
 }
 
-fn left(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<String, Error> {
+fn time_left_text(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<String, Error> {
     let texts = Texts::of(view.language);
-    Ok(match dates::days_left(check::moment("now", view.now)?, expires_at, zone) {
+    Ok(match dates::days_left(check::timestamp("now", view.now)?, expires_at, zone) {
         // The caller decides when a gift is expired. It may briefly be past its deadline before that.
         ..=0 => texts.last_day.to_owned(),
         1 => texts.one_day_left.to_owned(),
@@ -210,7 +216,7 @@ fn left(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Strin
 }
 
 /// Fills in `named` with the sender's name, or returns `unnamed` if there is none.
-fn text_of(view: &GiftView, named: &str, unnamed: &str) -> String {
+fn with_sender_name(view: &GiftView, named: &str, unnamed: &str) -> String {
     match view.sender_name.trim() {
         "" => unnamed.to_owned(),
         name => fill(named, &[("sender", name)]),
@@ -227,7 +233,7 @@ fn notice_text(notice: Notice, texts: &'static Texts) -> &'static str {
 // ---- the transfer form ----
 
 fn form_field<'a>(field: Field, value: &'a str, errors: &[FieldError], texts: &'static Texts) -> FormField<'a> {
-    let id = id(field);
+    let id = field_id(field);
     let errors: Vec<String> =
         errors.iter().filter(|error| error.field == field).map(|error| error_text(*error, texts)).collect();
     let described_by = (1..=errors.len()).map(|number| format!(" {id}-error-{number}")).collect::<String>();
@@ -240,7 +246,7 @@ fn form_field<'a>(field: Field, value: &'a str, errors: &[FieldError], texts: &'
 }
 
 /// Returns a field's form name, which is also its element id.
-fn id(field: Field) -> &'static str {
+fn field_id(field: Field) -> &'static str {
     match field {
         Field::Name => paths::NAME,
         Field::Contact => paths::CONTACT,
@@ -254,8 +260,8 @@ fn error_text(error: FieldError, texts: &'static Texts) -> String {
         (Field::Contact, Problem::Missing) => texts.contact_missing.to_owned(),
         (_, Problem::TooLong { max }) => fill(texts.too_long, &[("max", &max.to_string())]),
         (_, Problem::NotAContact) => texts.not_a_contact.to_owned(),
-        (Field::Name, Problem::Own) => texts.own_name.to_owned(),
-        (Field::Contact, Problem::Own) => texts.own_contact.to_owned(),
+        (Field::Name, Problem::CurrentHolder) => texts.own_name.to_owned(),
+        (Field::Contact, Problem::CurrentHolder) => texts.own_contact.to_owned(),
     }
 }
 

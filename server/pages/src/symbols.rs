@@ -1,11 +1,13 @@
 //! The bar code and the QR code of a voucher, as SVG paths.
+//!
+//! A **module** is the smallest unit of a symbol: a square of a QR code, or the width of the thinnest bar.
 
 use barcoders::sym::code128::Code128;
 use qrcode::{Color, EcLevel, QrCode};
 
 /// The quiet zones, in modules, around a QR code (ISO/IEC 18004) and at the ends of a Code 128 (ISO/IEC 15417).
-const QUIET_QR: usize = 4;
-const QUIET_BARS: usize = 10;
+const QR_QUIET_ZONE: usize = 4;
+const BARS_QUIET_ZONE: usize = 10;
 
 /// The bar code and the QR code of one voucher code.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,7 +35,7 @@ fn bars(number: &str, digits_only: bool) -> Result<Drawing, String> {
     let code = Code128::new(character_sets(number, digits_only)).map_err(|error| error.to_string())?;
     let modules: Vec<bool> = code.encode().into_iter().map(|module| module == 1).collect();
     let height = 1;
-    Ok(Drawing { width: modules.len() + 2 * QUIET_BARS, height, path: runs(&modules, QUIET_BARS, 0) })
+    Ok(Drawing { width: modules.len() + 2 * BARS_QUIET_ZONE, height, path: draw_row(&modules, BARS_QUIET_ZONE, 0) })
 }
 
 /// Selects the Code 128 character sets. Set C (Ć) encodes two digits per symbol. Set B (Ɓ) encodes everything else,
@@ -52,19 +54,19 @@ pub(crate) fn qr(number: &str) -> Result<Drawing, String> {
     let width = code.width();
     let dark: Vec<bool> = code.to_colors().into_iter().map(|color| color == Color::Dark).collect();
     let rows = dark.chunks(width).enumerate();
-    let path = rows.map(|(row, modules)| runs(modules, QUIET_QR, row + QUIET_QR)).collect();
-    Ok(Drawing { width: width + 2 * QUIET_QR, height: width + 2 * QUIET_QR, path })
+    let path = rows.map(|(row, modules)| draw_row(modules, QR_QUIET_ZONE, row + QR_QUIET_ZONE)).collect();
+    Ok(Drawing { width: width + 2 * QR_QUIET_ZONE, height: width + 2 * QR_QUIET_ZONE, path })
 }
 
 /// Draws one rectangle for each run of dark modules in a row.
-fn runs(modules: &[bool], x: usize, y: usize) -> String {
+fn draw_row(modules: &[bool], x: usize, y: usize) -> String {
     let mut path = String::new();
-    let mut at = 0;
+    let mut offset = 0;
     for run in modules.chunk_by(|left, right| left == right) {
         if run[0] {
-            path.push_str(&format!("M{} {y}h{n}v1h-{n}z", x + at, n = run.len()));
+            path.push_str(&format!("M{} {y}h{n}v1h-{n}z", x + offset, n = run.len()));
         }
-        at += run.len();
+        offset += run.len();
     }
     path
 }
@@ -75,7 +77,7 @@ mod tests {
 
     /// Returns the widths of the bars and spaces in a drawing.
     fn widths(drawing: &Drawing) -> String {
-        let mut end = QUIET_BARS;
+        let mut end = BARS_QUIET_ZONE;
         let mut widths = String::new();
         for bar in drawing.path.split('M').skip(1) {
             let (x, rest) = bar.split_once(' ').unwrap();

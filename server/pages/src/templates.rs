@@ -3,7 +3,7 @@
 use askama::Template;
 
 use crate::Language;
-use crate::dates::Reading;
+use crate::dates::FormattedTime;
 use crate::page::STYLE;
 use crate::symbols::Symbols;
 use crate::texts::Texts;
@@ -16,31 +16,31 @@ pub(crate) struct Frame<'a> {
     pub texts: &'static Texts,
     pub title: String,
     /// The CSS class of the body.
-    pub mood: &'static str,
-    pub preview: Preview<'a>,
+    pub body_class: &'static str,
+    pub preview: LinkPreview<'a>,
     /// The link to the other language, if the page has its own URL.
-    pub switch: Option<Switch>,
+    pub language_switch: Option<LanguageSwitch>,
     /// Whether to show the warning not to share the link.
-    pub caution: bool,
+    pub warns_against_sharing: bool,
 }
 
 /// The link preview that a messenger shows.
-pub(crate) struct Preview<'a> {
+pub(crate) struct LinkPreview<'a> {
     pub title: String,
     pub description: String,
     pub image: Option<&'a str>,
 }
 
-pub(crate) struct Switch {
+pub(crate) struct LanguageSwitch {
     pub href: String,
     pub language: Language,
     pub name: &'static str,
 }
 
-impl Switch {
+impl LanguageSwitch {
     /// Creates the link from one language to the other. `href` returns the URL for a language.
-    pub fn to(from: Language, href: impl Fn(Language) -> String) -> Self {
-        let language = match from {
+    pub fn to(current: Language, href: impl Fn(Language) -> String) -> Self {
+        let language = match current {
             Language::Korean => Language::English,
             Language::English => Language::Korean,
         };
@@ -50,10 +50,20 @@ impl Switch {
 
 impl<'a> Frame<'a> {
     /// Creates a frame with a generic preview that reveals nothing about the gift.
-    pub fn new(seller: &'a str, language: Language, mood: &'static str, title: String) -> Self {
+    pub fn new(seller: &'a str, language: Language, body_class: &'static str, title: String) -> Self {
         let texts = Texts::of(language);
-        let preview = Preview { title: texts.title_ended.into(), description: texts.preview_ended.into(), image: None };
-        Self { seller, language, texts, title, mood, preview, switch: None, caution: false }
+        let preview =
+            LinkPreview { title: texts.title_ended.into(), description: texts.preview_ended.into(), image: None };
+        Self {
+            seller,
+            language,
+            texts,
+            title,
+            body_class,
+            preview,
+            language_switch: None,
+            warns_against_sharing: false,
+        }
     }
 
     fn style(&self) -> &'static str {
@@ -65,22 +75,22 @@ impl<'a> Frame<'a> {
 #[template(path = "arrived.html")]
 pub(crate) struct ArrivedPage<'a> {
     pub frame: Frame<'a>,
-    pub from: String,
+    pub sender_line: String,
     pub signature: String,
     pub notice: Option<&'static str>,
     pub product: &'a ProductView,
     pub message: &'a str,
-    pub accept: String,
+    pub accept_url: String,
     pub nonce: &'a str,
-    pub left: String,
-    pub deadline: Vec<Reading>,
+    pub time_left: String,
+    pub deadline: Vec<FormattedTime>,
 }
 
 #[derive(Template)]
 #[template(path = "accepted.html")]
 pub(crate) struct AcceptedPage<'a> {
     pub frame: Frame<'a>,
-    pub from: String,
+    pub sender_line: String,
     pub signature: String,
     pub notice: Option<&'static str>,
     pub product: &'a ProductView,
@@ -88,9 +98,9 @@ pub(crate) struct AcceptedPage<'a> {
     pub message: &'a str,
     pub symbols: Symbols,
     pub code: &'a str,
-    pub transfer: Option<String>,
-    pub left: String,
-    pub deadline: Vec<Reading>,
+    pub transfer_url: Option<String>,
+    pub time_left: String,
+    pub deadline: Vec<FormattedTime>,
 }
 
 #[derive(Template)]
@@ -100,7 +110,7 @@ pub(crate) struct TransferPage<'a> {
     pub notice: Option<&'static str>,
     pub product: &'a ProductView,
     pub action: String,
-    pub back: String,
+    pub back_url: String,
     pub nonce: &'a str,
     pub errors: Vec<SummaryEntry>,
     pub fields: [FormField<'a>; 2],
@@ -130,9 +140,9 @@ pub(crate) struct ConfirmPage<'a> {
     pub name: &'a str,
     pub contact: &'a str,
     pub nonce: &'a str,
-    pub confirm: String,
-    pub transfer: String,
-    pub back: String,
+    pub confirm_url: String,
+    pub transfer_url: String,
+    pub back_url: String,
 }
 
 #[derive(Template)]
@@ -141,5 +151,6 @@ pub(crate) struct PlainPage<'a> {
     pub frame: Frame<'a>,
     pub heading: &'static str,
     pub text: String,
-    pub when: Option<(&'static str, Vec<Reading>)>,
+    /// The time at which the gift ended, with its label.
+    pub when: Option<(&'static str, Vec<FormattedTime>)>,
 }

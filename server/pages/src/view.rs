@@ -175,7 +175,7 @@ pub enum Problem {
     /// Neither a phone number nor an e-mail address.
     NotAContact,
     /// The input names the gift's current holder.
-    Own,
+    CurrentHolder,
 }
 
 /// The kind of an error page.

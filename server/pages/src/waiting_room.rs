@@ -50,7 +50,7 @@ struct Html<'a> {
 impl WaitingRoom {
     /// Creates the room. `seller` may be empty, and `color` is red, green and blue.
     pub fn new(seller: &str, color: [u8; 3]) -> WaitingRoom {
-        let style = format!("{}\n{STYLE}", palette::variables(color));
+        let style = format!("{}\n{STYLE}", palette::css_variables(color));
         let policy = format!(
             "default-src 'none'; style-src {}; script-src {}; connect-src 'self'; img-src data:; form-action 'none'; \
              base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",

@@ -266,7 +266,8 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
     // Every problem has a message in both languages.
     for language in Language::ALL {
         for field in [Field::Name, Field::Contact] {
-            for problem in [Problem::Missing, Problem::TooLong { max: 9 }, Problem::NotAContact, Problem::Own] {
+            for problem in [Problem::Missing, Problem::TooLong { max: 9 }, Problem::NotAContact, Problem::CurrentHolder]
+            {
                 let view = TransferView { language, errors: vec![FieldError { field, problem }], ..transfer() };
                 assert_eq!(pages::transfer(&view).unwrap().body.matches(r#"class="error""#).count(), 1);
             }

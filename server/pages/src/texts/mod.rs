@@ -140,7 +140,7 @@ pub(crate) fn fill(text: &str, values: &[(&str, &str)]) -> String {
     let mut rest = text;
     while let Some((before, name, after)) = placeholder(rest) {
         filled.push_str(before);
-        if let Some((_, value)) = values.iter().find(|(have, _)| *have == name) {
+        if let Some((_, value)) = values.iter().find(|(key, _)| *key == name) {
             filled.push_str(value);
         }
         rest = after;

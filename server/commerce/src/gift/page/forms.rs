@@ -84,7 +84,7 @@ impl Typed {
             return Vec::new();
         }
         let error = |field: &str| match field {
-            "to" => FieldError { field: Field::Contact, problem: Wrong::Own },
+            "to" => FieldError { field: Field::Contact, problem: Wrong::CurrentHolder },
             "to.name" => FieldError { field: Field::Name, problem: Wrong::TooLong { max: pages::NEW_NAME_MAX } },
             _ => FieldError { field: Field::Contact, problem: Wrong::NotAContact },
         };
