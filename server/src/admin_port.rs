@@ -44,7 +44,7 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
         .route("/canaryz", get(canary_page))
         .with_state(Admin { node: node.clone(), metrics });
     tokio::select! {
-        () = listener::serve(node, listener::Role::Admin, router, listener, closing.clone()) => {}
+        () = listener::serve(node, listener::PortRole::Admin, router, listener, closing.clone()) => {}
         () = upkeep => {}
         () = closing.cancelled() => {}
     }

@@ -76,7 +76,7 @@ pub async fn serve(
     sockets: TaskTracker,
     closing: CancellationToken,
 ) {
-    listener::serve(node, listener::Role::Client, router, listener, closing).await;
+    listener::serve(node, listener::PortRole::Client, router, listener, closing).await;
     // A WebSocket outlives its HTTP connection, and still has to send its close frame.
     sockets.close();
     sockets.wait().await;

@@ -53,7 +53,7 @@ use node::Node;
 use node::metrics::gauges::Page;
 use node::partition::Replica;
 use rpc::auth::customers::Customers;
-use rpc::calls::{Handler, Served};
+use rpc::calls::{CallHandler, Handler};
 use rpc::http::Api;
 use rpc::pagination;
 use utoipa::openapi::OpenApi;
@@ -138,7 +138,7 @@ impl Commerce {
     }
 
     /// Returns the unary calls that the .proto files declare.
-    pub fn calls(&self) -> Vec<Arc<Served>> {
+    pub fn calls(&self) -> Vec<Arc<CallHandler>> {
         let node = || self.node.clone();
         [
             self.gifts.calls(),

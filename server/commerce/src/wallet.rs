@@ -10,7 +10,7 @@ use node::partition::Replica;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::wallet::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
@@ -25,8 +25,12 @@ rpc::handler!(WalletHandler: WalletService);
 /// Won in wallets, by `namespace`.
 const WON: &str = "bosingak_wallet_won";
 
-impl Lead<v1::ChargeWalletRequest> for WalletHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ChargeWalletRequest) -> Result<v1::ChargeWalletResponse, Error> {
+impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ChargeWalletRequest,
+    ) -> Result<v1::ChargeWalletResponse, Error> {
         require_wallets(&self.node)?;
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
         let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, part: 0, won };
@@ -36,8 +40,12 @@ impl Lead<v1::ChargeWalletRequest> for WalletHandler {
     }
 }
 
-impl Lead<v1::GetWalletRequest> for WalletHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetWalletRequest) -> Result<v1::GetWalletResponse, Error> {
+impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetWalletRequest,
+    ) -> Result<v1::GetWalletResponse, Error> {
         require_wallets(&self.node)?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let found = at.partition.find(|rows| wallet::get(rows, at.namespace, &message.user_id)).await?;
@@ -45,8 +53,12 @@ impl Lead<v1::GetWalletRequest> for WalletHandler {
     }
 }
 
-impl Lead<v1::DebitWalletRequest> for WalletHandler {
-    async fn lead(&self, at: At<'_>, message: v1::DebitWalletRequest) -> Result<v1::DebitWalletResponse, Error> {
+impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::DebitWalletRequest,
+    ) -> Result<v1::DebitWalletResponse, Error> {
         require_wallets(&self.node)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
@@ -65,8 +77,12 @@ impl Lead<v1::DebitWalletRequest> for WalletHandler {
     }
 }
 
-impl Lead<v1::ListMovementsRequest> for WalletHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ListMovementsRequest) -> Result<v1::ListMovementsResponse, Error> {
+impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ListMovementsRequest,
+    ) -> Result<v1::ListMovementsResponse, Error> {
         require_wallets(&self.node)?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let mut v = Violations::new();

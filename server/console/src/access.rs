@@ -18,7 +18,7 @@ pub enum Tab {
     Audit,
 }
 
-/// The tabs, each with its first screen and its names.
+/// The tabs, each with its first screen and its Korean and English names.
 pub const TABS: [(Tab, &str, &str, &str); 10] = [
     (Tab::Tonight, "tonight", "오늘 밤", "Tonight"),
     (Tab::Triggers, "triggers", "트리거", "Triggers"),
@@ -32,11 +32,12 @@ pub const TABS: [(Tab, &str, &str, &str); 10] = [
     (Tab::Audit, "audit", "감사 로그", "Audit log"),
 ];
 
-pub const ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
+/// The roles that may sign in.
+pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
 
 /// The screens, with their tab and the roles that may open them in addition to operators.
 const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
-    (None, ROLES, &["sign-in", "sign-out", "settings", "header"]),
+    (None, CONSOLE_ROLES, &["sign-in", "sign-out", "settings", "header"]),
     (Some(Tab::Tonight), &[Role::Reader], &["tonight", "topic", "gifts-today"]),
     (Some(Tab::Tonight), &[], &["pause", "resume", "rate"]),
     (Some(Tab::Triggers), &[], &["triggers", "trigger", "trigger-change", "selected"]),
@@ -55,11 +56,11 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
 
 /// Returns whether a screen is about gifts or sales. `console.commerce = false` hides these.
 pub fn is_commerce(name: &str) -> bool {
-    matches!(find(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
+    matches!(find_screen(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
 }
 
 /// Returns the screen with this name, and its tab.
-pub fn find(name: &str) -> Option<(&'static str, Option<Tab>)> {
+pub fn find_screen(name: &str) -> Option<(&'static str, Option<Tab>)> {
     SCREENS.iter().find_map(|(tab, _, names)| Some((*names.iter().find(|known| **known == name)?, *tab)))
 }
 
@@ -68,11 +69,11 @@ pub fn allows(caller: &Caller, name: &str) -> bool {
     let role = caller.role().unwrap_or(Role::Operator);
     SCREENS.iter().filter(|(_, _, names)| names.contains(&name)).any(|(tab, roles, _)| {
         let is_about_cluster = matches!(tab, Some(Tab::Cluster | Tab::Audit));
-        (role == Role::Operator || roles.contains(&role)) && (!is_about_cluster || sees_cluster(caller))
+        (role == Role::Operator || roles.contains(&role)) && (!is_about_cluster || sees_all_namespaces(caller))
     })
 }
 
 /// Returns whether a person's key is for all namespaces.
-pub fn sees_cluster(caller: &Caller) -> bool {
+pub fn sees_all_namespaces(caller: &Caller) -> bool {
     caller.scope().is_none_or(|scope| scope.namespaces.is_empty())
 }

@@ -1,8 +1,10 @@
 //! API calls in the name of the signed-in person.
 //!
-//! A screen calls in one of three ways: `call` is audited, `part` belongs to an action that is audited already, and
-//! `shared` serves live panels. `list` and `retry` are loops around the first two. The refreshes of a live page
-//! are audited once an hour on each node.
+//! A screen calls in one of three ways: `call` is audited, `call_unaudited` belongs to an action that is audited
+//! already, and `call_shared` serves live panels. `read_list` and `retry` are loops around the first two.
+//!
+//! A **live** page reloads its content by itself, and its **panels** are the parts that readers may see too. The
+//! refreshes of a live page are audited once an hour on each node.
 
 use std::time::{Duration, Instant};
 
@@ -20,13 +22,13 @@ use crate::context::Cx;
 use crate::memo;
 
 /// The timeout of a live panel's call. A page must load while the cluster has no quorum.
-const PANEL_WITHIN: Duration = Duration::from_secs(3);
+const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a step of a long change is retried, for example during an election.
-const RETRY_FOR: Duration = Duration::from_secs(20);
+const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// How long a list keeps following pages that are short or empty. A search gets longer, because it has no next page.
-const LIST_FOR: Duration = Duration::from_millis(500);
-const SEARCH_FOR: Duration = Duration::from_secs(3);
+const LIST_TIME_MAX: Duration = Duration::from_millis(500);
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 const SUBJECT_CHARS_MAX: usize = 512;
 
 impl Cx {
@@ -36,40 +38,43 @@ impl Cx {
     }
 
     /// Makes a call that belongs to an action with an audit entry already, such as the next page of a list.
-    pub async fn part<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+    pub async fn call_unaudited<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         decode(self.send(R::CALL.path, self.encode(request), false).await?)
     }
 
     /// Makes the call of a live panel. People of one role who make the same call at once share the response.
-    pub async fn shared<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+    pub async fn call_shared<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
         decode(self.send_shared(R::CALL.path, self.encode(request)).await?)
     }
 
     /// Returns up to `count` items of a list from the page `token` on, and the token of the rest. `request` builds a
     /// request from a token and a page size.
-    pub async fn list<R: Request, T: Send>(
+    pub async fn read_list<R: Request, T: Send>(
         &self,
         (mut token, count): (String, u32),
         request: impl Fn(String, u32) -> R + Send,
-        page: impl Fn(R::Response) -> (Vec<T>, String) + Send,
+        split_response: impl Fn(R::Response) -> (Vec<T>, String) + Send,
     ) -> Result<(Vec<T>, String), Error> {
         // Only a screen's own list is audited. The lists of a search are parts of its entry.
-        let (mut items, began, mut is_audited) = (Vec::new(), Instant::now(), !self.is_post);
-        let limit = if self.is_post { SEARCH_FOR } else { LIST_FOR };
+        let mut items = Vec::new();
+        let began = Instant::now();
+        let mut is_audited = !self.is_post;
+        let limit = if self.is_post { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
         loop {
             let message = self.encode(request(token, count - items.len() as u32));
-            let (more, next) = page(decode(self.send(R::CALL.path, message, is_audited).await?)?);
+            let (more, next_token) = split_response(decode(self.send(R::CALL.path, message, is_audited).await?)?);
             items.extend(more);
-            if next.is_empty() || items.len() >= count as usize || began.elapsed() > limit {
-                return Ok((items, next));
+            if next_token.is_empty() || items.len() >= count as usize || began.elapsed() > limit {
+                return Ok((items, next_token));
             }
-            (token, is_audited) = (next, false);
+            token = next_token;
+            is_audited = false;
         }
     }
 
     /// Runs an action under one audit entry. `subject` must not hold personal data.
-    pub async fn audited<T>(
+    pub async fn with_audit_entry<T>(
         &self,
         method: &str,
         subject: &str,
@@ -77,8 +82,8 @@ impl Cx {
     ) -> Result<T, Error> {
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
         let subject = input::text::cut(format!("{namespace} {subject}").trim(), SUBJECT_CHARS_MAX).to_owned();
-        let about = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
-        self.console.gateway.audit_action(self.caller()?, self.address, about, action).await
+        let details = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
+        self.console.gateway.audit_action(self.caller()?, self.address, details, action).await
     }
 
     fn encode<R: Request>(&self, mut request: R) -> Bytes {
@@ -92,27 +97,30 @@ impl Cx {
     }
 
     async fn send(&self, path: &str, message: Bytes, is_audited: bool) -> Result<Bytes, Error> {
-        let (gateway, caller) = (&self.console.gateway, self.caller()?);
+        let gateway = &self.console.gateway;
+        let caller = self.caller()?;
         let served = gateway.authorize(path, caller, &message)?;
         let call = Call::within(gateway.node.config().call_timeout);
-        let answer = match is_audited && !self.is_repeat {
+        let answer = match is_audited && !self.is_audited_refresh {
             true => gateway.answer(served, caller, self.address, message, call).boxed(),
-            false => gateway.answer_part(served, caller, message, call).boxed(),
+            false => gateway.answer_unaudited(served, caller, message, call).boxed(),
         };
-        within(call, answer).await
+        with_deadline(call, answer).await
     }
 
     async fn send_shared(&self, path: &'static str, message: Bytes) -> Result<Bytes, Error> {
-        let (gateway, caller) = (self.console.gateway.clone(), self.caller()?.clone());
+        let gateway = self.console.gateway.clone();
+        let caller = self.caller()?.clone();
         gateway.authorize(path, &caller, &message)?;
         // The response depends on the role: a reader gets no errors of jobs.
         let role = caller.role().map_or("", |role| role.name());
-        let key = memo::key([path.as_bytes(), role.as_bytes(), &message]);
+        let key = memo::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
-            let (served, call) = (gateway.authorize(path, &caller, &message)?, Call::within(PANEL_WITHIN));
-            within(call, gateway.answer_part(served, &caller, message, call)).await
+            let served = gateway.authorize(path, &caller, &message)?;
+            let call = Call::within(PANEL_TIMEOUT);
+            with_deadline(call, gateway.answer_unaudited(served, &caller, message, call)).await
         };
-        self.console.panels.run(key, work.boxed()).await
+        self.console.panel_responses.run(key, work.boxed()).await
     }
 }
 
@@ -121,16 +129,16 @@ pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     let began = Instant::now();
     loop {
         match call().await {
-            Err(error) if error.may_retry(Retry::Soon) && began.elapsed() < RETRY_FOR => {}
+            Err(error) if error.may_retry(Retry::Soon) && began.elapsed() < RETRY_TIME_MAX => {}
             result => return result,
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
-async fn within(call: Call, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
-    let late = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) };
-    tokio::time::timeout(call.left(), answer).await.map_err(late)?
+async fn with_deadline(call: Call, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
+    let timed_out = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) };
+    tokio::time::timeout(call.left(), answer).await.map_err(timed_out)?
 }
 
 fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Error> {
@@ -138,14 +146,14 @@ fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Error> {
 }
 
 /// Returns the API's reason for an error, such as NOT_FOUND.
-pub fn reason(error: &Error) -> &'static str {
+pub fn error_reason(error: &Error) -> &'static str {
     Problem::from(error.clone()).reason()
 }
 
 /// Turns NOT_FOUND into `None`.
 pub fn if_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
-        Err(error) if reason(&error) == "NOT_FOUND" => Ok(None),
+        Err(error) if error_reason(&error) == "NOT_FOUND" => Ok(None),
         answer => answer.map(Some),
     }
 }

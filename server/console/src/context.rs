@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use input::number::grouped;
 use jiff::tz::TimeZone;
+use node::Node;
 use node::error::Error;
 use node::security::api_keys::Right;
 use pages::Language;
@@ -15,23 +16,23 @@ use rpc::gateway::Gateway;
 use tokio::sync::Semaphore;
 
 use crate::access;
-use crate::memo::{Memo, Recent};
+use crate::memo::{ExpiringSet, SharedTasks};
 use crate::upload::{UPLOADS_MAX, Upload};
 use crate::view::{Cell, Link, Page, Reply, Tone};
-use crate::worker::Worker;
+use crate::worker::ImportWorker;
 
 /// The state that all requests of a node share.
 pub struct Console {
     pub gateway: Arc<Gateway>,
     /// The responses behind live panels, so that ten open consoles cost as much as one.
-    pub panels: Memo<Bytes>,
+    pub panel_responses: SharedTasks<Bytes>,
     /// The submitted forms, so that a double click counts once.
-    pub changes: Memo<Reply>,
+    pub submitted_forms: SharedTasks<Reply>,
     /// The live pages that each sign-in has opened with an audit entry. Their refreshes get none.
-    pub opened: Recent,
+    pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
-    pub import: tokio::sync::Mutex<Worker>,
-    /// The places for uploaded files.
+    pub import: tokio::sync::Mutex<ImportWorker>,
+    /// One permit for each uploaded file that the node may hold at once.
     pub uploads: Arc<Semaphore>,
 }
 
@@ -39,15 +40,16 @@ impl Console {
     pub fn new(gateway: Arc<Gateway>) -> Console {
         Console {
             gateway,
-            panels: Memo::new(Duration::from_millis(1_500)),
-            changes: Memo::new(Duration::from_secs(600)),
-            opened: Recent::new(Duration::from_secs(3_600)),
+            panel_responses: SharedTasks::new(Duration::from_millis(1_500)),
+            submitted_forms: SharedTasks::new(Duration::from_secs(600)),
+            audited_pages: ExpiringSet::new(Duration::from_secs(3_600)),
             import: tokio::sync::Mutex::default(),
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
         }
     }
 }
 
+/// The context of one request, which every screen gets. Other modules add its methods for calls, forms and texts.
 #[derive(Clone)]
 pub struct Cx {
     pub console: Arc<Console>,
@@ -64,21 +66,25 @@ pub struct Cx {
     pub file: Arc<Upload>,
     pub is_post: bool,
     /// The request refreshes a live page whose calls are in the audit log already.
-    pub is_repeat: bool,
+    pub is_audited_refresh: bool,
     pub csrf: String,
     /// The seconds until the sign-in expires, if there is one.
     pub expires_in_s: Option<u64>,
     /// The reason why the submitted form is shown again.
-    pub rejected: Option<Error>,
+    pub form_error: Option<Error>,
 }
 
 impl Cx {
+    pub fn node(&self) -> &Node {
+        &self.console.gateway.node
+    }
+
     /// Returns the caller for API calls.
     pub fn caller(&self) -> Result<&Caller, Error> {
         self.person.as_ref().ok_or(Error::Unauthenticated { why: "not signed in" })
     }
 
-    /// Returns a text in the request's language.
+    /// Translates a text: returns the one in the request's language.
     pub fn t(&self, korean: &'static str, english: &'static str) -> &'static str {
         match self.language {
             Language::Korean => korean,
@@ -87,37 +93,38 @@ impl Cx {
     }
 
     /// Returns the values of a parameter, without surrounding spaces.
-    pub fn all(&self, name: &str) -> Vec<&str> {
+    pub fn param_values(&self, name: &str) -> Vec<&str> {
         self.params.iter().filter(|(given, _)| given == name).map(|(_, value)| value.trim()).collect()
     }
 
     /// Returns a parameter, or an empty text.
     pub fn param(&self, name: &str) -> &str {
-        self.all(name).first().copied().unwrap_or_default()
+        self.param_values(name).first().copied().unwrap_or_default()
     }
 
-    pub fn has(&self, name: &str) -> bool {
+    /// Returns whether a parameter is given and is not empty.
+    pub fn has_param(&self, name: &str) -> bool {
         !self.param(name).is_empty()
     }
 
     /// Returns the named parameters, for a link or a form that keeps them.
-    pub fn kept<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
-        names.iter().flat_map(|name| self.all(name).into_iter().map(move |value| (*name, value))).collect()
+    pub fn params_named<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
+        names.iter().flat_map(|name| self.param_values(name).into_iter().map(move |value| (*name, value))).collect()
     }
 
     /// Returns whether the node's configuration hides a screen from everyone.
     pub fn is_hidden(&self, screen: &str) -> bool {
-        !self.console.gateway.node.config().console_commerce && access::is_commerce(screen)
+        !self.node().config().console_commerce && access::is_commerce(screen)
     }
 
-    pub fn may(&self, screen: &str) -> bool {
+    pub fn may_open(&self, screen: &str) -> bool {
         !self.is_hidden(screen) && self.person.as_ref().is_some_and(|caller| access::allows(caller, screen))
     }
 
     /// Returns the person's first screen.
-    pub fn home(&self) -> &'static str {
+    pub fn home_screen(&self) -> &'static str {
         let otherwise = if self.person.is_some() { "settings" } else { "sign-in" };
-        access::TABS.iter().map(|(_, name, ..)| *name).find(|name| self.may(name)).unwrap_or(otherwise)
+        access::TABS.iter().map(|(_, name, ..)| *name).find(|name| self.may_open(name)).unwrap_or(otherwise)
     }
 
     /// Returns whether to offer the actions that need a right. The API enforces it.
@@ -125,8 +132,8 @@ impl Cx {
         self.person.as_ref().is_some_and(|caller| !caller.is_denied(right))
     }
 
-    pub fn sees_cluster(&self) -> bool {
-        self.person.as_ref().is_some_and(access::sees_cluster)
+    pub fn sees_all_namespaces(&self) -> bool {
+        self.person.as_ref().is_some_and(access::sees_all_namespaces)
     }
 
     /// Returns the person's name for the history of a gift or an order.
@@ -146,7 +153,7 @@ impl Cx {
 
     /// Returns a link to a screen, if the person may open it.
     pub fn link(&self, text: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Option<Link> {
-        self.may(screen).then(|| Link::new(text, self.url(screen, params)))
+        self.may_open(screen).then(|| Link::new(text, self.url(screen, params)))
     }
 
     /// Returns an id, which links to a screen if the person may open it.
@@ -154,28 +161,32 @@ impl Cx {
         self.link(id, screen, params).map_or_else(|| Cell::Id(id.to_owned()), Cell::Link)
     }
 
+    pub fn topic_cell(&self, topic: &str) -> Cell {
+        self.id_cell(topic, "topic", &[("topic", topic)])
+    }
+
     /// Returns a link to the next page of this screen's list, with the same `filters`.
-    pub fn next_page(&self, token: &str, filters: &[&str]) -> Option<Link> {
-        let params = [self.kept(filters), vec![("page", token)]].concat();
+    pub fn next_page_link(&self, token: &str, filters: &[&str]) -> Option<Link> {
+        let params = [self.params_named(filters), vec![("page", token)]].concat();
         self.link(self.t("다음 페이지", "Next page"), self.screen, &params).filter(|_| !token.is_empty())
     }
 
     /// Returns the URL of this GET, without the choices that are stored in cookies.
-    pub fn own_url(&self) -> String {
+    pub fn current_url(&self) -> String {
         let params = self.params.iter().filter(|(name, _)| !["lang", "zone", "ns"].contains(&name.as_str()));
         self.url(self.screen, &params.map(|(name, value)| (name.as_str(), value.as_str())).collect::<Vec<_>>())
     }
 
     /// Returns a page that refreshes itself from its own URL.
-    pub fn live(&self, page: Page) -> Reply {
+    pub fn live_page(&self, page: Page) -> Reply {
         // The parameters of a POST may be personal, and must not get into a URL.
-        let stands_still = self.is_post || self.rejected.is_some();
-        Page { refresh: if stands_still { String::new() } else { self.own_url() }, ..page }.into()
+        let is_static = self.is_post || self.form_error.is_some();
+        Page { refresh_url: if is_static { String::new() } else { self.current_url() }, ..page }.into()
     }
 
     /// Returns the reply to a change that was made: the next screen, and a notice on it.
-    pub fn done(&self, notice: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Reply {
-        Reply::Done { url: self.url(screen, params), notice: notice.into() }
+    pub fn redirect_with_notice(&self, notice: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Reply {
+        Reply::Redirect { url: self.url(screen, params), notice: notice.into() }
     }
 
     /// Returns a count, which stands out with `tone` unless it is zero.

@@ -7,23 +7,24 @@ use jiff::tz::AmbiguousOffset;
 use node::error::Error;
 
 use crate::context::Cx;
-use crate::format::{Moment, moment};
+use crate::format::{OptionalTime, to_proto_time};
 use crate::view::{Block, Field, Form, Input, Link, Page, Reply, Section, Selection, Tone};
 
 /// The parameters that every form gets anew.
-const GENERATED: [&str; 4] = ["csrf", "request", "ns", "zone"];
+const GENERATED_PARAMS: [&str; 4] = ["csrf", "request", "ns", "zone"];
 const REASON_CHARS_MAX: usize = 200;
 
 impl Cx {
     /// Returns a form that changes something. `hidden` has the values that the person does not type.
-    pub fn form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
+    pub fn post_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
         // The cluster rejects a UUIDv7 by its age in the cluster's time, which may be virtual.
         let now = self.now();
         let now = uuid::Timestamp::from_unix(uuid::NoContext, now.as_second() as u64, now.subsec_nanosecond() as u32);
-        let request = uuid::Uuid::new_v7(now).to_string();
-        let generated = [("csrf", &*self.csrf), ("request", &request), ("zone", self.zone_name())];
+        let request_id = uuid::Uuid::new_v7(now).to_string();
+        let generated = [("csrf", &*self.csrf), ("request", &request_id), ("zone", self.zone_name())];
         let mut form = self.filter_form(screen, &[hidden, &generated].concat(), button);
-        (form.is_post, form.tone) = (true, Tone::Info);
+        form.is_post = true;
+        form.tone = Tone::Info;
         form
     }
 
@@ -36,14 +37,14 @@ impl Cx {
 
     /// Adds a checkbox to each row of a table. A button opens the screen `selected` with its `action`, with `hidden`,
     /// and with the key of each checked row as `id`.
-    pub fn selectable(
+    pub fn with_checkboxes(
         &self,
         mut table: Block,
         hidden: &[(&str, &str)],
         buttons: &[(&'static str, &'static str, Tone)],
     ) -> Block {
         if let Block::Table(table) = &mut table
-            && self.may("selected")
+            && self.may_open("selected")
         {
             table.selection = Some(Selection {
                 hidden: self.filter_form("selected", hidden, "").hidden,
@@ -57,34 +58,35 @@ impl Cx {
     }
 
     /// Returns a text field. Its value is the parameter of that name, or else `initial`.
-    pub fn field_with(&self, name: &str, label: impl Into<String>, initial: &str) -> Field {
+    pub fn field_with_default(&self, name: &str, label: impl Into<String>, initial: &str) -> Field {
         Field {
             name: name.to_owned(),
             label: label.into(),
-            value: self.all(name).first().copied().unwrap_or(initial).to_owned(),
-            error: self.error_of(name),
+            value: self.param_values(name).first().copied().unwrap_or(initial).to_owned(),
+            error: self.field_error(name),
             ..Field::default()
         }
     }
 
     pub fn field(&self, name: &str, label: impl Into<String>) -> Field {
-        self.field_with(name, label, "")
+        self.field_with_default(name, label, "")
     }
 
-    pub fn time_field(&self, name: &str, label: &str, initial: Moment) -> Field {
-        let field = self.field_with(name, format!("{label} ({})", self.zone_name()), &self.typed_time(initial));
+    pub fn time_field(&self, name: &str, label: &str, initial: OptionalTime) -> Field {
+        let field =
+            self.field_with_default(name, format!("{label} ({})", self.zone_name()), &self.time_for_input(initial));
         Field { example: "YYYY-MM-DD HH:MM", ..field }
     }
 
-    /// Returns a list of values with their names.
-    pub fn select(&self, name: &str, label: &str, options: &[(&str, &str)]) -> Field {
+    /// Returns a drop-down list. Each option is a value and its text.
+    pub fn select_field(&self, name: &str, label: &str, options: &[(&str, &str)]) -> Field {
         let options = options.iter().map(|(value, text)| ((*value).to_owned(), (*text).to_owned())).collect();
         Field { input: Input::Select(options), ..self.field(name, label) }
     }
 
     /// Returns a checkbox that sends `value`.
     pub fn checkbox(&self, name: &str, value: &str, label: impl Into<String>) -> Field {
-        let input = Input::Checkbox(self.all(name).contains(&value));
+        let input = Input::Checkbox(self.param_values(name).contains(&value));
         Field { input, value: value.to_owned(), ..self.field(name, label) }
     }
 
@@ -101,24 +103,29 @@ impl Cx {
     }
 
     /// Returns a page that repeats the input in `facts`. Its button sends the same form again with `confirmed`.
-    pub fn confirmation(&self, title: impl Into<String>, facts: Block, button: impl Into<String>) -> Reply {
-        let typed = self.params.iter().filter(|(name, _)| !GENERATED.contains(&name.as_str()));
-        let typed: Vec<_> = typed.map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        let form = self.form(self.screen, &[&typed[..], &[("confirmed", "yes")]].concat(), button);
-        self.form_page(title, vec![facts], form, self.url(self.screen, &typed))
+    pub fn confirmation_page(&self, title: impl Into<String>, facts: Block, button: impl Into<String>) -> Reply {
+        let entered = self.params.iter().filter(|(name, _)| !GENERATED_PARAMS.contains(&name.as_str()));
+        let entered: Vec<_> = entered.map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let form = self.post_form(self.screen, &[&entered[..], &[("confirmed", "yes")]].concat(), button);
+        self.form_page(title, vec![facts], form, self.url(self.screen, &entered))
     }
 
-    pub fn required(&self, name: &str) -> Result<String, Error> {
+    /// Returns the error for a form field, with a message in the request's language.
+    pub fn invalid_field(&self, name: &str, korean: &'static str, english: &'static str) -> Error {
+        Error::invalid(name, self.t(korean, english))
+    }
+
+    pub fn required_text(&self, name: &str) -> Result<String, Error> {
         let text = input::text::line(self.param(name));
         if text.is_empty() {
-            Err(Error::invalid(name, self.t("필수 항목입니다.", "This field is required.")))
+            Err(self.invalid_field(name, "필수 항목입니다.", "This field is required."))
         } else {
             Ok(text)
         }
     }
 
-    pub fn reason(&self) -> Result<String, Error> {
-        let reason = self.required("reason")?;
+    pub fn required_reason(&self) -> Result<String, Error> {
+        let reason = self.required_text("reason")?;
         if reason.chars().count() > REASON_CHARS_MAX {
             return Err(Error::invalid(
                 "reason",
@@ -128,22 +135,22 @@ impl Cx {
         Ok(reason)
     }
 
-    pub fn number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
+    pub fn required_number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
         let number = input::number::whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
             .and_then(|number| T::try_from(number).ok());
         number.ok_or_else(|| {
-            Error::invalid(name, self.t("1,000과 같은 정수를 입력하세요.", "Enter a whole number, such as 1,000."))
+            self.invalid_field(name, "1,000과 같은 정수를 입력하세요.", "Enter a whole number, such as 1,000.")
         })
     }
 
     /// Reads a time in the person's zone, or one with an offset. An empty field is `None`. A text that could mean
     /// several times, or none, is rejected.
-    pub fn optional_time(&self, name: &str) -> Result<Moment, Error> {
+    pub fn optional_time(&self, name: &str) -> Result<OptionalTime, Error> {
         let text = self.param(name);
         if text.is_empty() {
             return Ok(None);
         } else if let Some(at) = input::time::typed_moment(text) {
-            return Ok(moment(at));
+            return Ok(to_proto_time(at));
         }
         let invalid = |text: String| Error::invalid(name, text);
         let unreadable =
@@ -157,10 +164,12 @@ impl Cx {
             ))
         })?;
         let local = DateTime::from(day).checked_add(time).map_err(|_| unreadable())?;
-        let (found, zone) = (self.zone.to_ambiguous_timestamp(local), self.zone_name());
-        let [earlier, later] = [found.earlier(), found.later()].map(|at| at.ok().and_then(moment));
-        let (first, second) = (self.typed_time(earlier), self.typed_time(later));
-        match found.offset() {
+        let candidates = self.zone.to_ambiguous_timestamp(local);
+        let zone = self.zone_name();
+        let [earlier, later] = [candidates.earlier(), candidates.later()].map(|at| at.ok().and_then(to_proto_time));
+        let first = self.time_for_input(earlier);
+        let second = self.time_for_input(later);
+        match candidates.offset() {
             AmbiguousOffset::Unambiguous { .. } => earlier.map(Some).ok_or_else(unreadable),
             AmbiguousOffset::Gap { .. } => Err(invalid(tr!(
                 self,
@@ -175,19 +184,19 @@ impl Cx {
         }
     }
 
-    pub fn required_time(&self, name: &str) -> Result<Moment, Error> {
-        self.required(name)?;
+    pub fn required_time(&self, name: &str) -> Result<OptionalTime, Error> {
+        self.required_text(name)?;
         self.optional_time(name)
     }
 
     /// Reads a positive duration, such as `30m`, `30 minutes` or `1시간 30분`.
-    pub fn duration(&self, name: &str) -> Result<Duration, Error> {
+    pub fn required_duration(&self, name: &str) -> Result<Duration, Error> {
         let expected = self.t("30분 또는 1시간 30분과 같이 입력하세요.", "Enter a duration such as 30m or 1h 30m.");
-        duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected))
+        parse_duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected))
     }
 }
 
-fn duration(text: &str) -> Option<Duration> {
+fn parse_duration(text: &str) -> Option<Duration> {
     const WORDS: [(&str, &[&str]); 4] = [
         ("d", &["days", "day", "일"]),
         ("h", &["hours", "hour", "시간"]),
@@ -208,8 +217,8 @@ mod tests {
     #[test]
     fn durations_are_read_in_both_languages() {
         for text in ["90m", "1h30m", "1시간 30분", "90 Minutes", "1 hour 30 min", "５４００초"] {
-            assert_eq!(duration(text), Some(Duration::from_secs(5_400)), "{text}");
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(5_400)), "{text}");
         }
-        assert_eq!(["30", "-30m", "0s", "", "1 month"].map(duration), [None; 5]);
+        assert_eq!(["30", "-30m", "0s", "", "1 month"].map(parse_duration), [None; 5]);
     }
 }

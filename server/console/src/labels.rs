@@ -7,16 +7,17 @@ use proto::sale::v1::{Availability, OrderState, SaleState, VoucherState};
 use proto::v1::{Pause, TriggerState};
 
 use crate::context::Cx;
+use crate::format::join_details;
 use crate::view::Tone::{Bad, Good, Info, Muted, Warning};
-use crate::view::{Cell, Line, Link, Tone};
+use crate::view::{Cell, Link, NoticeLine, Tone};
 
 /// A state that is shown as a badge.
-pub trait State {
+pub trait BadgeState {
     /// Returns the tone, the Korean name and the English name.
     fn label(self) -> (Tone, &'static str, &'static str);
 }
 
-impl State for TriggerState {
+impl BadgeState for TriggerState {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             TriggerState::Unspecified => (Muted, "전체", "Any"),
@@ -30,7 +31,7 @@ impl State for TriggerState {
     }
 }
 
-impl State for GiftState {
+impl BadgeState for GiftState {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             GiftState::Unspecified => (Muted, "알 수 없음", "Unknown"),
@@ -49,7 +50,7 @@ impl State for GiftState {
     }
 }
 
-impl State for SaleState {
+impl BadgeState for SaleState {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             SaleState::Scheduled => (Info, "예정", "Scheduled"),
@@ -59,7 +60,7 @@ impl State for SaleState {
     }
 }
 
-impl State for Availability {
+impl BadgeState for Availability {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             Availability::Unspecified => (Muted, "알 수 없음", "Unknown"),
@@ -73,7 +74,7 @@ impl State for Availability {
     }
 }
 
-impl State for OrderState {
+impl BadgeState for OrderState {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             OrderState::Completed => (Good, "완료", "Completed"),
@@ -85,7 +86,7 @@ impl State for OrderState {
     }
 }
 
-impl State for VoucherState {
+impl BadgeState for VoucherState {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match self {
             VoucherState::Issued | VoucherState::Unspecified => (Good, "사용 가능", "Valid"),
@@ -96,7 +97,7 @@ impl State for VoucherState {
     }
 }
 
-impl State for &Payment {
+impl BadgeState for &Payment {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match (self.refund(), self.state()) {
             (RefundState::Requested, _) => (Warning, "환불 중", "Refund in progress"),
@@ -112,12 +113,12 @@ impl State for &Payment {
 }
 
 impl Cx {
-    pub fn state_name(&self, state: impl State) -> &'static str {
+    pub fn state_name(&self, state: impl BadgeState) -> &'static str {
         let (_, korean, english) = state.label();
         self.t(korean, english)
     }
 
-    pub fn state(&self, state: impl State) -> Cell {
+    pub fn state_badge(&self, state: impl BadgeState) -> Cell {
         let (tone, korean, english) = state.label();
         self.badge(tone, korean, english)
     }
@@ -127,14 +128,14 @@ impl Cx {
     }
 
     /// Translates an event or a problem of a gift or an order.
-    pub fn stored_text(&self, stored: &str) -> String {
+    pub fn translate_event(&self, stored: &str) -> String {
         match self.language {
             Language::Korean => tables::events::korean(stored),
             Language::English => tables::events::english(stored),
         }
     }
 
-    pub fn channel(&self, channel: Channel) -> &'static str {
+    pub fn channel_name(&self, channel: Channel) -> &'static str {
         match channel {
             Channel::Unspecified => "",
             Channel::Kakao => self.t("카카오톡", "KakaoTalk"),
@@ -147,20 +148,20 @@ impl Cx {
 
     /// Describes the pause that holds a topic: what is paused, why, by whom and since when.
     pub fn pause_text(&self, pause: &Pause, topic: &str) -> String {
-        let what = match pause.namespace.as_str() {
+        let target = match pause.namespace.as_str() {
             "" => tr!(self, "토픽 {topic}", "Topic {topic}"),
             "*" => tr!(self, "모든 네임스페이스", "All namespaces"),
             name => tr!(self, "네임스페이스 {name}", "Namespace {name}"),
         };
-        let parts = [what, pause.reason.clone(), pause.key_id.clone(), self.time(pause.since)];
-        parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" · ")
+        let parts = [target, pause.reason.clone(), pause.key_id.clone(), self.format_time(pause.since)];
+        join_details(parts)
     }
 
     /// Returns the link that ends the pause that holds a topic.
     pub fn resume_link(&self, pause: &Pause, namespace: &str, topic: &str) -> Option<Link> {
         let params = match pause.namespace.as_str() {
             "" => vec![("ns", namespace), ("topic", topic)],
-            "*" if !self.sees_cluster() => return None,
+            "*" if !self.sees_all_namespaces() => return None,
             "*" => vec![("all", "yes")],
             name => vec![("ns", name)],
         };
@@ -168,14 +169,14 @@ impl Cx {
     }
 
     /// Returns the remedy for a topic without an executor. `text` states the problem.
-    pub fn start_executor(&self, text: &str, namespace: &str, topic: &str) -> Line {
-        let work = match topic.split_once('.') {
+    pub fn start_executor_advice(&self, text: &str, namespace: &str, topic: &str) -> NoticeLine {
+        let options = match topic.split_once('.') {
             Some(("gift" | "notify" | "payment" | "operator", _)) => "--gift FILE".to_owned(),
             _ => format!("--topic {topic} --exec COMMAND"),
         };
-        Line {
+        NoticeLine {
             text: tr!(self, "{text} 워커를 시작하거나 다음을 실행하세요:", "{text} Start its worker, or run"),
-            command: format!("bosingak -n {namespace} executor run {work}"),
+            command: format!("bosingak -n {namespace} executor run {options}"),
             link: self.link(self.t("트리거 보기", "Show triggers"), "triggers", &[("ns", namespace), ("topic", topic)]),
         }
     }

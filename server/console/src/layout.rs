@@ -8,26 +8,26 @@ use proto::v1::{ListNamespacesRequest, ListTopicsRequest, Namespace, Topic, Topi
 use crate::access::{self, TABS, Tab};
 use crate::context::Cx;
 use crate::session;
-use crate::view::{Form, Line, Link, Notice, Page, Tone};
+use crate::view::{Form, Link, Notice, NoticeLine, Page, Tone};
 
 pub struct Frame {
-    tabs: Vec<Entry>,
+    tabs: Vec<NavigationEntry>,
     /// An id of the sign-in, by which a script notices that it has ended.
     session: String,
     cluster: String,
     person: &'static str,
     role: &'static str,
     time: String,
-    settings: String,
+    settings_url: String,
     /// The URL from which a page that is not live refreshes the time and the pauses.
-    header: String,
+    header_url: String,
     sign_out: Option<Form>,
     /// `None` if the cluster did not answer.
     pauses: Option<Vec<Notice>>,
 }
 
 /// An entry of the navigation.
-struct Entry {
+struct NavigationEntry {
     link: Link,
     is_current: bool,
     /// A count that is not zero, with its tone and its description.
@@ -41,7 +41,7 @@ struct Layout<'a> {
     frame: Option<Frame>,
     page: Page,
     notice: Option<Notice>,
-    other_language: String,
+    other_language_url: String,
 }
 
 pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>) -> askama::Result<String> {
@@ -49,39 +49,39 @@ pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>)
     let kept = cx.params.iter().filter(|(name, _)| !cx.is_post && name != "lang");
     let mut params: Vec<_> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
     params.push(("lang", cx.t("en", "ko")));
-    let other_language = cx.url(if cx.is_post { "./" } else { cx.screen }, &params);
-    Layout { cx, frame, page, notice, other_language }.render()
+    let other_language_url = cx.url(if cx.is_post { "./" } else { cx.screen }, &params);
+    Layout { cx, frame, page, notice, other_language_url }.render()
 }
 
 /// Returns the frame, or `None` before the sign-in.
-pub async fn frame(cx: &Cx) -> Option<Frame> {
+pub async fn load_frame(cx: &Cx) -> Option<Frame> {
     let caller = cx.person.as_ref()?;
-    let current = match access::find(cx.screen).and_then(|(_, tab)| tab) {
+    let current = match access::find_screen(cx.screen).and_then(|(_, tab)| tab) {
         // Marketers reach bulk changes from their campaigns.
-        Some(Tab::Triggers) if !cx.may("triggers") => Some(Tab::Campaigns),
+        Some(Tab::Triggers) if !cx.may_open("triggers") => Some(Tab::Campaigns),
         tab => tab,
     };
     let namespaces = async {
-        match cx.sees_cluster() {
-            true => cx.shared(ListNamespacesRequest {}).await.map(|list| list.namespaces),
+        match cx.sees_all_namespaces() {
+            true => cx.call_shared(ListNamespacesRequest {}).await.map(|list| list.namespaces),
             false => Ok(Vec::new()),
         }
     };
-    let (namespaces, topics) = tokio::join!(namespaces, cx.shared(ListTopicsRequest::default()));
+    let (namespaces, topics) = tokio::join!(namespaces, cx.call_shared(ListTopicsRequest::default()));
     let topics = topics.ok().map(|list| list.topics);
     let tabs = TABS.iter().filter_map(|(tab, screen, korean, english)| {
         let link = cx.link(cx.t(korean, english), screen, &[])?;
-        Some(Entry {
+        Some(NavigationEntry {
             link,
             is_current: current == Some(*tab),
-            count: count(cx, *tab, topics.as_deref().unwrap_or(&[])),
+            count: tab_count(cx, *tab, topics.as_deref().unwrap_or(&[])),
         })
     });
     Some(Frame {
         tabs: tabs.collect(),
-        session: if caller.role().is_some() { session::tag(&cx.csrf) } else { "local".to_owned() },
-        pauses: namespaces.ok().zip(topics).map(|(namespaces, topics)| pauses(cx, namespaces, topics)),
-        cluster: cx.console.gateway.node.config().cluster.clone(),
+        session: if caller.role().is_some() { session::short_hash(&cx.csrf) } else { "local".to_owned() },
+        pauses: namespaces.ok().zip(topics).map(|(namespaces, topics)| pause_notices(cx, namespaces, topics)),
+        cluster: cx.node().config().cluster.clone(),
         person: if caller.role().is_some() { caller.key_id() } else { cx.t("로컬 접속", "Local access") },
         role: match caller.role() {
             Some(Role::Reader) => cx.t("조회", "reader"),
@@ -90,22 +90,23 @@ pub async fn frame(cx: &Cx) -> Option<Frame> {
             _ => cx.t("운영자", "operator"),
         },
         time: cx.now().to_zoned(cx.zone.clone()).strftime("%F %T").to_string(),
-        settings: cx.url("settings", &[]),
-        header: cx.url("header", &[]),
-        sign_out: caller.role().map(|_| cx.form("sign-out", &[], cx.t("로그아웃", "Sign out"))),
+        settings_url: cx.url("settings", &[]),
+        header_url: cx.url("header", &[]),
+        sign_out: caller.role().map(|_| cx.post_form("sign-out", &[], cx.t("로그아웃", "Sign out"))),
     })
 }
 
 /// Returns the count beside a tab. It comes from the counters of the topics, and is left out if they are incomplete.
-fn count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, String)> {
-    let sum = |of: fn(TopicCounts) -> u64| topics.iter().filter_map(|topic| topic.counts).map(of).sum::<u64>();
+fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, String)> {
+    let sum =
+        |counter: fn(TopicCounts) -> u64| topics.iter().filter_map(|topic| topic.counts).map(counter).sum::<u64>();
     let (count, tone, name) = match tab {
         Tab::Triggers => (
-            sum(|it| it.scheduled + it.fired + it.retrying),
+            sum(|counts| counts.scheduled + counts.fired + counts.retrying),
             Tone::Plain,
             cx.t("끝나지 않은 트리거", "Pending triggers"),
         ),
-        Tab::Attention => (sum(|it| it.dead_lettered), Tone::Bad, cx.t("데드 레터", "Dead letters")),
+        Tab::Attention => (sum(|counts| counts.dead_lettered), Tone::Bad, cx.t("데드 레터", "Dead letters")),
         _ => return None,
     };
     let is_complete = topics.iter().all(|topic| topic.unconfirmed.is_empty());
@@ -113,12 +114,12 @@ fn count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, String)> 
 }
 
 /// Returns a notice with the pauses of all namespaces that the person sees, and of this namespace's topics.
-fn pauses(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec<Notice> {
-    let of_namespaces = namespaces.into_iter().filter_map(|it| Some((it.pause?, String::new())));
-    let of_topics = topics.into_iter().filter_map(|it| Some((it.pause?, it.name)));
-    let mut lines: Vec<Line> = Vec::new();
+fn pause_notices(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec<Notice> {
+    let of_namespaces = namespaces.into_iter().filter_map(|namespace| Some((namespace.pause?, String::new())));
+    let of_topics = topics.into_iter().filter_map(|topic| Some((topic.pause?, topic.name)));
+    let mut lines: Vec<NoticeLine> = Vec::new();
     for (pause, topic) in of_namespaces.chain(of_topics) {
-        let line = Line::new(cx.pause_text(&pause, &topic), cx.resume_link(&pause, &cx.namespace, &topic));
+        let line = NoticeLine::new(cx.pause_text(&pause, &topic), cx.resume_link(&pause, &cx.namespace, &topic));
         if !lines.iter().any(|other| other.text == line.text) {
             lines.push(line);
         }

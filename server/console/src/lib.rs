@@ -58,10 +58,11 @@ pub fn router(gateway: Arc<Gateway>) -> Router {
     if !gateway.node.config().console_enabled {
         return Router::new();
     }
-    let (enter, page) = (get(async || Redirect::to("console/")), get(serve::serve).post(serve::serve));
+    let to_console = get(async || Redirect::to("console/"));
+    let page = get(serve::serve).post(serve::serve);
     Router::new()
-        .route("/", enter.clone())
-        .route("/console", enter)
+        .route("/", to_console.clone())
+        .route("/console", to_console)
         .route("/console/", page.clone())
         .route("/console/{screen}", page)
         .with_state(Arc::new(context::Console::new(gateway)))

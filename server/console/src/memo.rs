@@ -11,28 +11,29 @@ use sha2::{Digest, Sha256};
 
 const ENTRIES_MAX: usize = 10_000;
 
-pub type Key = [u8; 32];
+pub type TaskKey = [u8; 32];
 type Task<T> = Shared<BoxFuture<'static, Result<T, Error>>>;
 
-/// Returns the key for a list of values.
-pub fn key<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Key {
+/// Returns the SHA-256 of a list of values. Each is prefixed with its length, so their boundaries count.
+pub fn hash_parts<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> TaskKey {
     let add = |hash: Sha256, part: &[u8]| hash.chain_update(part.len().to_be_bytes()).chain_update(part);
     parts.into_iter().fold(Sha256::new(), add).finalize().into()
 }
 
-pub struct Memo<T> {
+/// Tasks that are running or have ended, by key. Each is forgotten `keep_for` after its start.
+pub struct SharedTasks<T> {
     keep_for: Duration,
-    tasks: Mutex<HashMap<Key, (Instant, Task<T>)>>,
+    tasks: Mutex<HashMap<TaskKey, (Instant, Task<T>)>>,
 }
 
-impl<T: Clone + Send + Sync + 'static> Memo<T> {
+impl<T: Clone + Send + Sync + 'static> SharedTasks<T> {
     pub fn new(keep_for: Duration) -> Self {
-        Memo { keep_for, tasks: Mutex::default() }
+        SharedTasks { keep_for, tasks: Mutex::default() }
     }
 
     /// Returns the result of the task with this key, and starts `work` if there is none. The work continues when its
     /// request is dropped.
-    pub fn run(&self, key: Key, work: BoxFuture<'static, Result<T, Error>>) -> Task<T> {
+    pub fn run(&self, key: TaskKey, work: BoxFuture<'static, Result<T, Error>>) -> Task<T> {
         let mut tasks = self.tasks.lock();
         tasks.retain(|_, (began, _)| began.elapsed() < self.keep_for);
         if tasks.len() >= ENTRIES_MAX && !tasks.contains_key(&key) {
@@ -40,13 +41,13 @@ impl<T: Clone + Send + Sync + 'static> Memo<T> {
             return std::future::ready(Err(full)).boxed().shared();
         }
         let start = || {
-            let result = tokio::spawn(work).map(|ended| ended.map_err(|error| Error::Internal(error.to_string()))?);
+            let result = tokio::spawn(work).map(|joined| joined.map_err(|error| Error::Internal(error.to_string()))?);
             (Instant::now(), result.boxed().shared())
         };
         tasks.entry(key).or_insert_with(start).1.clone()
     }
 
-    pub fn forget(&self, key: &Key) {
+    pub fn forget(&self, key: &TaskKey) {
         self.tasks.lock().remove(key);
     }
 
@@ -56,21 +57,21 @@ impl<T: Clone + Send + Sync + 'static> Memo<T> {
 }
 
 /// A set that forgets each key after a time, and all keys when it is full.
-pub struct Recent {
+pub struct ExpiringSet {
     keep_for: Duration,
-    added: Mutex<HashMap<Key, Instant>>,
+    added: Mutex<HashMap<TaskKey, Instant>>,
 }
 
-impl Recent {
+impl ExpiringSet {
     pub fn new(keep_for: Duration) -> Self {
-        Recent { keep_for, added: Mutex::default() }
+        ExpiringSet { keep_for, added: Mutex::default() }
     }
 
-    pub fn contains(&self, key: &Key) -> bool {
+    pub fn contains(&self, key: &TaskKey) -> bool {
         self.added.lock().get(key).is_some_and(|added| added.elapsed() < self.keep_for)
     }
 
-    pub fn insert(&self, key: Key) {
+    pub fn insert(&self, key: TaskKey) {
         let mut added = self.added.lock();
         if added.len() >= ENTRIES_MAX {
             added.clear();

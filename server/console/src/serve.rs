@@ -21,20 +21,21 @@ use crate::context::{Console, Cx};
 use crate::layout::{self, Frame};
 use crate::session::SignIn;
 use crate::upload::{self, FORM_BYTES_MAX, Upload};
-use crate::view::{Block, Form, Line, Link, Notice, Page, Reply, Section, Tone};
+use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Reply, Section, Tone};
 use crate::{access, calls, failure, memo, screens, session};
 
-const SCRIPT: &str = "text/javascript; charset=utf-8";
+const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+/// The name, content type and content of each static file.
 const ASSETS: [(&str, &str, &str); 7] = [
     ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
-    ("console.js", SCRIPT, include_str!("../assets/console.js")),
-    ("forms.js", SCRIPT, include_str!("../assets/forms.js")),
-    ("live.js", SCRIPT, include_str!("../assets/live.js")),
-    ("morph.js", SCRIPT, include_str!("../assets/morph.js")),
-    ("session.js", SCRIPT, include_str!("../assets/session.js")),
+    ("console.js", JAVASCRIPT, include_str!("../assets/console.js")),
+    ("forms.js", JAVASCRIPT, include_str!("../assets/forms.js")),
+    ("live.js", JAVASCRIPT, include_str!("../assets/live.js")),
+    ("morph.js", JAVASCRIPT, include_str!("../assets/morph.js")),
+    ("session.js", JAVASCRIPT, include_str!("../assets/session.js")),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
-const HEADERS: [(&str, &str); 4] = [
+const SECURITY_HEADERS: [(&str, &str); 4] = [
     ("content-security-policy", "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"),
     ("cache-control", "no-store"),
     ("x-content-type-options", "nosniff"),
@@ -46,68 +47,73 @@ pub async fn serve(State(console): State<Arc<Console>>, request: Request) -> Res
     let (head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix("/console/").unwrap_or_default();
     let mut response = match ASSETS.iter().find(|(file, ..)| *file == name) {
-        Some((_, kind, content)) => ([(header::CONTENT_TYPE, *kind)], *content).into_response(),
+        Some((_, content_type, content)) => ([(header::CONTENT_TYPE, *content_type)], *content).into_response(),
         None => {
-            let mut exchange = Exchange::new(console, &head);
-            let mut response = exchange.answer(name, body).await;
-            for cookie in exchange.cookies {
+            let mut handler = RequestHandler::new(console, &head);
+            let mut response = handler.answer(name, body).await;
+            for cookie in handler.cookies {
                 response.headers_mut().append(header::SET_COOKIE, cookie);
             }
             response
         }
     };
-    for (name, value) in HEADERS {
+    for (name, value) in SECURITY_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
 }
 
-struct Exchange<'a> {
+/// The state of one request for a screen.
+struct RequestHandler<'a> {
     head: &'a Parts,
     cx: Cx,
     sign_ins: Vec<SignIn>,
-    /// The cookie of the first sign-in, or else the nonce.
+    /// The value from which the CSRF token is derived: the cookie of the first sign-in, or a random nonce without one.
     session: String,
+    /// The `Set-Cookie` headers of the response.
     cookies: Vec<HeaderValue>,
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> RequestHandler<'a> {
     fn new(console: Arc<Console>, head: &'a Parts) -> Self {
         let mut cookies = Vec::new();
         let sign_ins = session::sign_ins(&console.gateway.node, head);
-        let session = sign_ins.first().map(|it| it.value.clone()).or_else(|| session::cookie(head, session::SESSION));
+        let session = sign_ins
+            .first()
+            .map(|sign_in| sign_in.value.clone())
+            .or_else(|| session::cookie(head, session::SESSION_COOKIE));
         let session = session.unwrap_or_else(|| {
             let nonce = session::nonce();
             // Another site's POST comes without the cookie, and must not replace it.
             if head.method != Method::POST {
-                cookies.push(session::set_cookie(head, session::SESSION, &nonce, YEAR_S));
+                cookies.push(session::set_cookie(head, session::SESSION_COOKIE, &nonce, YEAR_S));
             }
             nonce
         });
-        let accepted = head.headers.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-        let zone = session::cookie(head, session::ZONE).and_then(|name| input::time::zone(&name));
+        let accept_language = head.headers.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
+        let zone = session::cookie(head, session::ZONE_COOKIE).and_then(|name| input::time::zone(&name));
         let cx = Cx {
             screen: "sign-in",
-            person: sign_ins.first().map(|it| Caller::Key(it.key.clone())),
-            address: rpc::address::address_of(&console.gateway.node, &head.extensions, &head.headers),
-            language: pages::negotiate(session::cookie(head, session::LANGUAGE).as_deref(), accepted),
+            person: sign_ins.first().map(|sign_in| Caller::Key(sign_in.key.clone())),
+            address: rpc::address::client_address_of(&console.gateway.node, &head.extensions, &head.headers),
+            language: pages::negotiate(session::cookie(head, session::LANGUAGE_COOKIE).as_deref(), accept_language),
             zone: zone.or_else(|| input::time::zone(input::time::HOME)).unwrap_or(jiff::tz::TimeZone::UTC),
             namespace: "default".to_owned(),
-            params: parse(head.uri.query().unwrap_or_default().as_bytes()),
+            params: parse_params(head.uri.query().unwrap_or_default().as_bytes()),
             file: Arc::default(),
             is_post: head.method == Method::POST,
-            is_repeat: false,
-            csrf: session::csrf(&session),
-            expires_in_s: sign_ins.first().map(|it| it.expires_in_s),
-            rejected: None,
+            is_audited_refresh: false,
+            csrf: session::csrf_token(&session),
+            expires_in_s: sign_ins.first().map(|sign_in| sign_in.expires_in_s),
+            form_error: None,
             console,
         };
-        Exchange { head, cx, sign_ins, session, cookies }
+        RequestHandler { head, cx, sign_ins, session, cookies }
     }
 
     async fn answer(&mut self, name: &str, body: Body) -> Response {
         match self.admit(name, body).await {
-            Err(error) => self.error_page(layout::frame(&self.cx).await, &error),
+            Err(error) => self.error_page(layout::load_frame(&self.cx).await, &error),
             Ok(Some(url)) => self.redirect(&url),
             Ok(None) if self.cx.is_post => self.post().await,
             Ok(None) => self.get().await,
@@ -116,22 +122,24 @@ impl<'a> Exchange<'a> {
 
     /// Completes the context and checks the request. Returns a URL if the browser must go elsewhere.
     async fn admit(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
-        let (head, cx) = (self.head, &mut self.cx);
-        if !cx.console.gateway.node.keys().are_asked_for() {
+        let head = self.head;
+        let cx = &mut self.cx;
+        if !cx.node().keys().are_asked_for() {
             cx.person = Some(session::local_person(head, cx.address)?);
         }
         if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<Meter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
             meter.set_trust(if is_operator { Trust::Essential } else { Trust::Key });
         }
-        let chosen = self.read_choices();
+        let choices_result = self.read_choices();
         let cx = &mut self.cx;
-        let home = cx.home();
+        let home = cx.home_screen();
         if name.is_empty() || name == "sign-in" && cx.person.is_some() && !cx.is_post {
             return Ok(Some(cx.url(home, &[])));
         }
         cx.screen = home;
-        cx.screen = access::find(name).filter(|_| !cx.is_hidden(name)).ok_or_else(|| failure::no_such("page"))?.0;
+        cx.screen =
+            access::find_screen(name).filter(|_| !cx.is_hidden(name)).ok_or_else(|| failure::no_such("page"))?.0;
         if cx.person.is_none() && name != "sign-in" {
             let next = head.uri.query().map_or_else(|| name.to_owned(), |query| format!("{name}?{query}"));
             let param = match name {
@@ -141,64 +149,71 @@ impl<'a> Exchange<'a> {
             };
             return Ok(Some(cx.url("sign-in", &[param])));
         }
-        if cx.person.is_some() && !cx.may(name) {
+        if cx.person.is_some() && !cx.may_open(name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
             return Err(Error::Forbidden { why });
         }
-        chosen?;
+        choices_result?;
         if cx.is_post {
-            let forged = Error::Forbidden {
-                why: cx
-                    .t(
-                        "만료되었거나 다른 사이트에서 온 양식입니다. 페이지를 다시 열어 주세요.",
-                        "The form has expired or came from another site. Open the page again.",
-                    )
-                    .into(),
-            };
-            if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
-                return Err(forged);
-            }
-            let meter = head.extensions.get::<Meter>();
-            (cx.params, cx.file) =
-                read_form(cx, head, body).await.map_err(|error| match meter.and_then(Meter::rejection) {
-                    Some(Rejection::BudgetFull) => budget_full(),
-                    _ => error,
-                })?;
-            if cx.param("csrf") != cx.csrf {
-                return Err(forged);
-            }
-            self.read_choices()?;
+            self.read_posted_form(body).await?;
         }
         Ok(None)
     }
 
-    /// Reads the namespace, language and zone from the parameters. A GET stores the last two in cookies. After an error,
-    /// the request is in the person's first namespace.
+    /// Reads the form of a POST into the context. Rejects one from another site, or without the CSRF token.
+    async fn read_posted_form(&mut self, body: Body) -> Result<(), Error> {
+        let head = self.head;
+        let cx = &mut self.cx;
+        let forged = Error::Forbidden {
+            why: cx
+                .t(
+                    "만료되었거나 다른 사이트에서 온 양식입니다. 페이지를 다시 열어 주세요.",
+                    "The form has expired or came from another site. Open the page again.",
+                )
+                .into(),
+        };
+        if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
+            return Err(forged);
+        }
+        let meter = head.extensions.get::<Meter>();
+        (cx.params, cx.file) =
+            read_form(cx, head, body).await.map_err(|error| match meter.and_then(Meter::rejection) {
+                Some(Rejection::BudgetFull) => budget_full(),
+                _ => error,
+            })?;
+        if cx.param("csrf") != cx.csrf {
+            return Err(forged);
+        }
+        self.read_choices()
+    }
+
+    /// Reads the namespace, language and zone from the parameters. A GET stores the last two in cookies. After an
+    /// error, the request is in the person's first namespace.
     fn read_choices(&mut self) -> Result<(), Error> {
         let cx = &mut self.cx;
         if let Some(language) = pages::Language::from_tag(cx.param("lang")) {
             cx.language = language;
-            self.cookies.push(session::set_cookie(self.head, session::LANGUAGE, language.tag(), YEAR_S));
+            self.cookies.push(session::set_cookie(self.head, session::LANGUAGE_COOKIE, language.tag(), YEAR_S));
         }
         if let Some(zone) = input::time::zone(cx.param("zone")) {
             cx.zone = zone;
             if !cx.is_post {
-                self.cookies.push(session::set_cookie(self.head, session::ZONE, cx.zone_name(), YEAR_S));
+                self.cookies.push(session::set_cookie(self.head, session::ZONE_COOKIE, cx.zone_name(), YEAR_S));
             }
         }
         let scope = cx.person.as_ref().and_then(Caller::scope).cloned().unwrap_or_default();
         cx.namespace = scope.namespaces.first().map_or("default", String::as_str).to_owned();
-        if !cx.has("ns") {
+        if !cx.has_param("ns") {
             return Ok(());
         }
         let name = Violations::check(|v| v.namespace("namespace", cx.param("ns").to_owned()))?;
         if !scope.has_namespace(&name) {
-            let own = scope.namespaces.join(", ");
+            let allowed = scope.namespaces.join(", ");
             return Err(Error::Forbidden {
                 why: tr!(
                     cx,
-                    "{name} 네임스페이스의 페이지입니다. 이 키로는 다음 네임스페이스만 열 수 있습니다: {own}.",
-                    "This page is in the namespace {name}. Your key is limited to these namespaces: {own}."
+                    "{name} 네임스페이스의 페이지입니다. 이 키로는 다음 네임스페이스만 열 수 있습니다: {allowed}.",
+                    "This page is in the namespace {name}. Your key is limited to these namespaces: {allowed}."
                 ),
             });
         }
@@ -207,22 +222,25 @@ impl<'a> Exchange<'a> {
     }
 
     async fn get(&mut self) -> Response {
-        let (is_refresh, url) = (self.head.headers.contains_key("console-refresh"), self.cx.own_url());
+        let is_refresh = self.head.headers.contains_key("console-refresh");
+        let url = self.cx.current_url();
         // The header alone does not skip the audit log: this node must have audited the same page for this sign-in.
-        let opened = memo::key([self.session.as_bytes(), url.as_bytes()]);
-        self.cx.is_repeat = is_refresh && self.cx.console.opened.contains(&opened);
-        let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::frame(&self.cx));
-        if !self.cx.is_repeat && matches!(&reply, Ok(Reply::Page(page)) if page.refresh == url) {
-            self.cx.console.opened.insert(opened);
+        let page_key = memo::hash_parts([self.session.as_bytes(), url.as_bytes()]);
+        self.cx.is_audited_refresh = is_refresh && self.cx.console.audited_pages.contains(&page_key);
+        let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_frame(&self.cx));
+        if !self.cx.is_audited_refresh && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
+            self.cx.console.audited_pages.insert(page_key);
         }
-        let name = session::notice_name(&self.session);
+        let name = session::notice_cookie_name(&self.session);
         let notice = session::cookie(self.head, &name).filter(|_| !is_refresh).map(|text| {
             self.cookies.push(session::set_cookie(self.head, &name, "", 0));
-            Notice::new(Tone::Good, text, Vec::<Line>::new())
+            Notice::new(Tone::Good, text, Vec::<NoticeLine>::new())
         });
         match reply {
             Ok(reply) => self.reply(frame, reply, StatusCode::OK, notice),
-            Err(error) if calls::reason(&error) == "INVALID_FIELD" => self.show_again(frame, error).await,
+            Err(error) if calls::error_reason(&error) == "INVALID_FIELD" => {
+                self.show_form_with_error(frame, error).await
+            }
             Err(error) => self.error_page(frame, &error),
         }
     }
@@ -231,53 +249,60 @@ impl<'a> Exchange<'a> {
         let result = match self.cx.screen {
             "sign-in" => screens::sign_in::submit(&self.cx)
                 .await
-                .map(|(key, url)| self.replace_session(&session::begin(&self.cx.console.gateway.node, &key), url)),
+                .map(|(key, url)| self.replace_session(&session::signed_cookie_value(self.cx.node(), &key), url)),
             "sign-out" => Ok(self.replace_session("", "./".to_owned())),
             _ if self.cx.file.is_discarded => Err(upload::BUSY),
             _ => self.submit_once().await,
         };
-        let frame = if matches!(result, Ok(Reply::Done { .. })) { None } else { layout::frame(&self.cx).await };
+        let frame =
+            if matches!(result, Ok(Reply::Redirect { .. })) { None } else { layout::load_frame(&self.cx).await };
         match result {
             Ok(reply) => self.reply(frame, reply, StatusCode::OK, None),
             // These forms only read, or hold a file that a page cannot send again.
-            Err(error) if is_unknown(&error) && !["import", "customers", "gift"].contains(&self.cx.screen) => {
-                self.repeat_page(frame, &error)
+            Err(error) if is_outcome_unknown(&error) && !["import", "customers", "gift"].contains(&self.cx.screen) => {
+                self.resend_page(frame, &error)
             }
-            Err(error) => self.show_again(frame, error).await,
+            Err(error) => self.show_form_with_error(frame, error).await,
         }
     }
 
     fn replace_session(&mut self, session: &str, url: String) -> Reply {
         self.cookies.extend(self.sign_ins.iter().map(|old| session::set_cookie(self.head, &old.name, "", 0)));
         if !session.is_empty() {
-            self.cookies.push(session::set_cookie(self.head, &session::name(self.head), session, session::LIFETIME_S));
+            self.cookies.push(session::set_cookie(
+                self.head,
+                &session::session_cookie_name(self.head),
+                session,
+                session::LIFETIME_S,
+            ));
         }
-        Reply::Done { url, notice: String::new() }
+        Reply::Redirect { url, notice: String::new() }
     }
 
     /// Runs a form in a task of its own, so that it ends even if the tab is closed. A duplicate gets the same reply,
     /// unless that reports a state which may have changed since.
     async fn submit_once(&self) -> Result<Reply, Error> {
-        let (cx, console) = (self.cx.clone(), &self.cx.console);
+        let cx = self.cx.clone();
+        let console = &self.cx.console;
         let params = cx.params.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
-        let key = memo::key(params.chain([cx.screen.as_bytes(), &cx.file.sha256]));
+        let key = memo::hash_parts(params.chain([cx.screen.as_bytes(), &cx.file.sha256]));
         let work = async move {
             let result = screens::submit(&cx).await;
-            cx.console.panels.clear();
-            if screens::SWITCHES.contains(&cx.screen) || !matches!(result, Ok(Reply::Done { .. })) {
-                cx.console.changes.forget(&key);
+            cx.console.panel_responses.clear();
+            if screens::TOGGLE_FORMS.contains(&cx.screen) || !matches!(result, Ok(Reply::Redirect { .. })) {
+                cx.console.submitted_forms.forget(&key);
             }
             result
         };
-        console.changes.run(key, work.boxed()).await
+        console.submitted_forms.run(key, work.boxed()).await
     }
 
     /// Shows a form again, with its input and the error.
-    async fn show_again(&mut self, frame: Option<Frame>, error: Error) -> Response {
-        self.cx.rejected = Some(error.clone());
+    async fn show_form_with_error(&mut self, frame: Option<Frame>, error: Error) -> Response {
+        self.cx.form_error = Some(error.clone());
         match screens::show(&self.cx).await {
             Ok(reply) => {
-                let mut notice = self.cx.failure(&error);
+                let mut notice = self.cx.error_notice(&error);
                 // A message about one field is named by the label that the person sees.
                 if let (Reply::Page(page), [line]) = (&reply, &mut notice.lines[..])
                     && let Some(field) = page.fields().find(|field| !field.error.is_empty())
@@ -291,28 +316,30 @@ impl<'a> Exchange<'a> {
     }
 
     /// Offers to send the same request again, after one that may or may not have taken effect.
-    fn repeat_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
+    fn resend_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
         let cx = &self.cx;
         let text = cx.t(
             "변경이 적용되었는지 알 수 없습니다. 같은 요청을 다시 보내도 두 번 적용되지 않습니다.",
             "The change may or may not have taken effect. It is safe to send the same request again.",
         );
         let form =
-            Form { hidden: cx.params.clone(), ..cx.form(cx.screen, &[], cx.t("다시 보내기", "Send again")) };
+            Form { hidden: cx.params.clone(), ..cx.post_form(cx.screen, &[], cx.t("다시 보내기", "Send again")) };
         let title = cx.t("결과를 알 수 없습니다", "The outcome is unknown");
         let reply = cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("./", &[]));
-        self.reply(frame, reply, status_of(error), Some(self.cx.failure(error)))
+        self.reply(frame, reply, status_of(error), Some(self.cx.error_notice(error)))
     }
 
     fn error_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
-        let (cx, notice) = (&self.cx, self.cx.failure(error));
+        let cx = &self.cx;
+        let notice = self.cx.error_notice(error);
         let home = Block::links([Some(Link::new(cx.t("첫 화면으로", "Go to the first screen"), cx.url("./", &[])))]);
-        let page = Page::new(&notice.title, vec![Section::new("", vec![home]).bare()]);
+        let page = Page::new(&notice.title, vec![Section::new("", vec![home]).without_frame()]);
         // A script that has sent a form shows the notice above that form, without the page's title.
         let title = if self.is_scripted() { notice.title } else { String::new() };
         self.reply(frame, page.into(), status_of(error), Some(Notice { title, ..notice }))
     }
 
+    /// Returns whether the console's JavaScript sent the request, and not the browser's navigation.
     fn is_scripted(&self) -> bool {
         self.head.headers.contains_key("console-script")
     }
@@ -331,25 +358,31 @@ impl<'a> Exchange<'a> {
                 Ok(html) => (status, Html(self.cx.file.clone().hold(html))).into_response(),
                 Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
             },
-            Reply::Done { url, notice } => {
-                self.cookies.push(session::set_cookie(self.head, &session::notice_name(&self.session), &notice, 60));
+            Reply::Redirect { url, notice } => {
+                self.cookies.push(session::set_cookie(
+                    self.head,
+                    &session::notice_cookie_name(&self.session),
+                    &notice,
+                    60,
+                ));
                 self.redirect(&url)
             }
             Reply::Csv { name, content } => {
-                let (kind, name) = ("text/csv; charset=utf-8".to_owned(), format!("attachment; filename=\"{name}\""));
-                ([(header::CONTENT_TYPE, kind), (header::CONTENT_DISPOSITION, name)], content).into_response()
+                let content_type = "text/csv; charset=utf-8".to_owned();
+                let name = format!("attachment; filename=\"{name}\"");
+                ([(header::CONTENT_TYPE, content_type), (header::CONTENT_DISPOSITION, name)], content).into_response()
             }
         }
     }
 }
 
 /// Returns whether a form that failed with this error may have taken effect, at least in part.
-fn is_unknown(error: &Error) -> bool {
+fn is_outcome_unknown(error: &Error) -> bool {
     error.may_retry(Retry::Soon) || matches!(error, Error::Internal(_))
 }
 
 fn status_of(error: &Error) -> StatusCode {
-    match calls::reason(error) {
+    match calls::error_reason(error) {
         "INVALID_FIELD" => StatusCode::BAD_REQUEST,
         "PERMISSION_DENIED" | "UNAUTHENTICATED" => StatusCode::FORBIDDEN,
         "NOT_FOUND" | "NO_SUCH_CALL" => StatusCode::NOT_FOUND,
@@ -359,16 +392,17 @@ fn status_of(error: &Error) -> StatusCode {
     }
 }
 
-fn parse(query: &[u8]) -> Vec<(String, String)> {
+fn parse_params(query: &[u8]) -> Vec<(String, String)> {
     form_urlencoded::parse(query).into_owned().collect()
 }
 
 /// Returns the fields of a form, and its file.
 async fn read_form(cx: &Cx, head: &Parts, body: Body) -> Result<(Vec<(String, String)>, Arc<Upload>), Error> {
-    let kind = head.headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let Some(boundary) = multer::parse_boundary(kind).ok().filter(|_| cx.screen == "import") else {
+    let content_type =
+        head.headers.get(header::CONTENT_TYPE).and_then(|content_type| content_type.to_str().ok()).unwrap_or_default();
+    let Some(boundary) = multer::parse_boundary(content_type).ok().filter(|_| cx.screen == "import") else {
         let form = axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(|_| upload::too_large())?;
-        return Ok((parse(&form), Arc::default()));
+        return Ok((parse_params(&form), Arc::default()));
     };
     let (params, file) =
         upload::receive(body, boundary, &cx.console.uploads, head.extensions.get(), cx.language).await?;

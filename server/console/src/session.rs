@@ -17,10 +17,11 @@ use rpc::auth::caller::Caller;
 
 use crate::memo;
 
-/// A nonce before the sign-in. A sign-in is `ID.EXPIRY.CLUSTER-NONCE.SIGNATURE`, under a name that begins with this one.
-pub const SESSION: &str = "bosingak-console";
-pub const LANGUAGE: &str = "bosingak-language";
-pub const ZONE: &str = "bosingak-zone";
+/// The name of the session cookie. Before the sign-in, it holds a random nonce for the CSRF token. A sign-in holds
+/// `ID.EXPIRY.CLUSTER-NONCE.SIGNATURE`, under this name with the port appended, if the URL has one.
+pub const SESSION_COOKIE: &str = "bosingak-console";
+pub const LANGUAGE_COOKIE: &str = "bosingak-language";
+pub const ZONE_COOKIE: &str = "bosingak-zone";
 pub const LIFETIME_S: u64 = 12 * 3_600;
 
 /// A valid session cookie.
@@ -34,7 +35,9 @@ pub struct SignIn {
 fn cookies(request: &Parts) -> impl Iterator<Item = (String, String)> {
     let lists = request.headers.get_all(COOKIE).iter().filter_map(|list| list.to_str().ok());
     let pairs = lists.flat_map(|list| list.split(';'));
-    pairs.flat_map(|pair| form_urlencoded::parse(pair.trim().as_bytes()).into_owned()).filter(|it| !it.1.is_empty())
+    pairs
+        .flat_map(|pair| form_urlencoded::parse(pair.trim().as_bytes()).into_owned())
+        .filter(|(_, value)| !value.is_empty())
 }
 
 pub fn cookie(request: &Parts, name: &str) -> Option<String> {
@@ -42,32 +45,33 @@ pub fn cookie(request: &Parts, name: &str) -> Option<String> {
 }
 
 /// Returns the name for a new session cookie. Unlike Host, Origin has the browser's port behind any proxy.
-pub fn name(request: &Parts) -> String {
+pub fn session_cookie_name(request: &Parts) -> String {
     let site = request.headers.get(ORIGIN).or(request.headers.get(HOST)).and_then(|site| site.to_str().ok());
     match site.and_then(|site| site.rsplit_once(':')?.1.parse::<u16>().ok()) {
-        Some(port) => format!("{SESSION}-{port}"),
-        None => SESSION.to_owned(),
+        Some(port) => format!("{SESSION_COOKIE}-{port}"),
+        None => SESSION_COOKIE.to_owned(),
     }
 }
 
 /// Returns the name of the cookie that carries a notice to the next page. No other sign-in reads it.
-pub fn notice_name(session: &str) -> String {
-    format!("bosingak-notice-{}", tag(session))
+pub fn notice_cookie_name(session: &str) -> String {
+    format!("bosingak-notice-{}", short_hash(session))
 }
 
 /// Returns a short id of a text that does not reveal it.
-pub fn tag(text: &str) -> String {
-    hex::encode(&memo::key([&b"tag"[..], text.as_bytes()])[..8])
+pub fn short_hash(text: &str) -> String {
+    hex::encode(&memo::hash_parts([&b"tag"[..], text.as_bytes()])[..8])
 }
 
 /// Returns a `Set-Cookie` header. An empty value deletes the cookie.
 pub fn set_cookie(request: &Parts, name: &str, value: &str, lifetime_s: u64) -> HeaderValue {
-    let begins = |header: &str, start: &str| {
+    let header_starts_with = |header: &str, start: &str| {
         request.headers.get(header).is_some_and(|value| value.as_bytes().starts_with(start.as_bytes()))
     };
     // A browser sends Origin with the POST of a sign-in, whatever proxies lie in between.
-    let is_secure = begins(ORIGIN.as_str(), "https://") || begins("x-forwarded-proto", "https");
-    let (secure, lifetime_s) = (if is_secure { "; Secure" } else { "" }, if value.is_empty() { 0 } else { lifetime_s });
+    let is_secure = header_starts_with(ORIGIN.as_str(), "https://") || header_starts_with("x-forwarded-proto", "https");
+    let secure = if is_secure { "; Secure" } else { "" };
+    let lifetime_s = if value.is_empty() { 0 } else { lifetime_s };
     let value: String = form_urlencoded::byte_serialize(value.as_bytes()).collect();
     let header = format!("{name}={value}; Max-Age={lifetime_s}; HttpOnly; SameSite=Lax{secure}");
     HeaderValue::try_from(header).expect("the value is percent-encoded")
@@ -78,14 +82,14 @@ pub fn nonce() -> String {
 }
 
 /// Returns the token that the forms of a session carry.
-pub fn csrf(session: &str) -> String {
-    hex::encode(memo::key([&b"csrf"[..], session.as_bytes()]))
+pub fn csrf_token(session: &str) -> String {
+    hex::encode(memo::hash_parts([&b"csrf"[..], session.as_bytes()]))
 }
 
 /// Returns the session cookie for a key.
-pub fn begin(node: &Node, key: &Key) -> String {
+pub fn signed_cookie_value(node: &Node, key: &Key) -> String {
     let expiry_s = node.present().as_millis() / 1_000 + LIFETIME_S;
-    let text = format!("{expiry_s}.{}-{}", tag(&node.config().cluster), nonce());
+    let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster), nonce());
     format!("{}.{text}.{}", key.id, node.keys().sign(key, &text).unwrap_or_default())
 }
 
@@ -104,18 +108,23 @@ pub fn local_person(request: &Parts, address: Option<IpAddr>) -> Result<Caller, 
 /// Returns the request's valid sign-ins to this cluster.
 pub fn sign_ins(node: &Node, request: &Parts) -> Vec<SignIn> {
     let is_session = |name: &str| {
-        name.strip_prefix(SESSION).is_some_and(|port| port.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
+        name.strip_prefix(SESSION_COOKIE)
+            .is_some_and(|port| port.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
     };
-    cookies(request).filter(|(name, _)| is_session(name)).filter_map(|(name, value)| check(node, name, value)).collect()
+    cookies(request)
+        .filter(|(name, _)| is_session(name))
+        .filter_map(|(name, value)| verify_cookie(node, name, value))
+        .collect()
 }
 
-fn check(node: &Node, name: String, value: String) -> Option<SignIn> {
+fn verify_cookie(node: &Node, name: String, value: String) -> Option<SignIn> {
     let (id, rest) = value.split_once('.')?;
     let (text, signature) = rest.rsplit_once('.')?;
     let (expiry_s, nonce) = text.split_once('.')?;
     let expires_in_s = expiry_s.parse::<u64>().ok()?.saturating_sub(node.present().as_millis() / 1_000);
     // Clusters may share a keys file.
-    let is_own = nonce.split_once('-').is_some_and(|(cluster, _)| cluster == tag(&node.config().cluster));
-    let key = node.keys().signed(id, text, signature).filter(|_| is_own && expires_in_s > 0)?;
+    let is_this_cluster =
+        nonce.split_once('-').is_some_and(|(cluster, _)| cluster == short_hash(&node.config().cluster));
+    let key = node.keys().signed(id, text, signature).filter(|_| is_this_cluster && expires_in_s > 0)?;
     Some(SignIn { name, value, key, expires_in_s })
 }

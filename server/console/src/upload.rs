@@ -1,4 +1,6 @@
 //! Receives a form with a file, and limits the files that a node holds at once.
+//!
+//! Each file needs a **permit** of a semaphore. A file that gets none is read and discarded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The limit on a form without its file.
 pub const FORM_BYTES_MAX: usize = 64 << 10;
-/// Only one import runs. The other places are for a double click and for a slow connection.
+/// Only one import runs. The other permits are for a double click and for a slow connection.
 pub const UPLOADS_MAX: usize = 3;
 pub const BUSY: Error =
     Error::Overloaded { what: "the node's one place for an import", retry_after: Duration::from_secs(5) };
@@ -25,26 +27,26 @@ const UNPARSED_BYTES_MAX: usize = 1 << 20;
 /// The cost of a field, without its name and value.
 const FIELD_BYTES: usize = 64;
 
-/// An uploaded file. It keeps its place until the import has ended and the response is sent.
+/// An uploaded file. It keeps its permit until the import has ended and the response is sent.
 #[derive(Default)]
 pub struct Upload {
     pub bytes: Vec<u8>,
     pub sha256: [u8; 32],
-    /// Whether the file was discarded, because the node had no place for it.
+    /// Whether the file was discarded, because the node had no permit for it.
     pub is_discarded: bool,
-    _place: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Upload {
-    /// Returns the body of a response that keeps the place. The result file makes such a page large.
+    /// Returns the body of a response that keeps the permit. The result file makes such a page large.
     pub fn hold(self: Arc<Self>, page: String) -> Bytes {
-        struct Held(String, #[expect(dead_code, reason = "it is only dropped")] Arc<Upload>);
-        impl AsRef<[u8]> for Held {
+        struct PageWithUpload(String, #[expect(dead_code, reason = "it is only dropped")] Arc<Upload>);
+        impl AsRef<[u8]> for PageWithUpload {
             fn as_ref(&self) -> &[u8] {
                 self.0.as_bytes()
             }
         }
-        Bytes::from_owner(Held(page, self))
+        Bytes::from_owner(PageWithUpload(page, self))
     }
 }
 
@@ -52,7 +54,7 @@ impl Upload {
 pub async fn receive(
     body: Body,
     boundary: String,
-    places: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
     meter: Option<&Meter>,
     language: Language,
 ) -> Result<(Vec<(String, String)>, Upload), Error> {
@@ -63,7 +65,7 @@ pub async fn receive(
         .for_field("file", FILE_BYTES_MAX as u64);
     let constraints = multer::Constraints::new().size_limit(limits);
     let unparsed = Arc::new(AtomicUsize::new(0));
-    let mut parts = multer::Multipart::with_constraints(paced(body, unparsed.clone()), boundary, constraints);
+    let mut parts = multer::Multipart::with_constraints(paced_chunks(body, unparsed.clone()), boundary, constraints);
     let mib = FILE_BYTES_MAX >> 20;
     let unreadable = |_| {
         let text = match language {
@@ -72,10 +74,11 @@ pub async fn receive(
         };
         Error::invalid("file", text)
     };
-    // Without a place the form is still read to its end, or the browser would not show the response.
-    let place = places.clone().try_acquire_owned().ok();
-    let mut upload = Upload { is_discarded: place.is_none(), _place: place, ..Upload::default() };
-    let (mut params, mut form_bytes) = (Vec::new(), 0);
+    // Without a permit the form is still read to its end, or the browser would not show the response.
+    let permit = permits.clone().try_acquire_owned().ok();
+    let mut upload = Upload { is_discarded: permit.is_none(), _permit: permit, ..Upload::default() };
+    let mut params = Vec::new();
+    let mut form_bytes = 0;
     loop {
         let Some(mut part) = parts.next_field().await.map_err(unreadable)? else { return Ok((params, upload)) };
         unparsed.store(0, Ordering::Relaxed);
@@ -89,7 +92,7 @@ pub async fn receive(
                 let Some(chunk) = part.chunk().await.map_err(unreadable)? else { break };
                 unparsed.store(0, Ordering::Relaxed);
                 if upload.is_discarded {
-                    // This releases its bytes, which would otherwise crowd out the files that have a place.
+                    // This releases its bytes, which would otherwise crowd out the files that have a permit.
                     drop(meter.map(Meter::retain));
                 } else {
                     hash.update(&chunk);
@@ -110,7 +113,7 @@ pub async fn receive(
 
 /// Returns the chunks of a body with a pause before each, because the parser buffers all that are ready. Fails when the
 /// count in `unparsed` exceeds its limit.
-fn paced(body: Body, unparsed: Arc<AtomicUsize>) -> impl Stream<Item = Result<Bytes, axum::Error>> {
+fn paced_chunks(body: Body, unparsed: Arc<AtomicUsize>) -> impl Stream<Item = Result<Bytes, axum::Error>> {
     let pause = |chunk| async {
         tokio::task::yield_now().await;
         chunk
@@ -133,47 +136,47 @@ mod tests {
 
     async fn upload(
         fields: &[(&str, &str)],
-        places: &Arc<Semaphore>,
+        permits: &Arc<Semaphore>,
     ) -> Result<(Vec<(String, String)>, Upload), Error> {
         let (kind, body) = workbooks::form(fields, b"id,due");
-        receive(body.into(), multer::parse_boundary(kind).expect("a boundary"), places, None, Language::English).await
+        receive(body.into(), multer::parse_boundary(kind).expect("a boundary"), permits, None, Language::English).await
     }
 
     #[tokio::test]
     async fn a_file_is_discarded_while_an_unsent_response_has_the_place() {
-        let places = Arc::new(Semaphore::new(1));
-        let (_, first) = upload(&[], &places).await.expect("received");
+        let permits = Arc::new(Semaphore::new(1));
+        let (_, first) = upload(&[], &permits).await.expect("received");
         assert_eq!((&first.bytes[..], &first.sha256[..]), (&b"id,due"[..], &Sha256::digest(b"id,due")[..]));
         let response = Arc::new(first).hold("a page".to_owned());
 
-        let (fields, second) = upload(&[("campaign", "spring")], &places).await.expect("received");
+        let (fields, second) = upload(&[("campaign", "spring")], &permits).await.expect("received");
         assert_eq!((second.is_discarded, second.bytes.capacity()), (true, 0));
         assert_eq!(fields, [("campaign".to_owned(), "spring".to_owned())]);
 
         drop(response);
-        assert!(!upload(&[], &places).await.expect("received").1.is_discarded);
+        assert!(!upload(&[], &permits).await.expect("received").1.is_discarded);
     }
 
     #[tokio::test]
     async fn only_a_file_may_be_long() {
         let (kind, form) = workbooks::form(&[], &vec![b'x'; 3 << 20]);
-        let (boundary, places) = (multer::parse_boundary(kind).expect("a boundary"), Arc::new(Semaphore::new(1)));
+        let (boundary, permits) = (multer::parse_boundary(kind).expect("a boundary"), Arc::new(Semaphore::new(1)));
         let in_chunks = |bytes: &[u8]| {
             let chunks = bytes.chunks(64 << 10).map(|chunk| Ok::<_, axum::Error>(chunk.to_vec()));
             Body::from_stream(futures::stream::iter(Vec::from_iter(chunks)))
         };
         let (_, file) =
-            receive(in_chunks(&form), boundary.clone(), &places, None, Language::English).await.expect("received");
+            receive(in_chunks(&form), boundary.clone(), &permits, None, Language::English).await.expect("received");
         assert_eq!(file.bytes.len(), 3 << 20);
         let with_preamble = [&vec![b'x'; 3 << 20][..], b"\r\n", &form].concat();
-        assert!(receive(in_chunks(&with_preamble), boundary, &places, None, Language::English).await.is_err());
+        assert!(receive(in_chunks(&with_preamble), boundary, &permits, None, Language::English).await.is_err());
     }
 
     #[tokio::test]
     async fn the_fields_are_limited_together() {
-        let (places, long) = (Arc::new(Semaphore::new(1)), "x".repeat(40_000));
-        assert!(upload(&[("a", &long)], &places).await.is_ok());
-        assert!(upload(&[("a", &long), ("b", &long)], &places).await.is_err());
-        assert!(upload(&[("a", ""); 2_000], &places).await.is_err());
+        let (permits, long) = (Arc::new(Semaphore::new(1)), "x".repeat(40_000));
+        assert!(upload(&[("a", &long)], &permits).await.is_ok());
+        assert!(upload(&[("a", &long), ("b", &long)], &permits).await.is_err());
+        assert!(upload(&[("a", ""); 2_000], &permits).await.is_err());
     }
 }

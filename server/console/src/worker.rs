@@ -11,14 +11,14 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Runs jobs one by one. The allocator keeps freed memory for the thread that allocated it, so on a pool of threads the
 /// memory of successive files would add up.
 #[derive(Default)]
-pub struct Worker(Option<mpsc::Sender<Job>>);
+pub struct ImportWorker(Option<mpsc::Sender<Job>>);
 
-impl Worker {
+impl ImportWorker {
     /// Returns the result of a job. A panic is an error.
     pub async fn run<T: Send + 'static>(&mut self, job: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
         let jobs = match &mut self.0 {
             Some(jobs) => jobs,
-            none => none.insert(start().map_err(|error| Error::Internal(error.to_string()))?),
+            none => none.insert(spawn_thread().map_err(|error| Error::Internal(error.to_string()))?),
         };
         let (sender, result) = oneshot::channel();
         // Any failure drops the sender.
@@ -27,7 +27,7 @@ impl Worker {
     }
 }
 
-fn start() -> std::io::Result<mpsc::Sender<Job>> {
+fn spawn_thread() -> std::io::Result<mpsc::Sender<Job>> {
     let (sender, jobs) = mpsc::channel::<Job>();
     let work = move || jobs.iter().for_each(|job| drop(catch_unwind(AssertUnwindSafe(job))));
     std::thread::Builder::new().name("import".to_owned()).spawn(work).map(|_| sender)
@@ -39,7 +39,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_is_an_error_and_the_same_thread_continues() {
-        let (mut worker, id) = (Worker::default(), || std::thread::current().id());
+        let (mut worker, id) = (ImportWorker::default(), || std::thread::current().id());
         let first = worker.run(id).await.expect("run");
         assert_ne!(first, id());
         assert!(matches!(worker.run::<()>(|| panic!("in a reader")).await, Err(Error::Internal(_))));

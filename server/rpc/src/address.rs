@@ -11,30 +11,30 @@ use tonic::transport::server::TcpConnectInfo;
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Returns the client address of a request.
-pub fn address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
+pub fn client_address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
     let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
-    Some(address(connection.ip(), headers, &node.config().trusted_proxies))
+    Some(client_address(connection.ip(), headers, &node.config().trusted_proxies))
 }
 
 /// Returns the client's address: that of the connection, unless it is a trusted proxy. Behind trusted proxies, it is
 /// the last address in `X-Forwarded-For` that is not one of them. The addresses before that one can be forged.
-pub fn address(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> IpAddr {
-    let mut found = connection;
+pub fn client_address(connection: IpAddr, headers: &HeaderMap, trusted_proxies: &Networks) -> IpAddr {
+    let mut client = connection;
     let forwarded = headers.get_all(FORWARDED_FOR).iter().rev().filter_map(|value| value.to_str().ok());
     for hop in forwarded.flat_map(|value| value.rsplit(',')) {
-        if !trusted.contain(found) {
+        if !trusted_proxies.contain(client) {
             break;
         }
         // A reliable proxy does not write an invalid address. Use the address of the hop that sent it.
         let Some(address) = parse(hop.trim()) else { break };
-        found = address;
+        client = address;
     }
-    found.to_canonical()
+    client.to_canonical()
 }
 
 /// Returns whether an untrusted peer sent `X-Forwarded-For`: either a proxy that is not configured, or an attacker.
-pub fn is_forwarded_by_a_stranger(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> bool {
-    headers.contains_key(FORWARDED_FOR) && !trusted.contain(connection)
+pub fn is_forwarded_by_untrusted_peer(connection: IpAddr, headers: &HeaderMap, trusted_proxies: &Networks) -> bool {
+    headers.contains_key(FORWARDED_FOR) && !trusted_proxies.contain(connection)
 }
 
 /// Parses an address, with or without brackets and a port.
@@ -49,12 +49,13 @@ mod tests {
     use node::config::networks;
 
     fn client(connection: &str, forwarded: &[&str]) -> String {
-        let trusted: Networks = ["10.0.0.0/8", "fd00::/8"].iter().filter_map(|text| networks::parse(text)).collect();
+        let trusted_proxies: Networks =
+            ["10.0.0.0/8", "fd00::/8"].iter().filter_map(|text| networks::parse(text)).collect();
         let mut headers = HeaderMap::new();
         for value in forwarded {
             headers.append(FORWARDED_FOR, value.parse().expect("a value"));
         }
-        address(connection.parse().expect("an address"), &headers, &trusted).to_string()
+        client_address(connection.parse().expect("an address"), &headers, &trusted_proxies).to_string()
     }
 
     /// Fails if the header of an untrusted peer is used: a new address for each request would evade the rate limits.

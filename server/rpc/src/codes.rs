@@ -5,14 +5,14 @@ use domain::product::CodeForm;
 use node::error::Error;
 
 /// Generates a code that ends in a letter or digit, because people mistake a final `*` for a footnote mark.
-pub fn draw(form: CodeForm, slot: u16) -> String {
-    draw_with(form, slot, rand::random)
+pub fn generate(form: CodeForm, hash_slot: u16) -> String {
+    generate_with(form, hash_slot, rand::random)
 }
 
-/// Works like [`draw`], with the given random number generator.
-pub fn draw_with(form: CodeForm, slot: u16, mut random: impl FnMut() -> u64) -> String {
+/// Works like [`generate`], with the given random number generator.
+pub fn generate_with(form: CodeForm, hash_slot: u16, mut random: impl FnMut() -> u64) -> String {
     loop {
-        let code = gifticon::code(form, slot, RandomBits(random()));
+        let code = gifticon::code(form, hash_slot, RandomBits(random()));
         if code.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return code;
         }
@@ -20,13 +20,13 @@ pub fn draw_with(form: CodeForm, slot: u16, mut random: impl FnMut() -> u64) -> 
 }
 
 /// Parses the field `code` of a request.
-pub fn read(given: &str) -> Result<Code, Error> {
-    parse(given).map_err(|error| Error::invalid("code", error.to_string()))
+pub fn parse_field(text: &str) -> Result<Code, Error> {
+    parse(text).map_err(|error| Error::invalid("code", error.to_string()))
 }
 
 /// Parses a code after normalizing its characters.
-pub fn parse(given: &str) -> Result<Code, CodeError> {
-    gifticon::parse(&input::text::plain(given))
+pub fn parse(text: &str) -> Result<Code, CodeError> {
+    gifticon::parse(&input::text::plain(text))
 }
 
 #[cfg(test)]
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn new_codes_have_no_signs_and_old_ones_are_still_read() {
-        assert!((0..1_000).all(|slot| draw(CodeForm::Base32, slot).chars().all(char::is_alphanumeric)));
-        assert_eq!(read("423J R1YX 0TDW 4ES＊").expect("a code").text, "423JR1YX0TDW4ES*");
+        assert!((0..1_000).all(|hash_slot| generate(CodeForm::Base32, hash_slot).chars().all(char::is_alphanumeric)));
+        assert_eq!(parse_field("423J R1YX 0TDW 4ES＊").expect("a code").text, "423JR1YX0TDW4ES*");
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Each call runs in a task of its own, with the checks and limits of a unary call. If this node cannot start a call,
 //! it closes the stream. The sender then makes that call as a unary one, and gets the usual error.
+//!
+//! An **item** of the stream starts or cancels one call. A **reply** carries a response, or a part of a large one.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, ready};
@@ -26,21 +28,22 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Status};
 
-use crate::address::address_of;
+use crate::address::client_address_of;
 use crate::auth::caller::Caller;
-use crate::calls::{Answers, Served};
+use crate::calls::{CallHandler, MessageStream};
 use crate::gateway::Gateway;
 use crate::grpc;
 
-/// With this many calls still running, a reply waits for those that are ready at the same time.
+/// If this many calls are still running, the stream yields before a reply, so that the replies which become ready
+/// meanwhile can be sent together.
 const BUSY_CALLS: usize = 4;
 
 /// The declared calls, by path.
-type Methods = HashMap<&'static [u8], Arc<Served>>;
+type HandlersByPath = HashMap<&'static [u8], Arc<CallHandler>>;
 
 /// A request extension with which a stream takes part in the graceful shutdown of its connection.
 #[derive(Clone, Default)]
-pub(crate) struct Drain {
+pub(crate) struct ConnectionDrain {
     /// Cancelled when the connection begins to close.
     pub begun: CancellationToken,
     /// The calls for which the connection waits.
@@ -49,18 +52,22 @@ pub(crate) struct Drain {
 
 /// Returns the route of the stream.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
-    let methods: Arc<Methods> =
-        Arc::new(gateway.calls.iter().map(|served| (served.call.path.as_bytes(), served.clone())).collect());
+    let handlers: Arc<HandlersByPath> =
+        Arc::new(gateway.calls.iter().map(|handler| (handler.call.path.as_bytes(), handler.clone())).collect());
     let gateway: Arc<Gateway> = gateway.clone();
-    grpc::stream_router(FORWARD_PATH, move |request: Request<Answers<Item>>| {
-        ready(Session::open(gateway.clone(), methods.clone(), request).map(Session::replies).map_err(Status::from))
+    grpc::stream_router(FORWARD_PATH, move |request: Request<MessageStream<Item>>| {
+        ready(
+            ForwardedStream::open(gateway.clone(), handlers.clone(), request)
+                .map(ForwardedStream::replies)
+                .map_err(Status::from),
+        )
     })
 }
 
 /// One stream. Dropping it cancels its calls.
-struct Session {
+struct ForwardedStream {
     gateway: Arc<Gateway>,
-    methods: Arc<Methods>,
+    handlers: Arc<HandlersByPath>,
     /// The header with the sender's node secret. `None` if the sender needs no key.
     secret: Option<HeaderValue>,
     address: Option<IpAddr>,
@@ -68,18 +75,22 @@ struct Session {
     drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
     connection_calls: TaskTracker,
     /// `None` after the last item.
-    items: Option<Answers<Item>>,
+    items: Option<MessageStream<Item>>,
     /// The id of the newest call that was started.
     last_id: u64,
     is_closing: bool,
     running: JoinSet<Reply>,
     tasks: HashMap<u64, AbortHandle>,
-    /// The remainders of large responses. They take turns, after the small ones.
-    large: VecDeque<Reply>,
+    /// Large responses are sent in parts, so that they do not delay small ones. Their remainders take turns here.
+    unsent_remainders: VecDeque<Reply>,
 }
 
-impl Session {
-    fn open(gateway: Arc<Gateway>, methods: Arc<Methods>, request: Request<Answers<Item>>) -> Result<Session, Error> {
+impl ForwardedStream {
+    fn open(
+        gateway: Arc<Gateway>,
+        handlers: Arc<HandlersByPath>,
+        request: Request<MessageStream<Item>>,
+    ) -> Result<ForwardedStream, Error> {
         let (metadata, mut extensions, items) = request.into_parts();
         let mut headers: http::HeaderMap = metadata.into_headers();
         let secret: Option<HeaderValue> = match Caller::of(&extensions) {
@@ -88,13 +99,13 @@ impl Session {
             // The calls on the stream are not authorized or audited again, so not even an operator may send them.
             _ => return Err(Error::Forbidden { why: "only a node may forward calls".into() }),
         };
-        let (Some(meter), Some(drain)) = (extensions.remove::<Meter>(), extensions.remove::<Drain>()) else {
+        let (Some(meter), Some(drain)) = (extensions.remove::<Meter>(), extensions.remove::<ConnectionDrain>()) else {
             return Err(Error::Internal("a stream of forwarded calls has not passed the listener".into()));
         };
-        Ok(Session {
-            address: address_of(&gateway.node, &extensions, &headers),
+        Ok(ForwardedStream {
+            address: client_address_of(&gateway.node, &extensions, &headers),
             gateway,
-            methods,
+            handlers,
             secret,
             meter,
             drain_begun: Box::pin(drain.begun.cancelled_owned()),
@@ -104,33 +115,35 @@ impl Session {
             is_closing: false,
             running: JoinSet::new(),
             tasks: HashMap::new(),
-            large: VecDeque::new(),
+            unsent_remainders: VecDeque::new(),
         })
     }
 
-    fn replies(self) -> Answers<Bytes> {
-        Box::pin(stream::unfold(Box::new(self), |mut session: Box<Session>| async move {
-            let reply: Reply = session.next_reply().await?;
-            Some((Ok::<Bytes, Status>(reply.encode_to_vec().into()), session))
+    fn replies(self) -> MessageStream<Bytes> {
+        Box::pin(stream::unfold(Box::new(self), |mut forwarded: Box<ForwardedStream>| async move {
+            let reply: Reply = forwarded.next_reply().await?;
+            Some((Ok::<Bytes, Status>(reply.encode_to_vec().into()), forwarded))
         }))
     }
 
     /// Starts and cancels calls until there is a reply. Returns `None` after the last one.
     async fn next_reply(&mut self) -> Option<Reply> {
-        while !(self.is_closing && self.running.is_empty() && self.large.is_empty()) {
+        while !(self.is_closing && self.running.is_empty() && self.unsent_remainders.is_empty()) {
             let reply: Option<Reply> = match self.running.try_join_next() {
-                Some(ended) => self.finish(ended),
+                Some(result) => self.finish(result),
                 None => tokio::select! {
                     biased;
                     () = self.drain_begun.as_mut(), if !self.is_closing => self.close(),
                     item = next_item(&mut self.items) => self.receive(item),
-                    Some(ended) = self.running.join_next() => {
+                    Some(result) = self.running.join_next() => {
                         if self.running.len() >= BUSY_CALLS {
                             tokio::task::yield_now().await;
                         }
-                        self.finish(ended)
+                        self.finish(result)
                     }
-                    () = ready(()), if !self.large.is_empty() => self.large.pop_front().map(|rest| self.part_of(rest)),
+                    () = ready(()), if !self.unsent_remainders.is_empty() => {
+                        self.unsent_remainders.pop_front().map(|rest| self.next_part(rest))
+                    }
                 },
             };
             if reply.is_some() {
@@ -148,7 +161,7 @@ impl Session {
         if item.is_cancelled {
             match self.tasks.remove(&item.id) {
                 Some(task) => task.abort(),
-                None => self.large.retain(|rest| rest.id != item.id),
+                None => self.unsent_remainders.retain(|rest| rest.id != item.id),
             }
         } else if !self.is_closing && self.start(item).is_none() {
             return self.close();
@@ -159,20 +172,20 @@ impl Session {
     /// Starts a call, or returns `None` if this stream cannot take it.
     fn start(&mut self, item: Item) -> Option<()> {
         let node: &Node = &self.gateway.node;
-        if !node.is_member() || self.running.len() + self.large.len() >= CALLS_MAX {
+        if !node.is_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_MAX {
             return None;
         }
-        let served: Arc<Served> = self.methods.get(&item.path[..])?.clone();
+        let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
         // The gateway rejects a request whose lists are too long.
         let meter: Meter =
-            self.meter.detach(node::ports::count(served.call.request, &item.request).unwrap_or(0)).ok()?;
+            self.meter.detach(node::ports::count(handler.call.request, &item.request).unwrap_or(0)).ok()?;
         let caller: Caller = self.caller_of(&item)?;
         let call: Call = Call::of_forwarded(&item, node.config().call_timeout);
-        let held = (meter, self.connection_calls.token());
+        let guards = (meter, self.connection_calls.token());
         let (gateway, address, Item { id, request, .. }) = (self.gateway.clone(), self.address, item);
         let task: AbortHandle = self.running.spawn(async move {
-            let _held = held;
-            Reply::new(id, grpc::answer(&gateway, &served, caller, address, request, call).await)
+            let _guards = guards;
+            Reply::new(id, grpc::answer(&gateway, &handler, caller, address, request, call).await)
         });
         self.tasks.insert(id, task);
         self.last_id = id;
@@ -192,8 +205,8 @@ impl Session {
     }
 
     /// Returns the first reply of a call that has ended, unless the call was cancelled.
-    fn finish(&mut self, ended: Result<Reply, JoinError>) -> Option<Reply> {
-        let reply: Reply = match ended {
+    fn finish(&mut self, result: Result<Reply, JoinError>) -> Option<Reply> {
+        let reply: Reply = match result {
             Ok(reply) => reply,
             Err(error) if error.is_panic() => {
                 let (id, _) = self.tasks.iter().find(|(_, task)| task.id() == error.id())?;
@@ -202,13 +215,13 @@ impl Session {
             Err(_) => return None,
         };
         self.tasks.remove(&reply.id)?;
-        Some(self.part_of(reply))
+        Some(self.next_part(reply))
     }
 
     /// Returns the next part of a reply, and queues the rest.
-    fn part_of(&mut self, mut reply: Reply) -> Reply {
+    fn next_part(&mut self, mut reply: Reply) -> Reply {
         let Some(part) = reply.split_part() else { return reply };
-        self.large.push_back(reply);
+        self.unsent_remainders.push_back(reply);
         part
     }
 
@@ -220,7 +233,7 @@ impl Session {
 }
 
 /// Returns the next item, or `None` when the items end or hit a limit. It never resolves once they have been dropped.
-async fn next_item(items: &mut Option<Answers<Item>>) -> Option<Item> {
+async fn next_item(items: &mut Option<MessageStream<Item>>) -> Option<Item> {
     let Some(items) = items else { return pending().await };
     items.next().await?.ok()
 }

@@ -18,127 +18,136 @@ use proto::gift::v1::BatchBeginSendRequest;
 use crate::audit::{self, AuditLog};
 use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
-use crate::auth::user_rates::Rates;
+use crate::auth::user_rates::UserRateLimits;
 use crate::auth::{readers, restarts, sale_topics, staff};
-use crate::calls::{Handler, Served};
+use crate::calls::{CallHandler, Handler};
 
 /// The topics whose executors need the link of a gift.
-const NEED_LINKS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
+const GIFT_LINK_TOPICS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
-/// The state that all calls on the client port share.
+/// The checkpoint between the transports and the handlers. All calls on the client port share one.
 pub struct Gateway {
     pub node: Node,
-    pub calls: Vec<Arc<Served>>,
+    pub calls: Vec<Arc<CallHandler>>,
     pub customers: Arc<dyn Customers>,
-    pub(crate) rates: Rates,
+    pub(crate) rates: UserRateLimits,
     pub(crate) audit: AuditLog,
 }
 
 impl Gateway {
     /// Returns a gateway for `calls` and the calls of the audit log. Panics if a declared call is missing, because no
     /// [`handler!`](crate::handler) names its service.
-    pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<Served>>) -> Arc<Gateway> {
+    pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
         let audit = AuditLog::new(node.clone(), customers.clone());
         calls.extend(audit.calls());
         for declared in proto::calls::CALLS {
-            assert!(calls.iter().any(|served| served.call.path == declared.path), "{} has no handler", declared.path);
+            assert!(calls.iter().any(|handler| handler.call.path == declared.path), "{} has no handler", declared.path);
         }
-        Arc::new(Gateway { rates: Rates::new(node.config()), node, calls, customers, audit })
+        Arc::new(Gateway { rates: UserRateLimits::new(node.config()), node, calls, customers, audit })
     }
 
     /// Answers a request, if the caller may make it.
     pub async fn answer(
         &self,
-        served: &Served,
+        handler: &CallHandler,
         caller: &Caller,
         address: Option<IpAddr>,
         mut message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
-        node::ports::count(served.call.request, &message)?;
-        check_scope(caller, served, &message)?;
-        check_content(caller, served, &message)?;
+        node::ports::count(handler.call.request, &message)?;
+        check_scope(caller, handler, &message)?;
+        check_content(caller, handler, &message)?;
         if caller.is_customer() {
-            message = self.customers.confine(caller, served.call.name, message).await?;
+            message = self.customers.confine(caller, handler.call.name, message).await?;
         }
-        if served.call.name == "PutSale" {
-            message = Box::pin(crate::old_clients::complete_sale(&self.calls, message, call)).await?;
+        if handler.call.name == "PutSale" {
+            message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.calls, message, call)).await?;
         }
-        let purchase = self.rates.count_purchase(caller, served.call.name)?;
-        let answer = if audit::is_audited(served.call, caller, call) {
-            Box::pin(async {
-                let audit = &self.audit;
-                let about = audit.about(served, message.clone(), &self.calls, call).await;
-                let entry = audit.entry(caller, address, AuditEntry { method: served.call.name.to_owned(), ..about });
-                let answer = self.run(served, caller, message, call);
-                match caller.role() {
-                    Some(Role::Shop) => audit.audited_return(entry, call, answer).await,
-                    _ => audit.audited(entry, call, answer).await,
-                }
-            })
-            .await
+        let purchase = self.rates.count_purchase(caller, handler.call.name)?;
+        let answer = if audit::is_audited(handler.call, caller, call) {
+            Box::pin(self.run_audited(handler, caller, address, message, call)).await
         } else {
-            self.run(served, caller, message, call).await
+            self.run_handler(handler, caller, message, call).await
         };
         if let Some(purchase) = purchase {
-            purchase.settle(&answer);
+            purchase.refund_if_free(&answer);
         }
-        restrict_response(caller, served, answer?)
+        restrict_response(caller, handler, answer?)
+    }
+
+    /// Runs the handler between the writes of the call's audit entry and of its outcome.
+    async fn run_audited(
+        &self,
+        handler: &CallHandler,
+        caller: &Caller,
+        address: Option<IpAddr>,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Error> {
+        let details = self.audit.describe_request(handler, message.clone(), &self.calls, call).await;
+        let entry =
+            self.audit.with_caller(caller, address, AuditEntry { method: handler.call.name.to_owned(), ..details });
+        let answer = self.run_handler(handler, caller, message, call);
+        match caller.role() {
+            Some(Role::Shop) => self.audit.run_shop_return(entry, call, answer).await,
+            _ => self.audit.run_with_entry(entry, call, answer).await,
+        }
     }
 
     /// Passes a request that was checked to its handler.
-    fn run<'a>(
+    fn run_handler<'a>(
         &'a self,
-        served: &'a Served,
+        handler: &'a CallHandler,
         caller: &'a Caller,
         message: Bytes,
         call: Call,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         let call = call.by(caller.key_id());
-        match (caller.role(), served.call.name) {
-            (Some(Role::Marketer), "PutSale") => sale_topics::put(&self.calls, caller, message, call).boxed(),
+        match (caller.role(), handler.call.name) {
+            (Some(Role::Marketer), "PutSale") => sale_topics::put_sale(&self.calls, caller, message, call).boxed(),
             (Some(Role::Marketer), "Schedule") => restarts::schedule(&self.calls, caller, message, call).boxed(),
-            _ => served.answer(message, call),
+            _ => handler.answer(message, call),
         }
     }
 
     /// Returns the handler of a call that a page of this node makes for `caller`, if the caller may make it.
-    pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&Served, Error> {
-        let served = self.calls.iter().find(|served| served.call.path == path);
-        let served = served.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
+    pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&CallHandler, Error> {
+        let handler = self.calls.iter().find(|handler| handler.call.path == path);
+        let handler = handler.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
         if let Some(role) = caller.role().filter(|role| !role.may_call(path)) {
             return Err(Error::Denied { role: role.name(), method: path.trim_start_matches('/').into() });
         }
-        node::ports::count(served.call.request, message)?;
-        check_scope(caller, served, message)?;
-        check_content(caller, served, message)?;
-        Ok(served)
+        node::ports::count(handler.call.request, message)?;
+        check_scope(caller, handler, message)?;
+        check_content(caller, handler, message)?;
+        Ok(handler)
     }
 
     /// Answers an [authorized](Self::authorize) call that is part of an [audited action](Self::audit_action), and
     /// therefore has no entry of its own.
-    pub async fn answer_part(
+    pub async fn answer_unaudited(
         &self,
-        served: &Served,
+        handler: &CallHandler,
         caller: &Caller,
         message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
-        let answer = self.run(served, caller, message, call).await?;
-        restrict_response(caller, served, answer)
+        let answer = self.run_handler(handler, caller, message, call).await?;
+        restrict_response(caller, handler, answer)
     }
 
     /// Runs an action that is not one call, such as an import, under one audit entry. The entry's method, subject and
-    /// reason are those of `about`.
+    /// reason are those of `details`.
     pub async fn audit_action<T>(
         &self,
         caller: &Caller,
         address: Option<IpAddr>,
-        about: AuditEntry,
+        details: AuditEntry,
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let entry = self.audit.entry(caller, address, about);
-        self.audit.audited(entry, Call::within(self.node.config().call_timeout), action).await
+        let entry = self.audit.with_caller(caller, address, details);
+        self.audit.run_with_entry(entry, Call::within(self.node.config().call_timeout), action).await
     }
 
     /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.
@@ -155,30 +164,30 @@ impl Gateway {
 }
 
 /// Rejects a request whose content the caller's role does not allow.
-fn check_content(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), Error> {
+fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     match caller.role() {
-        Some(Role::Reader) => readers::check_request(served.call.name, message),
-        _ if caller.is_staff() => staff::check_request(caller, served.call.name, message),
+        Some(Role::Reader) => readers::check_request(handler.call.name, message),
+        _ if caller.is_staff() => staff::check_request(caller, handler.call.name, message),
         _ => Ok(()),
     }
 }
 
 /// Removes what the caller's role may not see from a response.
-fn restrict_response(caller: &Caller, served: &Served, response: Bytes) -> Result<Bytes, Error> {
+fn restrict_response(caller: &Caller, handler: &CallHandler, response: Bytes) -> Result<Bytes, Error> {
     match caller.role() {
-        Some(Role::Reader) => readers::restrict_response(served.call.name, response),
-        _ if caller.is_staff() => staff::restrict_response(caller, served.call, response),
+        Some(Role::Reader) => readers::restrict_response(handler.call.name, response),
+        _ if caller.is_staff() => staff::restrict_response(caller, handler.call, response),
         _ => Ok(response),
     }
 }
 
 /// Rejects a declared call outside the caller's namespaces and topics.
-fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), Error> {
+fn check_scope(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     if caller.scope().is_none() && !caller.is_customer() {
         return Ok(());
     }
-    match served.call.name {
-        "GetLink" => caller.check_any_topic(NEED_LINKS)?,
+    match handler.call.name {
+        "GetLink" => caller.check_any_topic(GIFT_LINK_TOPICS)?,
         "BeginSend" | "ReportMail" => caller.check_any_topic(&[GIFT_SEND])?,
         "BatchBeginSend" => {
             caller.check_any_topic(&[GIFT_SEND])?;
@@ -188,7 +197,7 @@ fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), 
         }
         _ => {}
     }
-    match served.namespace(message)? {
+    match handler.namespace(message)? {
         Some(namespace) => caller.check_namespace(&namespace),
         None => caller.check_all_namespaces(),
     }

@@ -27,9 +27,9 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Request, Response, Status, Streaming};
 use tower::service_fn;
 
-use crate::address::address_of;
+use crate::address::client_address_of;
 use crate::auth::caller::Caller;
-use crate::calls::{Answers, Served};
+use crate::calls::{CallHandler, MessageStream};
 use crate::gateway::Gateway;
 use crate::{gzip, with_gzip};
 
@@ -37,13 +37,16 @@ const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Returns a router with a route for each declared call.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
-    gateway.calls.iter().fold(Router::new(), |router, served| {
-        let (path, gateway, served) = (served.call.path, gateway.clone(), served.clone());
+    gateway.calls.iter().fold(Router::new(), |router, handler| {
+        let path = handler.call.path;
+        let gateway = gateway.clone();
+        let handler = handler.clone();
         let method = move |request: HttpRequest| {
-            let (gateway, served) = (gateway.clone(), served.clone());
+            let gateway = gateway.clone();
+            let handler = handler.clone();
             async move {
                 Ok::<HttpResponse, Infallible>(
-                    serve(&gateway, &served, request).await.unwrap_or_else(Status::into_http),
+                    serve_unary(&gateway, &handler, request).await.unwrap_or_else(Status::into_http),
                 )
             }
         };
@@ -55,15 +58,16 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
 /// route takes precedence over that of the generated service.
 pub fn stream_router<In, F>(
     path: &'static str,
-    handle: impl Fn(Request<Answers<In>>) -> F + Clone + Send + Sync + 'static,
+    handle: impl Fn(Request<MessageStream<In>>) -> F + Clone + Send + Sync + 'static,
 ) -> Router
 where
     In: Message + Default + 'static,
-    F: Future<Output = Result<Answers<Bytes>, Status>> + Send + 'static,
+    F: Future<Output = Result<MessageStream<Bytes>, Status>> + Send + 'static,
 {
     let serve = move |request: HttpRequest| {
-        let ((head, body), handle) = (request.into_parts(), handle.clone());
-        let mut inbound = Some(messages::<In>(body));
+        let (head, body) = request.into_parts();
+        let handle = handle.clone();
+        let mut inbound = Some(decode_messages::<In>(body));
         let method = service_fn(move |request: Request<Streaming<Bytes>>| {
             let inbound = inbound.take().expect("a request is handled once");
             handle(request.map(|_| inbound)).map_ok(Response::new).boxed()
@@ -96,7 +100,7 @@ where
             .map_err(|error| Error::invalid("request", format!("expected a request of {path}: {error}")));
         async move {
             let encoded = opening?.await?.map(|message| Ok(Bytes::from(message?.encode_to_vec())));
-            Ok::<Response<Answers<Bytes>>, Status>(Response::new(Box::pin(encoded)))
+            Ok::<Response<MessageStream<Bytes>>, Status>(Response::new(Box::pin(encoded)))
         }
         .boxed()
     });
@@ -114,7 +118,7 @@ where
 /// Decodes the messages of a stream, until the first error. A [`node::ports::MeteredBody`] has one in each frame.
 ///
 /// tonic's decoder would copy them into a buffer, which keeps the size of the largest one until the stream ends.
-fn messages<M: Message + Default + 'static>(body: Body) -> Answers<M> {
+fn decode_messages<M: Message + Default + 'static>(body: Body) -> MessageStream<M> {
     Box::pin(stream::try_unfold(body.into_data_stream(), |mut frames| async move {
         let Some(frame) = frames.next().await else { return Ok(None) };
         let frame = frame.map_err(|error| Status::from_error(error.into_inner()))?;
@@ -125,35 +129,36 @@ fn messages<M: Message + Default + 'static>(body: Body) -> Answers<M> {
 
 /// Serves one HTTP request of a declared call. tonic's server would allocate 8 KiB for each direction, and copy the
 /// request once more.
-async fn serve(gateway: &Gateway, served: &Served, request: HttpRequest) -> Result<HttpResponse, Status> {
+async fn serve_unary(gateway: &Gateway, handler: &CallHandler, request: HttpRequest) -> Result<HttpResponse, Status> {
     let (Parts { headers, extensions, .. }, body) = request.into_parts();
-    let (caller, config) = (Caller::of(&extensions), gateway.node.config());
+    let caller = Caller::of(&extensions);
+    let config = gateway.node.config();
     let bytes_max: usize = match headers.get("grpc-encoding").map(HeaderValue::as_bytes) {
         None | Some(b"identity") => config.message_bytes_max,
         Some(b"gzip") => gzip::limit_for(&caller, config.message_bytes_max),
-        Some(other) => return Err(unsupported(other)),
+        Some(other) => return Err(unsupported_encoding(other)),
     };
-    let message: Bytes = only_message(body, bytes_max).await?;
-    let address: Option<IpAddr> = address_of(&gateway.node, &extensions, &headers);
+    let message: Bytes = read_single_message(body, bytes_max).await?;
+    let address: Option<IpAddr> = client_address_of(&gateway.node, &extensions, &headers);
     let call: Call = Call::new(&MetadataMap::from_headers(headers), config.call_timeout);
-    answer(gateway, served, caller, address, message, call).await.map(|message| response(&message))
+    answer(gateway, handler, caller, address, message, call).await.map(|message| success_response(&message))
 }
 
 /// Answers an encoded declared call within its deadline, and counts it.
 pub(crate) async fn answer(
     gateway: &Gateway,
-    served: &Served,
+    handler: &CallHandler,
     caller: Caller,
     address: Option<IpAddr>,
     message: Bytes,
     call: Call,
 ) -> Result<Bytes, Status> {
-    let handle = async |message: Bytes, call: Call| gateway.answer(served, &caller, address, message, call).await;
-    crate::calls::answer_call(served.call.name, message, call, handle).await
+    let handle = async |message: Bytes, call: Call| gateway.answer(handler, &caller, address, message, call).await;
+    crate::calls::answer_call(handler.call.name, message, call, handle).await
 }
 
 /// Reads the message of a unary request. A [`node::ports::MeteredBody`] has decompressed it, and rejects a second one.
-async fn only_message(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
+async fn read_single_message(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
     let mut frames = body.into_data_stream();
     let mut message: Option<Bytes> = None;
     while let Some(frame) = frames.next().await {
@@ -167,7 +172,7 @@ async fn only_message(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
     Ok(message)
 }
 
-fn unsupported(encoding: &[u8]) -> Status {
+fn unsupported_encoding(encoding: &[u8]) -> Status {
     let encoding = String::from_utf8_lossy(encoding);
     let mut status: Status = Status::unimplemented(format!("expected the grpc-encoding gzip, got {encoding:.64}"));
     status.metadata_mut().insert("grpc-accept-encoding", MetadataValue::from_static("gzip,identity"));
@@ -175,7 +180,7 @@ fn unsupported(encoding: &[u8]) -> Status {
 }
 
 /// Returns the response of a unary call that has succeeded.
-fn response(message: &[u8]) -> HttpResponse {
+fn success_response(message: &[u8]) -> HttpResponse {
     let framed: Vec<u8> = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
     let trailers: HeaderMap = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(Bytes::from(framed)), Frame::trailers(trailers)].map(Ok::<Frame<Bytes>, Infallible>);

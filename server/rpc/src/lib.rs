@@ -38,4 +38,4 @@ pub mod pagination;
 pub mod rate_limit;
 pub mod response_size;
 
-pub use audit::{Audited, Tally, copy_pending as copy_pending_audit};
+pub use audit::{RequestAudit, StreamTotals, copy_pending as copy_pending_audit};

@@ -1,4 +1,7 @@
 //! Paginates lists that span partitions. A page token has a partition and a position in it.
+//!
+//! A page is filled from the partitions in their order. For example, the token `3.order-7` continues in partition 3
+//! after the key `order-7`, and then goes on with partition 4.
 
 use std::fmt::Debug;
 
@@ -13,135 +16,140 @@ use prost::Message;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::response_size::Room;
+use crate::response_size::PageBudget;
 
 /// The maximum number of non-matching rows that one page skips.
 const SKIPPED_MAX: usize = 20_000;
 /// The maximum number of partitions that one page asks concurrently.
-const AT_ONCE_MAX: usize = 16;
+const PARALLEL_QUERIES_MAX: usize = 16;
 
 /// The start of a page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Page {
+pub struct PageStart {
     pub partition: u32,
     /// The key of the last row before the page, in a form that the list chooses. Empty at the start of a partition.
     pub after: String,
 }
 
-impl Page {
+impl PageStart {
     /// Parses a page token. An empty token means the first page.
-    pub fn read(v: &mut Violations, field: &str, token: &str, partitions: usize) -> Page {
+    pub fn read(violations: &mut Violations, field: &str, token: &str, partitions: usize) -> PageStart {
         if token.is_empty() {
-            return Page::default();
+            return PageStart::default();
         }
         let page = token.split_once('.').and_then(|(number, after)| {
             let partition = number.parse::<u32>().ok().filter(|number| (*number as usize) < partitions)?;
-            Some(Page { partition, after: after.to_owned() })
+            Some(PageStart { partition, after: after.to_owned() })
         });
         if page.is_none() {
-            v.push(field, "expected the next_page_token of the previous page");
+            violations.push(field, "expected the next_page_token of the previous page");
         }
         page.unwrap_or_default()
     }
 }
 
 /// Returns the token of a page.
-pub fn next_page(page: &Page) -> String {
+pub fn page_token_of(page: &PageStart) -> String {
     format!("{}.{}", page.partition, page.after)
 }
 
 /// The filter of a list that spans partitions. It is sent to other nodes, like a [`Query`].
-pub trait List: Message + Clone + Debug + Default + 'static {
+pub trait PagedList: Message + Clone + Debug + Default + 'static {
     /// The unique name of the list, such as `gifts.list`.
     const NAME: &'static str;
 
     type Item: Message + Debug + Default + 'static;
 
-    /// Returns at most `most` rows of one partition after the key `after`. Each has its key, and its item unless the
-    /// filter rejects it. It may stop after any row if the rows are out of time.
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<Self::Item>, StoreError>;
+    /// Returns at most `rows_max` rows of one partition after the key `after`. Each has its key, and its item unless
+    /// the filter rejects it. It may stop after any row if the call is running out of time.
+    fn read(&self, source: ListSource<'_>, after: &str, rows_max: usize)
+    -> Result<ScannedRows<Self::Item>, StoreError>;
 }
 
 /// The partition that a list reads.
 #[derive(Clone, Copy)]
-pub struct Source<'a> {
+pub struct ListSource<'a> {
     pub rows: &'a dyn Read,
     /// The log time of the partition, for items whose state depends on the time.
     pub now: Timestamp,
     pub replica: &'a Replica,
 }
 
-/// Rows of a list: the key of each, and its item if it matches.
-pub type Rows<T> = Vec<(String, Option<T>)>;
+/// The rows that a list has examined: the key of each, and its item if it matches the filter.
+pub type ScannedRows<T> = Vec<(String, Option<T>)>;
 
 /// Lets the other nodes read this list. Call it once, when the handlers are created.
-pub fn serve<L: List>(node: &Node) {
+pub fn serve<L: PagedList>(node: &Node) {
     node.serve::<PartQuery<L>>();
 }
 
 /// Returns a page of a list, and the token of the next page. The page has every write that was acknowledged before the
-/// call. It ends early after `SKIPPED_MAX` rows that do not match, or when the call is running out of time. `only`
-/// restricts the list to one partition, which this node must lead.
-pub async fn list<L: List>(
+/// call. It ends early after `SKIPPED_MAX` rows that do not match, or when the call is running out of time.
+/// `only_partition` restricts the list to one partition, which this node must lead.
+pub async fn list<L: PagedList>(
     node: &Node,
     list: L,
-    only: Option<u32>,
+    only_partition: Option<u32>,
     call: Call,
     size: u32,
     token: &str,
 ) -> Result<(Vec<L::Item>, String), Error> {
-    let mut v = Violations::new();
-    let mut room = Room::of(v.page_size("page_size", size));
-    let mut at = Page::read(&mut v, "page_token", token, node.partitions().len());
-    v.finish(())?;
-    let mut left = match only {
+    let mut violations = Violations::new();
+    let mut budget = PageBudget::new(violations.page_size("page_size", size));
+    let mut position = PageStart::read(&mut violations, "page_token", token, node.partitions().len());
+    violations.finish(())?;
+    let mut remaining = match only_partition {
         Some(number) => {
             let partition = node.partition(number)?;
             partition.barrier().await?;
-            at.partition = number;
+            position.partition = number;
             std::slice::from_ref(partition)
         }
         None => {
             node::peers::read_index::catch_up(node, call).await;
-            &node.partitions()[at.partition as usize..]
+            &node.partitions()[position.partition as usize..]
         }
     };
-    let (mut items, mut skipped, mut width_max) = (Vec::new(), 0, 1);
-    while !left.is_empty() {
+    let mut items = Vec::new();
+    let mut skipped = 0;
+    let mut queries_max = 1;
+    while !remaining.is_empty() {
         // If a partition does not fill the page, ask several of those on other nodes at once.
-        let width = left.iter().take(width_max).take_while(|partition| partition.local().is_none()).count().max(1);
-        let mut asked = Vec::new();
-        for partition in &left[..width] {
+        let query_count =
+            remaining.iter().take(queries_max).take_while(|partition| partition.local().is_none()).count().max(1);
+        let mut queries = Vec::new();
+        for partition in &remaining[..query_count] {
             let query = PartQuery {
                 list: list.clone(),
-                after: if partition.number() == at.partition { at.after.clone() } else { String::new() },
-                items: room.items as u64,
-                bytes: room.bytes as u64,
+                after: if partition.number() == position.partition { position.after.clone() } else { String::new() },
+                items: budget.items as u64,
+                bytes: budget.bytes as u64,
                 skipped,
             };
-            asked.push(async move { node.at(partition, &query, call).await });
+            queries.push(async move { node.at(partition, &query, call).await });
         }
-        for part in futures::future::join_all(asked).await {
+        for part in futures::future::join_all(queries).await {
             let part = part?;
             for (key, item) in part.keys.into_iter().zip(part.items) {
-                if !room.takes(&item) {
-                    return Ok((items, next_page(&at)));
+                if !budget.try_add(&item) {
+                    return Ok((items, page_token_of(&position)));
                 }
                 items.push(item);
-                at.after = key;
-                if room.items == 0 {
-                    return Ok((items, next_page(&at)));
+                position.after = key;
+                if budget.items == 0 {
+                    return Ok((items, page_token_of(&position)));
                 }
             }
             if let Some(after) = part.stopped_after {
-                return Ok((items, next_page(&Page { after, ..at })));
+                return Ok((items, page_token_of(&PageStart { after, ..position })));
             }
             skipped += part.skipped;
-            at = Page { partition: at.partition + 1, after: String::new() };
+            position = PageStart { partition: position.partition + 1, after: String::new() };
         }
-        (left, width_max) = (&left[width..], (width_max * 2).min(AT_ONCE_MAX));
-        if !left.is_empty() && is_out_of_time() {
-            return Ok((items, next_page(&at)));
+        remaining = &remaining[query_count..];
+        queries_max = (queries_max * 2).min(PARALLEL_QUERIES_MAX);
+        if !remaining.is_empty() && is_out_of_time() {
+            return Ok((items, page_token_of(&position)));
         }
     }
     Ok((items, String::new()))
@@ -149,7 +157,7 @@ pub async fn list<L: List>(
 
 /// Asks for one partition's part of a page.
 #[derive(Message)]
-struct PartQuery<L: List> {
+struct PartQuery<L: PagedList> {
     #[prost(message, required, tag = "1")]
     list: L,
     #[prost(string, tag = "2")]
@@ -165,7 +173,7 @@ struct PartQuery<L: List> {
 }
 
 #[derive(Message)]
-struct Part<T: Message + Debug + Default> {
+struct PagePart<T: Message + Debug + Default> {
     /// The key of each item.
     #[prost(string, repeated, tag = "1")]
     keys: Vec<String>,
@@ -178,38 +186,40 @@ struct Part<T: Message + Debug + Default> {
     stopped_after: Option<String>,
 }
 
-impl<L: List> Query for PartQuery<L> {
+impl<L: PagedList> Query for PartQuery<L> {
     const NAME: &'static str = L::NAME;
-    type Response = Part<L::Item>;
+    type Response = PagePart<L::Item>;
 
-    async fn run(&self, replica: &Replica) -> Result<Part<L::Item>, Error> {
-        let (mut part, mut after) = (Part::<L::Item>::default(), self.after.clone());
-        let mut room = Room::of(self.items as usize);
-        room.bytes = self.bytes as usize;
+    async fn run(&self, replica: &Replica) -> Result<PagePart<L::Item>, Error> {
+        let mut part = PagePart::<L::Item>::default();
+        let mut after = self.after.clone();
+        let mut budget = PageBudget::new(self.items as usize);
+        budget.bytes = self.bytes as usize;
         loop {
             // Read larger batches when few rows match.
-            let most = room.items.max((self.skipped + part.skipped).min(1_000) as usize);
+            let rows_max = budget.items.max((self.skipped + part.skipped).min(1_000) as usize);
             let now = replica.log_time();
-            let found = replica.read_local(|rows| self.list.read(Source { rows, now, replica }, &after, most))?;
-            let count = found.len();
-            for (key, item) in found {
+            let scanned =
+                replica.read_local(|rows| self.list.read(ListSource { rows, now, replica }, &after, rows_max))?;
+            let count = scanned.len();
+            for (key, item) in scanned {
                 match item {
-                    Some(item) if room.takes(&item) => {
+                    Some(item) if budget.try_add(&item) => {
                         part.keys.push(key.clone());
                         part.items.push(item);
                     }
-                    Some(_) => return Ok(Part { stopped_after: Some(after), ..part }),
+                    Some(_) => return Ok(PagePart { stopped_after: Some(after), ..part }),
                     None => part.skipped += 1,
                 }
                 after = key;
-                if room.items == 0 || self.skipped + part.skipped >= SKIPPED_MAX as u64 {
-                    return Ok(Part { stopped_after: Some(after), ..part });
+                if budget.items == 0 || self.skipped + part.skipped >= SKIPPED_MAX as u64 {
+                    return Ok(PagePart { stopped_after: Some(after), ..part });
                 }
             }
             if count > 0 && is_out_of_time() {
-                return Ok(Part { stopped_after: Some(after), ..part });
+                return Ok(PagePart { stopped_after: Some(after), ..part });
             }
-            if count < most {
+            if count < rows_max {
                 return Ok(part);
             }
         }
@@ -222,14 +232,14 @@ mod tests {
 
     #[test]
     fn tokens_are_read_back_and_others_refused() {
-        let page = Page { partition: 3, after: "a.b".into() };
-        let mut v = Violations::new();
-        assert_eq!(Page::read(&mut v, "page_token", &next_page(&page), 4), page);
-        assert!(v.finish(()).is_ok());
+        let page = PageStart { partition: 3, after: "a.b".into() };
+        let mut violations = Violations::new();
+        assert_eq!(PageStart::read(&mut violations, "page_token", &page_token_of(&page), 4), page);
+        assert!(violations.finish(()).is_ok());
         for wrong in ["4.x", "x", ".", "-1.x"] {
-            let mut v = Violations::new();
-            Page::read(&mut v, "page_token", wrong, 4);
-            assert!(v.finish(()).is_err(), "{wrong}");
+            let mut violations = Violations::new();
+            PageStart::read(&mut violations, "page_token", wrong, 4);
+            assert!(violations.finish(()).is_err(), "{wrong}");
         }
     }
 }

@@ -6,29 +6,29 @@ use prost::Message;
 pub const LISTED_BYTES_MAX: usize = (3 << 20) - (64 << 10);
 
 /// The encoding overhead of one list item.
-const ITEM_BYTES: usize = 6;
+const ITEM_OVERHEAD_BYTES: usize = 6;
 
 /// The remaining capacity of a page.
 #[derive(Clone, Copy, Debug)]
-pub struct Room {
+pub struct PageBudget {
     pub items: usize,
     pub bytes: usize,
-    taken: bool,
+    has_items: bool,
 }
 
-impl Room {
+impl PageBudget {
     /// Returns the capacity of an empty page for this many items.
-    pub fn of(items: usize) -> Room {
-        Room { items, bytes: LISTED_BYTES_MAX, taken: false }
+    pub fn new(items: usize) -> PageBudget {
+        PageBudget { items, bytes: LISTED_BYTES_MAX, has_items: false }
     }
 
     /// Counts the item if it fits, and returns whether it did. The first item fits regardless of its size.
-    pub fn takes(&mut self, item: &impl Message) -> bool {
-        let bytes = item.encoded_len() + ITEM_BYTES;
-        if self.items == 0 || self.taken && bytes > self.bytes {
+    pub fn try_add(&mut self, item: &impl Message) -> bool {
+        let bytes = item.encoded_len() + ITEM_OVERHEAD_BYTES;
+        if self.items == 0 || self.has_items && bytes > self.bytes {
             return false;
         }
-        *self = Room { items: self.items - 1, bytes: self.bytes.saturating_sub(bytes), taken: true };
+        *self = PageBudget { items: self.items - 1, bytes: self.bytes.saturating_sub(bytes), has_items: true };
         true
     }
 
@@ -36,26 +36,26 @@ impl Room {
     /// Returns the position of the last added item, after which the next page begins.
     pub fn fill<P, T: Message>(&mut self, page: &mut Vec<T>, items: impl IntoIterator<Item = (P, T)>) -> Option<P> {
         let mut last = None;
-        for (place, item) in items {
-            if !self.takes(&item) {
+        for (position, item) in items {
+            if !self.try_add(&item) {
                 self.items = 0;
                 break;
             }
             page.push(item);
-            last = Some(place);
+            last = Some(position);
         }
         last
     }
 }
 
 /// Splits items into lists that each fit into a response. Returns no list if there are no items.
-pub fn parts<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
+pub fn split_to_fit<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
     let mut parts: Vec<Vec<T>> = Vec::new();
-    let mut room = Room::of(0);
+    let mut budget = PageBudget::new(0);
     for item in items {
-        if !room.takes(&item) {
-            room = Room::of(usize::MAX);
-            room.takes(&item);
+        if !budget.try_add(&item) {
+            budget = PageBudget::new(usize::MAX);
+            budget.try_add(&item);
             parts.push(Vec::new());
         }
         if let Some(part) = parts.last_mut() {
@@ -77,14 +77,14 @@ mod tests {
         let items: Vec<HeldLease> = (1..=40_000)
             .map(|generation| HeldLease { id: "x".repeat(128), generation, ..Default::default() })
             .collect();
-        let parts = parts(items.clone());
+        let parts = split_to_fit(items.clone());
         assert_eq!(parts.concat(), items);
         assert_eq!(parts.len(), 2);
         for extended in parts {
             let message = ExtendResults { extended, lost: Vec::new() };
             assert!(message.encoded_len() < 3 << 20, "{}", message.encoded_len());
         }
-        assert!(super::parts(Vec::<HeldLease>::new()).is_empty());
+        assert!(split_to_fit(Vec::<HeldLease>::new()).is_empty());
     }
 
     /// Fails if the page after one that reached its byte limit skips an item.
@@ -95,10 +95,10 @@ mod tests {
             .collect();
         let (mut pages, mut after) = (Vec::new(), 0);
         while after < 100 {
-            let (mut page, mut room) = (Vec::new(), Room::of(1_000));
-            let rest = items.iter().filter(|(place, _)| *place > after).cloned();
-            after = room.fill(&mut page, rest).expect("one fits at least");
-            assert_eq!(room.items == 0, after < 100);
+            let (mut page, mut budget) = (Vec::new(), PageBudget::new(1_000));
+            let rest = items.iter().filter(|(position, _)| *position > after).cloned();
+            after = budget.fill(&mut page, rest).expect("one fits at least");
+            assert_eq!(budget.items == 0, after < 100);
             pages.push(page.len());
         }
         assert_eq!(pages, [46, 46, 8]);
@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn an_item_larger_than_a_page_has_a_page_of_its_own() {
         let item = |bytes: usize| HeldLease { id: "x".repeat(bytes), ..Default::default() };
-        let mut room = Room::of(2);
-        assert!(room.takes(&item(4 << 20)) && !room.takes(&item(1)));
-        let mut room = Room::of(1);
-        assert!(room.takes(&item(1)) && !room.takes(&item(1)));
+        let mut budget = PageBudget::new(2);
+        assert!(budget.try_add(&item(4 << 20)) && !budget.try_add(&item(1)));
+        let mut budget = PageBudget::new(1);
+        assert!(budget.try_add(&item(1)) && !budget.try_add(&item(1)));
     }
 }

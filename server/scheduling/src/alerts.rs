@@ -10,7 +10,7 @@ use node::partition::Replica;
 use node::{Node, wire};
 use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
 use proto::v1;
-use rpc::calls::{Anywhere, Lead};
+use rpc::calls::{AnyNodeHandler, LeaderHandler};
 use scheduler::record::ALERT_TOPIC;
 use scheduler::time::Timestamp;
 use tokio::time::{sleep, timeout};
@@ -56,7 +56,7 @@ async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
         let request = request(&handler.node, namespace, text).await;
         for _ in 0..TRIES {
             if let Ok(Ok(_)) =
-                timeout(CALL_WITHIN, handler.triggers.ask(request.clone(), Call::within(CALL_WITHIN))).await
+                timeout(CALL_WITHIN, handler.triggers.call_leader(request.clone(), Call::within(CALL_WITHIN))).await
             {
                 return;
             }
@@ -96,11 +96,12 @@ async fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleReques
     }
 }
 
-impl Anywhere<TestAlertRequest> for AlertHandler {
-    async fn anywhere(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
+impl AnyNodeHandler<TestAlertRequest> for AlertHandler {
+    async fn handle_on_any_node(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
         let namespace =
             self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
-        let scheduled = self.triggers.ask(request(&self.node, &namespace, "this is a test alert").await, call).await?;
+        let scheduled =
+            self.triggers.call_leader(request(&self.node, &namespace, "this is a test alert").await, call).await?;
         Ok(TestAlertResponse { namespace, id: scheduled.id })
     }
 }

@@ -10,7 +10,7 @@ use node::security::api_keys::Scope;
 use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED, Violations};
 use node::{Node, wire};
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
 use scheduler::time::Timestamp;
@@ -22,8 +22,8 @@ pub(crate) fn serve(node: &Node) {
     node.serve::<CampaignsQuery>();
 }
 
-impl Anywhere<v1::ListCampaignsRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListCampaignsRequest,

@@ -44,7 +44,7 @@ use node::partition::Replica;
 use prost::Message;
 use proto::v1::executor_service_server::ExecutorServiceServer;
 use proto::v1::scheduler_service_server::SchedulerServiceServer;
-use rpc::calls::{Handler, Served};
+use rpc::calls::{CallHandler, Handler};
 use rpc::grpc::stream_router;
 use rpc::http::Api;
 use rpc::with_gzip;
@@ -117,7 +117,7 @@ impl Scheduling {
     }
 
     /// Returns the declared calls.
-    pub fn calls(&self) -> Vec<Arc<Served>> {
+    pub fn calls(&self) -> Vec<Arc<CallHandler>> {
         [self.triggers.calls(), self.topics.calls(), self.bulk.calls(), self.series.calls(), self.alerts.calls()]
             .concat()
     }

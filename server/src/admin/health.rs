@@ -11,7 +11,7 @@ use node::error::Error;
 use node::health::forwarding::{self, Identity};
 use node::leadership::canary;
 use node::partition::Partition;
-use rpc::calls::Answers;
+use rpc::calls::MessageStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -26,7 +26,7 @@ const EVERY: Duration = Duration::from_millis(250);
 
 #[tonic::async_trait]
 impl Health for AdminHandler {
-    type WatchStream = Answers<HealthCheckResponse>;
+    type WatchStream = MessageStream<HealthCheckResponse>;
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         match status(&self.node, &request.get_ref().service) {

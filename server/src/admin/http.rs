@@ -2,8 +2,8 @@
 
 use axum::extract::State;
 use proto::admin::v1::AdvanceClockRequest;
-use rpc::Audited;
-use rpc::http::json::{Answer, Json};
+use rpc::RequestAudit;
+use rpc::http::json::{Json, JsonResponse};
 use rpc::http::{Api, Problem};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -29,8 +29,12 @@ pub(crate) fn routes() -> OpenApiRouter<Api<AdminHandler>> {
         (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
-async fn advance(State(api): State<Api<AdminHandler>>, audit: Audited, body: Json) -> Result<Answer, Problem> {
+async fn advance(
+    State(api): State<Api<AdminHandler>>,
+    audit: RequestAudit,
+    body: Json,
+) -> Result<JsonResponse, Problem> {
     let message: AdvanceClockRequest = body.message()?;
     audit.begin(&message).await;
-    Answer::of(&api.handler.advance(message).await?)
+    JsonResponse::of(&api.handler.advance(message).await?)
 }

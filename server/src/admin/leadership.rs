@@ -10,7 +10,7 @@ use node::health::drain;
 use node::health::report::{self, Missing, Survey};
 use proto::admin::v1;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use tonic::Status;
 
 use super::AdminHandler;
@@ -19,8 +19,8 @@ use super::cluster::change_error;
 /// How long an undrain waits for its node. It usually follows the node's restart at once.
 const RESTART_WITHIN: Duration = Duration::from_secs(10);
 
-impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::TransferLeaderRequest,
@@ -46,8 +46,8 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
     }
 }
 
-impl Anywhere<v1::UnpinLeaderRequest> for AdminHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::UnpinLeaderRequest,

@@ -14,7 +14,7 @@ use node::wire;
 use prost::Message;
 use proto::calls::Request;
 use proto::v1::{ForecastRequest, ForecastResponse};
-use rpc::calls::Served;
+use rpc::calls::CallHandler;
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
 use scheduler::time::Delay;
@@ -24,14 +24,14 @@ const AHEAD: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
 
 /// Lets other nodes look for a peak, and returns the call `Forecast`, which must be among `calls`.
-pub(super) fn serve(node: &Node, calls: &[Arc<Served>]) -> Arc<Served> {
+pub(super) fn serve(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
     node.serve::<BacklogQuery>();
     calls.iter().find(|served| served.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
 }
 
 /// Describes a minute of the next two hours, or else a backlog, that has `rebalance.peak_per_minute` triggers or more.
 /// `forecast` is the call of that name.
-pub(super) async fn find(node: &Node, forecast: &Served, call: Call) -> Result<Option<String>, Error> {
+pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
     let least = node.config().peak_per_minute;
     let request =
         ForecastRequest { topic: String::new(), step: Some(wire::delay(MINUTE)), span: Some(wire::delay(AHEAD)) };

@@ -16,7 +16,7 @@ use node::error::Error;
 use node::health::drain;
 use node::health::report;
 use proto::admin::v1;
-use rpc::calls::{Anywhere, At, Lead, Served};
+use rpc::calls::{AnyNodeHandler, CallHandler, LeaderContext, LeaderHandler};
 use tokio::sync::Mutex;
 
 use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
@@ -31,7 +31,7 @@ const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The moves that this node has started.
 pub(crate) struct Mover {
-    forecast: Arc<Served>,
+    forecast: Arc<CallHandler>,
     state: Mutex<State>,
 }
 
@@ -57,7 +57,7 @@ struct Plan {
 
 impl Mover {
     /// Creates the mover. `calls` must include `Forecast`.
-    pub(crate) fn new(node: &Node, calls: &[Arc<Served>]) -> Arc<Mover> {
+    pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<Mover> {
         Arc::new(Mover { forecast: peak::serve(node, calls), state: Mutex::default() })
     }
 }
@@ -70,8 +70,8 @@ impl State {
     }
 }
 
-impl Anywhere<v1::PlanRebalanceRequest> for AdminHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PlanRebalanceRequest> for AdminHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::PlanRebalanceRequest,
@@ -84,8 +84,12 @@ impl Anywhere<v1::PlanRebalanceRequest> for AdminHandler {
     }
 }
 
-impl Lead<v1::RebalanceRequest> for AdminHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RebalanceRequest) -> Result<v1::RebalanceResponse, Error> {
+impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RebalanceRequest,
+    ) -> Result<v1::RebalanceResponse, Error> {
         let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
         let mut state = self.mover.state.lock().await;
         if let Some((node, since)) = state.removal
@@ -147,7 +151,7 @@ impl AdminHandler {
         let begun = Instant::now();
         while begun.elapsed() < CHANGE_TIMEOUT {
             // Boxing keeps the future of the caller small.
-            let step = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout)));
+            let step = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout)));
             if step.await?.moves.is_empty() {
                 return Ok(());
             }

@@ -5,12 +5,17 @@ use node::call::Call;
 use node::error::Error;
 use proto::admin::v1::{SkipEntryRequest, SkipEntryResponse};
 use raft::ChangeError;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 
 use super::AdminHandler;
 
-impl Anywhere<SkipEntryRequest> for AdminHandler {
-    async fn anywhere(&self, _: &str, message: SkipEntryRequest, _: Call) -> Result<SkipEntryResponse, Error> {
+impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        message: SkipEntryRequest,
+        _: Call,
+    ) -> Result<SkipEntryResponse, Error> {
         let partition = self.node.partition(message.partition)?.number();
         let digest = FromHex::from_hex(input::text::plain(&message.digest)).ok().map(u32::from_be_bytes);
         let digest =

@@ -11,7 +11,7 @@ use node::error::Error;
 use node::partition::Partition;
 use proto::admin::v1::FencePartitionRequest;
 use proto::admin::v1::fence_partition_request::Action;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 
 use super::PATIENCE;
 use super::checkpoint::Checkpoint;
@@ -63,7 +63,7 @@ async fn while_held(handler: &AdminHandler, hold: u64) -> Result<Vec<Checkpoint>
 
 async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold: u64) -> Result<u64, Error> {
     let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold };
-    let answer = tokio::time::timeout(PATIENCE, handler.anywhere("", request, Call::within(PATIENCE))).await;
+    let answer = tokio::time::timeout(PATIENCE, handler.handle_on_any_node("", request, Call::within(PATIENCE))).await;
     let late = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };
     Ok(answer.map_err(late)??.index)
 }

@@ -5,12 +5,12 @@ use node::call::Call;
 use node::error::Error;
 use proto::admin::v1::fence_partition_request::Action;
 use proto::admin::v1::{FencePartitionRequest, FencePartitionResponse};
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 
 use crate::admin::AdminHandler;
 
-impl Anywhere<FencePartitionRequest> for AdminHandler {
-    async fn anywhere(
+impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: FencePartitionRequest,

@@ -22,7 +22,7 @@ use node::partition::commands::wrapped;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::moment_of;
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
 use crate::admin::AdminHandler;
@@ -37,8 +37,12 @@ pub(crate) fn serve(node: &Node) {
     node.serve_node::<keeper::Request>(keeper::Keeper::default());
 }
 
-impl Lead<RecordBackupRequest> for AdminHandler {
-    async fn lead(&self, at: At<'_>, message: RecordBackupRequest) -> Result<RecordBackupResponse, Error> {
+impl LeaderHandler<RecordBackupRequest> for AdminHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: RecordBackupRequest,
+    ) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
         let backup_at = Violations::check(|v| moment_of(v, "time", &time))?.as_millis();
         commit(at.partition, Command { backup_at, ..Command::default() }).await?;

@@ -9,7 +9,7 @@ use node::wire::moment;
 use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::recovery_service_server::RecoveryService;
 use proto::admin::v1::{BackupChunk, BackupManifest, BackupRequest, BackupResponse};
-use rpc::calls::Answers;
+use rpc::calls::MessageStream;
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
@@ -31,7 +31,7 @@ type Parts = mpsc::Sender<Result<BackupResponse, Status>>;
 
 #[tonic::async_trait]
 impl RecoveryService for AdminHandler {
-    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Answers<BackupResponse>>, Status> {
+    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<MessageStream<BackupResponse>>, Status> {
         if let Some(partition) = self.node.partitions().iter().find(|partition| !partition.has_leader()) {
             let reason = "this node does not know its leader".into();
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());

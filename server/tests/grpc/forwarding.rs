@@ -110,7 +110,7 @@ async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
     assert!(Reason::AlreadyExists.is_of(&taken), "{taken:?}");
     assert!(status::rpc_status(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
 
-    let code: String = rpc::codes::draw(domain::product::CodeForm::Base32, 0);
+    let code: String = rpc::codes::generate(domain::product::CodeForm::Base32, 0);
     let voucher = sale::v1::UseVoucherRequest { code, ..Default::default() };
     for (key, is_denied) in [("unknown", true), ("operator", false)] {
         let error = send(&stream, call.by(key), &voucher).await.expect("started").expect_err("no voucher");

@@ -8,8 +8,8 @@ use node::error::Error;
 use node::time::clock::Clock;
 use node::{Node, deadline};
 use proto::v1;
-use rpc::calls::{Anywhere, Handler, Served};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, CallHandler, Handler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::read;
 use scheduler::store::StoreError;
 use tokio::sync::mpsc;
@@ -118,13 +118,18 @@ impl Handler for Endless {
         &self.0
     }
 
-    fn calls(&self) -> Vec<Arc<Served>> {
-        vec![Served::anywhere::<v1::ForecastRequest, _>(self)]
+    fn calls(&self) -> Vec<Arc<CallHandler>> {
+        vec![CallHandler::on_any_node::<v1::ForecastRequest, _>(self)]
     }
 }
 
-impl Anywhere<v1::ForecastRequest> for Endless {
-    async fn anywhere(&self, _: &str, _: v1::ForecastRequest, _: Call) -> Result<v1::ForecastResponse, Error> {
+impl AnyNodeHandler<v1::ForecastRequest> for Endless {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        _: v1::ForecastRequest,
+        _: Call,
+    ) -> Result<v1::ForecastResponse, Error> {
         let begun = Instant::now();
         let read = self.0.settings_replica()?.read_local(|rows| {
             self.1.send("begun").unwrap();
@@ -142,11 +147,11 @@ impl Anywhere<v1::ForecastRequest> for Endless {
 #[derive(Clone, prost::Message)]
 struct Numbers {}
 
-impl List for Numbers {
+impl PagedList for Numbers {
     const NAME: &'static str = "test.numbers";
     type Item = u32;
 
-    fn read(&self, _: Source<'_>, after: &str, most: usize) -> Result<Rows<u32>, StoreError> {
+    fn read(&self, _: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<u32>, StoreError> {
         let numbers = (after.parse().unwrap_or(0u32) + 1..=25).take(most);
         Ok(numbers.map(|number| (number.to_string(), number.is_multiple_of(5).then_some(number))).collect())
     }

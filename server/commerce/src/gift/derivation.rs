@@ -27,7 +27,7 @@ pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u
     let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, edition(gift), gift.created);
     let token = link::draw_with(slot, keyed_bytes(vault, "link", &seed));
     let mut bytes = keyed_bytes(vault, "code", &seed);
-    let code = codes::draw_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
+    let code = codes::generate_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &token)),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),

@@ -11,15 +11,15 @@ use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::Replica;
 use proto::gift::v1;
-use rpc::calls::Anywhere;
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::AnyNodeHandler;
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 use super::privacy::person::{of_address, phone_to_search};
 use super::{GiftHandler, convert, link};
 
-impl Anywhere<v1::FindGiftsRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::FindGiftsRequest,
@@ -43,7 +43,7 @@ impl Anywhere<v1::FindGiftsRequest> for GiftHandler {
                 (gifts, self.sealed(&namespace, &next)?)
             }
             [false, false, true, false] => {
-                let code = rpc::codes::read(&code)?;
+                let code = rpc::codes::parse_field(&code)?;
                 let hash = link::code_hash(node.gift_vault()?, &namespace, &code.text);
                 return self.find_by_hash(code.slot, ByHash { namespace, hash, is_link: false }, call).await;
             }
@@ -101,11 +101,11 @@ impl fmt::Debug for OfPhone {
     }
 }
 
-impl List for OfPhone {
+impl PagedList for OfPhone {
     const NAME: &'static str = "gifts.find";
     type Item = v1::Gift;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let found = gift::list_of_phone(from.rows, &self.namespace, &self.phone, after, most)?;
         Ok(found.into_iter().map(|(id, gift)| (id, gift.map(convert::shown))).collect())
     }
@@ -127,11 +127,11 @@ impl fmt::Debug for OfEmail {
     }
 }
 
-impl List for OfEmail {
+impl PagedList for OfEmail {
     const NAME: &'static str = "gifts.find_by_email";
     type Item = v1::Gift;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let person = Person::Email(self.email.clone());
         let has_person = |gift: &Gift| person.matches(gift.sender()) || person.matches(gift.recipient());
         let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::shown));

@@ -64,7 +64,7 @@ async fn watch(
     let seen = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
-    caller.claim(&mut message.sender_id)?;
+    caller.bind_user_id(&mut message.sender_id)?;
     let changes = api.handler.gifts(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
     let (mut first, rest) = permit.start(changes).await?;
     let already_seen = first.take_if(|gift| seen == Some(gift.version));

@@ -6,14 +6,14 @@ use node::error::Error;
 use node::validate::Violations;
 use node::wire::moment_of;
 use proto::gift::v1;
-use rpc::calls::Anywhere;
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::AnyNodeHandler;
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 use super::{GiftHandler, convert};
 
-impl Anywhere<v1::ListGiftsRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListGiftsRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListGiftsRequest,
@@ -24,13 +24,14 @@ impl Anywhere<v1::ListGiftsRequest> for GiftHandler {
         // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts.
         v.id("sender_id", &sender_id);
         let search = v.finish(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
-        let v1::SearchGiftsResponse { gifts, next_page_token } = self.anywhere(namespace, search, call).await?;
+        let v1::SearchGiftsResponse { gifts, next_page_token } =
+            self.handle_on_any_node(namespace, search, call).await?;
         Ok(v1::ListGiftsResponse { gifts, next_page_token })
     }
 }
 
-impl Anywhere<v1::SearchGiftsRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::SearchGiftsRequest,
@@ -67,11 +68,11 @@ pub(super) struct Search {
     to_ms: u64,
 }
 
-impl List for Search {
+impl PagedList for Search {
     const NAME: &'static str = "gifts.search";
     type Item = v1::Gift;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let Search { namespace, sender, shop, from_ms, to_ms } = self;
         let period = *from_ms..*to_ms;
         let found = if sender.is_empty() {
@@ -87,8 +88,8 @@ impl List for Search {
     }
 }
 
-impl Anywhere<v1::ListAttentionRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListAttentionRequest,
@@ -108,11 +109,11 @@ pub(super) struct Attention {
     namespace: String,
 }
 
-impl List for Attention {
+impl PagedList for Attention {
     const NAME: &'static str = "gifts.attention";
     type Item = v1::Gift;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let found = gift::list_attention(from.rows, &self.namespace, after, most)?.into_iter();
         Ok(found.map(|gift| (gift.id.clone(), Some(convert::shown(gift)))).collect())
     }

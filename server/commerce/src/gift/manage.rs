@@ -9,14 +9,18 @@ use node::validate::Violations;
 use node::wire::local_time;
 use prost::Message;
 use proto::gift::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::receive::drawn;
 use super::reserve::gift_id;
 use super::{GiftHandler, convert, people, warnings};
 
-impl Lead<v1::GetGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetGiftRequest) -> Result<v1::GetGiftResponse, Error> {
+impl LeaderHandler<v1::GetGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetGiftRequest,
+    ) -> Result<v1::GetGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
         let gift = of_sender(at.partition, found, &message.sender_id)?;
@@ -24,8 +28,12 @@ impl Lead<v1::GetGiftRequest> for GiftHandler {
     }
 }
 
-impl Lead<v1::EditGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
+impl LeaderHandler<v1::EditGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::EditGiftRequest,
+    ) -> Result<v1::EditGiftResponse, Error> {
         loop {
             match self.edit_gift_once(at, message.clone()).await {
                 Err(Error::Domain { refusal, .. })
@@ -39,7 +47,11 @@ impl Lead<v1::EditGiftRequest> for GiftHandler {
 impl GiftHandler {
     /// Makes one attempt at an edit. Omitted fields are filled in from the stored gift, so the command applies only to
     /// the version that was read. Otherwise it could undo a concurrent edit.
-    async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
+    async fn edit_gift_once(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::EditGiftRequest,
+    ) -> Result<v1::EditGiftResponse, Error> {
         let vault = self.node.gift_vault()?;
         check_id(&message.gift_id)?;
         let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
@@ -97,8 +109,12 @@ fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
     (gift.state() == gift::State::Reserved).then_some(v1::SendTime { when: Some(v1::send_time::When::Local(local)) })
 }
 
-impl Lead<v1::CancelGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::CancelGiftRequest) -> Result<v1::CancelGiftResponse, Error> {
+impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::CancelGiftRequest,
+    ) -> Result<v1::CancelGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
         let command = Kind::Cancel(gift::Cancel {
@@ -118,8 +134,12 @@ impl Lead<v1::CancelGiftRequest> for GiftHandler {
     }
 }
 
-impl Lead<v1::ResolveGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResolveGiftRequest) -> Result<v1::ResolveGiftResponse, Error> {
+impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ResolveGiftRequest,
+    ) -> Result<v1::ResolveGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let mut v = Violations::new();
         let by = v.name("operator", &message.operator, 1..=64);

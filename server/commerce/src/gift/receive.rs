@@ -14,7 +14,7 @@ use node::security::vault::Vault;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
-use rpc::calls::{Anywhere, At, Lead};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_5;
 
@@ -22,9 +22,13 @@ use super::link::{self, Token};
 use super::{GiftHandler, convert, people, terminal};
 use crate::collisions;
 
-impl Lead<v1::OpenGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::OpenGiftRequest) -> Result<v1::OpenGiftResponse, Error> {
-        let At { partition, namespace, .. } = at;
+impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::OpenGiftRequest,
+    ) -> Result<v1::OpenGiftResponse, Error> {
+        let LeaderContext { partition, namespace, .. } = at;
         let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
         let found = partition.read(|rows| {
@@ -49,9 +53,13 @@ impl Lead<v1::OpenGiftRequest> for GiftHandler {
     }
 }
 
-impl Lead<v1::AcceptGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::AcceptGiftRequest) -> Result<v1::AcceptGiftResponse, Error> {
-        let At { partition, namespace, .. } = at;
+impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::AcceptGiftRequest,
+    ) -> Result<v1::AcceptGiftResponse, Error> {
+        let LeaderContext { partition, namespace, .. } = at;
         let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
@@ -68,9 +76,13 @@ impl Lead<v1::AcceptGiftRequest> for GiftHandler {
     }
 }
 
-impl Lead<v1::TransferGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::TransferGiftRequest) -> Result<v1::TransferGiftResponse, Error> {
-        let At { partition, namespace, .. } = at;
+impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::TransferGiftRequest,
+    ) -> Result<v1::TransferGiftResponse, Error> {
+        let LeaderContext { partition, namespace, .. } = at;
         let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
         let to = Violations::check(|v| {
@@ -97,8 +109,8 @@ impl Lead<v1::TransferGiftRequest> for GiftHandler {
 
 /// Calls the leader of the shop's partition if the request comes from a terminal, and then the leader of the gift's
 /// partition.
-impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::RedeemGiftRequest,
@@ -223,7 +235,7 @@ fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
 pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
-    let code = rpc::codes::draw(form, slot);
+    let code = rpc::codes::generate(form, slot);
     GiftSecrets {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),

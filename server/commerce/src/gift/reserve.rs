@@ -9,15 +9,19 @@ use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
 use proto::gift::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people, warnings};
 use crate::payment::{PROVIDER, settled};
 
-impl Lead<v1::ReserveRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ReserveRequest) -> Result<v1::ReserveResponse, Error> {
-        let At { partition, namespace, call } = at;
+impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ReserveRequest,
+    ) -> Result<v1::ReserveResponse, Error> {
+        let LeaderContext { partition, namespace, call } = at;
         self.node.gift_vault()?;
         let mut v = Violations::new();
         id_of_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
@@ -81,7 +85,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
 impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
     /// written differently is recognized here, by comparing it with the stored gift.
-    async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+    async fn reserve_once(&self, at: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let _admission =
             intake.admit(|rows| Ok(gift::get(rows, at.namespace, &command.gift)?.is_none().into())).await?;

@@ -13,7 +13,7 @@ use node::security::vault::Vault;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
-use rpc::calls::At;
+use rpc::calls::LeaderContext;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
@@ -92,7 +92,7 @@ pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift
 /// Records a redemption that a restore has lost. `v` has the violations of the request's other fields, and `by` is the
 /// operator's name.
 pub(super) async fn record_use(
-    At { partition, namespace, .. }: At<'_>,
+    LeaderContext { partition, namespace, .. }: LeaderContext<'_>,
     mut v: Violations,
     by: String,
     message: v1::ResolveGiftRequest,

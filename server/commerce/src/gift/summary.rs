@@ -11,8 +11,8 @@ use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use node::wire::moment_of;
 use proto::gift::v1;
-use rpc::calls::Anywhere;
-use rpc::pagination::{Page, next_page};
+use rpc::calls::AnyNodeHandler;
+use rpc::pagination::{PageStart, page_token_of};
 use scheduler::time::Timestamp;
 
 use super::GiftHandler;
@@ -20,8 +20,8 @@ use super::GiftHandler;
 /// The number of gifts per read.
 const CHUNK: usize = 1_000;
 
-impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::SummarizeGiftsRequest,
@@ -30,13 +30,13 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
         let mut v = Violations::new();
         let from = message.send_from.map_or(0, |at| moment_of(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map_or(u64::MAX, |at| moment_of(&mut v, "send_to", &at).as_millis());
-        let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
+        let mut at = PageStart::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
         node::peers::read_index::catch_up(&self.node, call).await;
         let (mut summary, reserve) = (v1::SummarizeGiftsResponse::default(), call.left() / 2);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
             if call.left() < reserve {
-                summary.next_page_token = next_page(&at);
+                summary.next_page_token = page_token_of(&at);
                 break;
             }
             let query = Count { namespace: namespace.to_owned(), after: at.after, from_ms: from, to_ms: to };
@@ -58,7 +58,7 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
             summary.failed += failed;
             summary.cancelled += cancelled;
             summary.pending_payment += pending_payment;
-            at = Page { partition: at.partition + u32::from(after.is_empty()), after };
+            at = PageStart { partition: at.partition + u32::from(after.is_empty()), after };
         }
         Ok(summary)
     }

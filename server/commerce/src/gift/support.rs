@@ -6,7 +6,7 @@ use node::error::{Error, not_found};
 use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
 use super::manage::check_id;
@@ -14,8 +14,12 @@ use super::receive::drawn;
 use super::{GiftHandler, convert, people};
 use crate::collisions;
 
-impl Lead<v1::ResendGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResendGiftRequest) -> Result<v1::ResendGiftResponse, Error> {
+impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ResendGiftRequest,
+    ) -> Result<v1::ResendGiftResponse, Error> {
         // The number is checked first. The CLI relies on that to recognize a node that would ignore it.
         let phone = match people::contact(&message.phone) {
             _ if message.phone.is_empty() => None,
@@ -34,7 +38,7 @@ impl Lead<v1::ResendGiftRequest> for GiftHandler {
 
 impl GiftHandler {
     /// Commits a resend, with a new link and code if those of the gift were lost with the gift key.
-    async fn resend(&self, at: At<'_>, mut command: SupportCommand) -> Result<Committed, Error> {
+    async fn resend(&self, at: LeaderContext<'_>, mut command: SupportCommand) -> Result<Committed, Error> {
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
         if let Some(gift) = found.filter(gift::Gift::has_lost_link) {
             command.secrets = Some(drawn(self.node.gift_vault()?, at.namespace, &gift));
@@ -43,7 +47,7 @@ impl GiftHandler {
     }
 
     /// Commits `command` as a correction of the recipient's number.
-    async fn correct(&self, at: At<'_>, command: SupportCommand, phone: String) -> Result<Committed, Error> {
+    async fn correct(&self, at: LeaderContext<'_>, command: SupportCommand, phone: String) -> Result<Committed, Error> {
         let vault = self.node.gift_vault()?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
@@ -57,8 +61,12 @@ impl GiftHandler {
     }
 }
 
-impl Lead<v1::RefundGiftRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RefundGiftRequest) -> Result<v1::RefundGiftResponse, Error> {
+impl LeaderHandler<v1::RefundGiftRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RefundGiftRequest,
+    ) -> Result<v1::RefundGiftResponse, Error> {
         let command = command(SupportKind::Refund(()), message.gift_id, &message.request_id)?;
         let command = SupportCommand { expected_version: message.expected_version, ..command };
         let (gift, receipt, replayed) = commit(at, command).await?;
@@ -75,7 +83,7 @@ fn command(kind: SupportKind, gift: String, request_id: &str) -> Result<SupportC
 /// The gift, the receipt, and whether the request was a duplicate.
 type Committed = (v1::Gift, v1::GiftReceipt, bool);
 
-async fn commit(at: At<'_>, command: SupportCommand) -> Result<Committed, Error> {
+async fn commit(at: LeaderContext<'_>, command: SupportCommand) -> Result<Committed, Error> {
     let CommandOutcome { answer, replayed, log_index, time } =
         at.partition.commit_as::<Support>(at.namespace, command).await?;
     let decided = Some(moment(Timestamp::from_millis(time)));

@@ -10,7 +10,7 @@ use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::Call;
 use node::error::Error;
 use proto::gift::v1;
-use rpc::calls::Lead;
+use rpc::calls::LeaderHandler;
 use rpc::grpc::watch_router;
 
 use super::manage::of_sender;
@@ -36,7 +36,7 @@ impl GiftHandler {
             let handler = self.clone();
             async move {
                 caller.check_namespace(&message.namespace)?;
-                caller.claim(&mut message.sender_id)?;
+                caller.bind_user_id(&mut message.sender_id)?;
                 Ok(handler.gifts(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
             }
             .boxed()
@@ -71,6 +71,6 @@ impl GiftHandler {
             }
         }
         // The future is boxed because it takes kilobytes, and an idle stream does not need it.
-        Ok(Box::pin(self.ask(request, call)).await?.gift.unwrap_or_default())
+        Ok(Box::pin(self.call_leader(request, call)).await?.gift.unwrap_or_default())
     }
 }

@@ -9,7 +9,7 @@ use node::Node;
 use node::error::{Error, not_found, unexpected};
 use node::validate::Violations;
 use proto::notification::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Kind, Requeue};
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
@@ -31,10 +31,10 @@ struct Known {
     trigger: Option<TriggerView>,
 }
 
-impl Lead<v1::ListNotificationsRequest> for NotificationHandler {
-    async fn lead(
+impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::ListNotificationsRequest,
     ) -> Result<v1::ListNotificationsResponse, Error> {
         let (id, sender) = (&message.gift_id, &message.sender_id);
@@ -54,10 +54,10 @@ impl Lead<v1::ListNotificationsRequest> for NotificationHandler {
     }
 }
 
-impl Lead<v1::GetNotificationRequest> for NotificationHandler {
-    async fn lead(
+impl LeaderHandler<v1::GetNotificationRequest> for NotificationHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::GetNotificationRequest,
     ) -> Result<v1::GetNotificationResponse, Error> {
         let notification = Some(known(at, &named(&message.id)?).await?);
@@ -65,10 +65,10 @@ impl Lead<v1::GetNotificationRequest> for NotificationHandler {
     }
 }
 
-impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
-    async fn lead(
+impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::RetryNotificationRequest,
     ) -> Result<v1::RetryNotificationResponse, Error> {
         let named = named(&message.id)?;
@@ -99,7 +99,7 @@ fn named(id: &str) -> Result<ParsedTriggerId, Error> {
 }
 
 /// Reads the current state of one notification.
-async fn known(at: At<'_>, named: &ParsedTriggerId) -> Result<v1::Notification, Error> {
+async fn known(at: LeaderContext<'_>, named: &ParsedTriggerId) -> Result<v1::Notification, Error> {
     let found = at
         .partition
         .read(|rows| {

@@ -4,14 +4,14 @@ use domain::{payment, sale};
 use node::call::Call;
 use node::error::{Error, invalid};
 use proto::payment::v1;
-use rpc::calls::Anywhere;
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::AnyNodeHandler;
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 use super::{PaymentHandler, shown};
 
-impl Anywhere<v1::ListPaymentsRequest> for PaymentHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListPaymentsRequest,
@@ -42,11 +42,11 @@ pub(super) struct Payments {
     state: i32,
 }
 
-impl List for Payments {
+impl PagedList for Payments {
     const NAME: &'static str = "payments.list";
     type Item = v1::Payment;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Payment>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Payment>, StoreError> {
         let sale = Some(self.sale.as_str()).filter(|sale| !sale.is_empty());
         let list = match v1::PaymentState::try_from(self.state) {
             Ok(v1::PaymentState::Unknown) => payment::list_possibly_unknown,

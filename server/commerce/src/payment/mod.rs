@@ -13,7 +13,7 @@ use node::Node;
 use node::error::{Error, not_found};
 use node::validate::Violations;
 use proto::payment::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 
 pub(crate) use convert::shown;
@@ -39,8 +39,12 @@ pub(crate) fn serve(node: &Node) {
     node.serve::<reconcile::Ledger>();
 }
 
-impl Lead<v1::GetPaymentRequest> for PaymentHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetPaymentRequest) -> Result<v1::GetPaymentResponse, Error> {
+impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetPaymentRequest,
+    ) -> Result<v1::GetPaymentResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, at.namespace, &message.id)? {
             None => payment::archived(rows, at.namespace, &message.id),

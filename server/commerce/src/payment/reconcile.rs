@@ -12,13 +12,13 @@ use node::validate::Violations;
 use node::wire::{moment, moment_of};
 use prost::Message;
 use proto::payment::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
 use super::{PaymentHandler, convert};
 
-impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ReconcileRequest,

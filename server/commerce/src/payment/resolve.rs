@@ -4,12 +4,16 @@ use domain::{Kind, payment};
 use node::error::Error;
 use node::validate::Violations;
 use proto::payment::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::{PaymentHandler, shown};
 
-impl Lead<v1::ResolvePaymentRequest> for PaymentHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResolvePaymentRequest) -> Result<v1::ResolvePaymentResponse, Error> {
+impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ResolvePaymentRequest,
+    ) -> Result<v1::ResolvePaymentResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
         found(&mut v, &message);
@@ -28,8 +32,12 @@ impl Lead<v1::ResolvePaymentRequest> for PaymentHandler {
     }
 }
 
-impl Lead<v1::ResolveRefundRequest> for PaymentHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResolveRefundRequest) -> Result<v1::ResolveRefundResponse, Error> {
+impl LeaderHandler<v1::ResolveRefundRequest> for PaymentHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ResolveRefundRequest,
+    ) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
         let note = v.name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
@@ -41,8 +49,12 @@ impl Lead<v1::ResolveRefundRequest> for PaymentHandler {
     }
 }
 
-impl Lead<v1::RetryRefundRequest> for PaymentHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RetryRefundRequest) -> Result<v1::RetryRefundResponse, Error> {
+impl LeaderHandler<v1::RetryRefundRequest> for PaymentHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RetryRefundRequest,
+    ) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
         let by = operator(&mut v, &message.operator);
@@ -54,7 +66,7 @@ impl Lead<v1::RetryRefundRequest> for PaymentHandler {
 }
 
 impl PaymentHandler {
-    async fn decide_payment(&self, at: At<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
+    async fn decide_payment(&self, at: LeaderContext<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
         Ok(at.partition.commit(at.namespace, command).await?.payment.map(shown))
     }
 }

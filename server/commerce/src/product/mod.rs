@@ -8,8 +8,8 @@ use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::product::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 pub(crate) use convert::{shown, stored};
@@ -22,8 +22,12 @@ pub(crate) struct ProductHandler {
 
 rpc::handler!(ProductHandler: ProductService);
 
-impl Lead<v1::PutProductRequest> for ProductHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PutProductRequest) -> Result<v1::PutProductResponse, Error> {
+impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PutProductRequest,
+    ) -> Result<v1::PutProductResponse, Error> {
         let mut product = stored(message.product.unwrap_or_default());
         let mut v = Violations::new();
         product.name = v.name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
@@ -42,8 +46,12 @@ impl Lead<v1::PutProductRequest> for ProductHandler {
     }
 }
 
-impl Lead<v1::GetProductRequest> for ProductHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetProductRequest) -> Result<v1::GetProductResponse, Error> {
+impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetProductRequest,
+    ) -> Result<v1::GetProductResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
         let found = at.partition.find(|rows| product::get(rows, at.namespace, &message.id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "product"))?;
@@ -51,8 +59,8 @@ impl Lead<v1::GetProductRequest> for ProductHandler {
     }
 }
 
-impl Anywhere<v1::ListProductsRequest> for ProductHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListProductsRequest,
@@ -72,11 +80,11 @@ pub(crate) struct Products {
     namespace: String,
 }
 
-impl List for Products {
+impl PagedList for Products {
     const NAME: &'static str = "products.list";
     type Item = v1::Product;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Product>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Product>, StoreError> {
         let found = product::list(from.rows, &self.namespace, after, most)?.into_iter();
         Ok(found.map(|product| (product.id.clone(), Some(shown(product)))).collect())
     }
@@ -100,7 +108,7 @@ impl ProductHandler {
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
         // Start a new call. The reservation may already have been forwarded, and the product may have a different
         // leader.
-        let found = self.ask(message, Call::within(call.left())).await?;
+        let found = self.call_leader(message, Call::within(call.left())).await?;
         Ok(stored(found.product.unwrap_or_default()))
     }
 }

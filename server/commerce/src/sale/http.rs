@@ -9,10 +9,10 @@ use futures::{FutureExt, StreamExt, stream};
 use node::error::Error;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
-use rpc::authenticate::streams::cut_off;
+use rpc::authenticate::streams::end_with;
 use rpc::http::json::{Path, Query};
-use rpc::http::sse::Started;
-use rpc::http::{Api, LineToken, Problem, origins, socket, sse};
+use rpc::http::sse::StartedWatch;
+use rpc::http::{Api, Problem, WaitingLineToken, origins, socket, sse};
 use serde::Deserialize;
 use serde_json::json;
 use utoipa::IntoParams;
@@ -149,7 +149,7 @@ async fn place_socket(
     let (first, rest) = places(&api, &caller, sale, query, &uri, &headers).await?;
     let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
     if let Some(revoked) = api.gateway.revocation(&caller) {
-        changes = cut_off(changes, revoked.map(Err)).boxed();
+        changes = end_with(changes, revoked.map(Err)).boxed();
     }
     let messages = changes.flat_map(move |change| stream::iter(to_messages(change, &uri))).boxed();
     let upgrade = upgrade
@@ -170,13 +170,13 @@ async fn places(
     query: PlaceQuery,
     uri: &Uri,
     headers: &HeaderMap,
-) -> Result<Started<v1::Place>, Problem> {
+) -> Result<StartedWatch<v1::Place>, Problem> {
     if api.watches.available_permits() <= STREAMS_RESERVED {
         return Err(sse::too_many_watches());
     }
-    let token = LineToken::of(headers, uri).0.or(query.token).unwrap_or_default();
+    let token = WaitingLineToken::of(headers, uri).0.or(query.token).unwrap_or_default();
     let (mut user_id, seen) = (query.user_id.unwrap_or_default(), query.seen);
-    caller.claim(&mut user_id)?;
+    caller.bind_user_id(&mut user_id)?;
     let places = api.handler.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
     api.watch_permit()?.start(places).await
 }
@@ -188,8 +188,11 @@ fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
             vec![Message::text(json!({ "place": protojson::response(&place).unwrap_or_default() }).to_string())]
         }
         Err(error) => {
-            let close = socket::close_after(&error);
-            vec![Message::text(json!({ "problem": Problem::from(error).about(uri.path(), "") }).to_string()), close]
+            let close = socket::close_frame_for(&error);
+            vec![
+                Message::text(json!({ "problem": Problem::from(error).for_request(uri.path(), "") }).to_string()),
+                close,
+            ]
         }
     }
 }
@@ -200,7 +203,7 @@ fn events<T: Watched + prost::Name>(
     name: &'static str,
     uri: &Uri,
     headers: &HeaderMap,
-    (first, rest): Started<T>,
+    (first, rest): StartedWatch<T>,
 ) -> Response {
     if headers.get("last-event-id").is_some_and(|id| id == LAST) {
         return StatusCode::NO_CONTENT.into_response();

@@ -27,8 +27,8 @@ use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
@@ -73,20 +73,24 @@ pub(crate) struct Memory {
 }
 
 impl SaleHandler {
-    async fn sale(&self, at: At<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
+    async fn sale(&self, at: LeaderContext<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
         at.partition.commit_as::<Sales>(at.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
-    async fn change_order(&self, at: At<'_>, kind: Kind) -> Result<v1::Order, Error> {
+    async fn change_order(&self, at: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
         let vault = self.node.gift_vault()?;
         let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
         convert::order(order, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))
     }
 }
 
-impl Lead<v1::PutSaleRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
+impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PutSaleRequest,
+    ) -> Result<v1::PutSaleResponse, Error> {
         let (sale, items) =
             Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
@@ -99,8 +103,12 @@ impl Lead<v1::PutSaleRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::OpenSaleRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::OpenSaleRequest) -> Result<v1::OpenSaleResponse, Error> {
+impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::OpenSaleRequest,
+    ) -> Result<v1::OpenSaleResponse, Error> {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
         let (closes_at, closes_local) = settings::moment_of_sale(&mut v, "closes_at", closes, self.node.zones());
@@ -111,15 +119,23 @@ impl Lead<v1::OpenSaleRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::CloseSaleRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::CloseSaleRequest) -> Result<v1::CloseSaleResponse, Error> {
+impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::CloseSaleRequest,
+    ) -> Result<v1::CloseSaleResponse, Error> {
         let answered = self.sale(at, Kind::Close(CloseSale { sale: message.sale_id })).await?;
         Ok(v1::CloseSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
 }
 
-impl Lead<v1::GetSaleRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetSaleRequest) -> Result<v1::GetSaleResponse, Error> {
+impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetSaleRequest,
+    ) -> Result<v1::GetSaleResponse, Error> {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
@@ -140,8 +156,8 @@ impl Lead<v1::GetSaleRequest> for SaleHandler {
     }
 }
 
-impl Anywhere<v1::ListSalesRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListSalesRequest,
@@ -161,11 +177,11 @@ struct AllSales {
     namespace: String,
 }
 
-impl List for AllSales {
+impl PagedList for AllSales {
     const NAME: &'static str = "sales.list";
     type Item = v1::Sale;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Sale>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Sale>, StoreError> {
         let shown = |sale: sale::Sale| {
             let now = time_of_list(from.replica, from.now, &sale);
             let items = match sale.state(now) {

@@ -9,15 +9,15 @@ use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
 use node::wire::local_time;
 use proto::sale::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
 use super::line::readers::Reader;
 use super::{SaleHandler, settings, time_of_list};
 use crate::times::maybe_at;
 
-impl Anywhere<v1::ListShowsRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListShowsRequest,

@@ -11,7 +11,7 @@ use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
 use proto::sale::v1;
-use rpc::calls::{Anywhere, At};
+use rpc::calls::{AnyNodeHandler, LeaderContext};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
@@ -44,7 +44,7 @@ pub(super) struct Left {
 
 impl Stock {
     /// Adds `earliestReturn` to a SOLD_OUT rejection if some units are only held, and so may become free.
-    pub async fn add_return_time(&self, at: At<'_>, sale: &str, item: &str, mut error: Error) -> Error {
+    pub async fn add_return_time(&self, at: LeaderContext<'_>, sale: &str, item: &str, mut error: Error) -> Error {
         if let Error::Domain { refusal, .. } = &mut error
             && refusal.name == "SOLD_OUT"
             && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
@@ -113,8 +113,8 @@ fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Le
     Ok(left)
 }
 
-impl Anywhere<v1::ListSeatsRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListSeatsRequest,

@@ -12,7 +12,7 @@ use domain::sale::{
 use node::error::Error;
 use node::partition::Replica;
 use parking_lot::Mutex;
-use rpc::calls::At;
+use rpc::calls::LeaderContext;
 
 /// The interval between two commits of a sale's counts.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counted>>>);
 
 impl Tallies {
     /// Counts one response. `result` is `repeated`, or the reason of a rejection.
-    pub fn count(&self, at: At<'_>, order: &PlaceOrder, result: &str) {
+    pub fn count(&self, at: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
         let name = (at.namespace.to_owned(), order.sale.clone());
         let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(at, &order.sale);
         let reason = if is_sold_out { "SOLD_OUT" } else { result };
@@ -77,7 +77,7 @@ impl Tallies {
 }
 
 /// Returns whether a sale would still be open if it had not sold out.
-fn is_closed_as_sold_out(at: At<'_>, id: &str) -> bool {
+fn is_closed_as_sold_out(at: LeaderContext<'_>, id: &str) -> bool {
     let found = at.partition.find_local(|rows| sale::line_status(rows, at.namespace, id, "")).ok().flatten();
     found.is_some_and(|found| found.sale.sold_out_at != 0 && at.partition.present().as_millis() < found.sale.closes_at)
 }

@@ -10,7 +10,7 @@ use node::call::Call;
 use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::Lead;
+use rpc::calls::LeaderHandler;
 use rpc::grpc::watch_router;
 
 use super::line::Asked;
@@ -80,7 +80,7 @@ impl SaleHandler {
                 return convert::order(order, now, replica.level_here(), namespace, Some(self.node.gift_vault()?));
             }
         }
-        Ok(self.ask(request, call).await?.order.unwrap_or_default())
+        Ok(self.call_leader(request, call).await?.order.unwrap_or_default())
     }
 
     /// Returns a stream of a place's changes.
@@ -139,7 +139,7 @@ pub(crate) fn routes(sales: &SaleHandler) -> Router {
             let handler = handler.clone();
             async move {
                 caller.check_namespace(&message.namespace)?;
-                caller.claim(&mut message.user_id)?;
+                caller.bind_user_id(&mut message.user_id)?;
                 Ok(handler.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) }))
             }
             .boxed()

@@ -11,8 +11,8 @@ use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::shop::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
@@ -24,8 +24,12 @@ pub(crate) struct ShopHandler {
 
 rpc::handler!(ShopHandler: ShopService);
 
-impl Lead<v1::PutShopRequest> for ShopHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PutShopRequest) -> Result<v1::PutShopResponse, Error> {
+impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PutShopRequest,
+    ) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
         let name = Violations::check(|v| v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
         shop::check(&id, &name).map_err(invalid)?;
@@ -35,8 +39,12 @@ impl Lead<v1::PutShopRequest> for ShopHandler {
     }
 }
 
-impl Lead<v1::GetShopRequest> for ShopHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetShopRequest) -> Result<v1::GetShopResponse, Error> {
+impl LeaderHandler<v1::GetShopRequest> for ShopHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetShopRequest,
+    ) -> Result<v1::GetShopResponse, Error> {
         shop::check_id("id", &message.id).map_err(invalid)?;
         let found = at.partition.read(|rows| {
             let found = shop::get(rows, at.namespace, &message.id)?;
@@ -50,8 +58,8 @@ impl Lead<v1::GetShopRequest> for ShopHandler {
     }
 }
 
-impl Anywhere<v1::ListShopsRequest> for ShopHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListShopsRequest,
@@ -71,18 +79,22 @@ pub(crate) struct Shops {
     namespace: String,
 }
 
-impl List for Shops {
+impl PagedList for Shops {
     const NAME: &'static str = "shops.list";
     type Item = v1::Shop;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Shop>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Shop>, StoreError> {
         let found = shop::list(from.rows, &self.namespace, after, most)?.into_iter();
         Ok(found.map(|shop| (shop.id.clone(), Some(convert::shop(shop)))).collect())
     }
 }
 
-impl Lead<v1::AddTerminalRequest> for ShopHandler {
-    async fn lead(&self, at: At<'_>, message: v1::AddTerminalRequest) -> Result<v1::AddTerminalResponse, Error> {
+impl LeaderHandler<v1::AddTerminalRequest> for ShopHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::AddTerminalRequest,
+    ) -> Result<v1::AddTerminalResponse, Error> {
         let vault = self.node.gift_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
@@ -97,8 +109,12 @@ impl Lead<v1::AddTerminalRequest> for ShopHandler {
     }
 }
 
-impl Lead<v1::RevokeTerminalRequest> for ShopHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RevokeTerminalRequest) -> Result<v1::RevokeTerminalResponse, Error> {
+impl LeaderHandler<v1::RevokeTerminalRequest> for ShopHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RevokeTerminalRequest,
+    ) -> Result<v1::RevokeTerminalResponse, Error> {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
         let reply = at.partition.commit(at.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
@@ -106,8 +122,12 @@ impl Lead<v1::RevokeTerminalRequest> for ShopHandler {
     }
 }
 
-impl Lead<v1::UnlockTerminalRequest> for ShopHandler {
-    async fn lead(&self, at: At<'_>, message: v1::UnlockTerminalRequest) -> Result<v1::UnlockTerminalResponse, Error> {
+impl LeaderHandler<v1::UnlockTerminalRequest> for ShopHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::UnlockTerminalRequest,
+    ) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
         let reply = at.partition.commit(at.namespace, Kind::Unlock(UnlockTerminal { shop, terminal })).await?;

@@ -19,7 +19,7 @@ use node::metrics::gauges::Page;
 use node::partition::{Partition, Replica, commands};
 use prost::Message;
 use proto::admin::v1::{RunStepRequest, RunStepResponse};
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::dispatcher::Done;
 use scheduler::read;
 use scheduler::store::Read;
@@ -55,7 +55,7 @@ async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, pa
     let (call, mut error) = (Call::within(ATTEMPT), "the other partition does not answer".to_owned());
     let answered = async {
         loop {
-            match handler.ask(request.clone(), call).await {
+            match handler.call_leader(request.clone(), call).await {
                 Ok(answer) => return answer.reply,
                 Err(failed) => error = failed.to_string(),
             }
@@ -71,8 +71,8 @@ async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, pa
     }
 }
 
-impl Lead<RunStepRequest> for StepHandler {
-    async fn lead(&self, at: At<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
+impl LeaderHandler<RunStepRequest> for StepHandler {
+    async fn handle_on_leader(&self, at: LeaderContext<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
         // Build the command here instead of accepting it from the caller: bytes that replicas cannot decode would halt
         // the partition.
         let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);

@@ -8,18 +8,18 @@ use node::call::Call;
 use node::error::Error;
 use rpc::auth::caller::Caller;
 use rpc::auth::customers::Customers;
-use rpc::auth::session_token::Token;
+use rpc::auth::session_token::SessionToken;
 
 use super::UserHandler;
 use super::names::FindId;
 
 #[tonic::async_trait]
 impl Customers for UserHandler {
-    async fn check_session(&self, token: &Token) -> Result<(), Error> {
+    async fn check_session(&self, token: &SessionToken) -> Result<(), Error> {
         UserHandler::check_session(self, token).await.map(drop)
     }
 
-    fn check_room_for_stream(&self, token: &Token) -> Result<(), Error> {
+    fn check_room_for_stream(&self, token: &SessionToken) -> Result<(), Error> {
         if self.wait_for_user(token).others() < super::sessions::STREAMS_PER_USER_MAX {
             return Ok(());
         }
@@ -29,7 +29,7 @@ impl Customers for UserHandler {
         })
     }
 
-    fn session_end(&self, token: Arc<Token>) -> BoxFuture<'static, Error> {
+    fn session_end(&self, token: Arc<SessionToken>) -> BoxFuture<'static, Error> {
         Box::pin(UserHandler::session_end(self.clone(), token))
     }
 
@@ -48,7 +48,7 @@ impl Customers for UserHandler {
     }
 
     fn gift_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        Ok(crate::gift::code_hash(self.node.gift_vault()?, namespace, &rpc::codes::read(code)?.text))
+        Ok(crate::gift::code_hash(self.node.gift_vault()?, namespace, &rpc::codes::parse_field(code)?.text))
     }
 
     fn sale_settings(&self, sale: proto::sale::v1::Sale) -> Option<proto::sale::v1::Sale> {

@@ -9,7 +9,7 @@ use node::call::Call;
 use node::error::{Error, invalid};
 use node::partition::Partition;
 use proto::user::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
 
 use super::UserHandler;
@@ -37,7 +37,7 @@ async fn pass(handler: &UserHandler, home: &Partition, erasure: &users::Erasure)
         let mut step =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            step.before = handler.anywhere(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
+            step.before = handler.handle_on_any_node(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
             if step.before == 0 {
                 break;
             }
@@ -46,8 +46,8 @@ async fn pass(handler: &UserHandler, home: &Partition, erasure: &users::Erasure)
     handler.change_user(home, namespace, user, Kind::EndPass(*due)).await.map(drop)
 }
 
-impl Anywhere<v1::EraseGiftsRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::EraseGiftsRequest,

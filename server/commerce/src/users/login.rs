@@ -7,14 +7,14 @@ use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::wire::moment;
 use proto::user::v1;
-use rpc::auth::session_token::Token;
-use rpc::calls::Anywhere;
+use rpc::auth::session_token::SessionToken;
+use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
 use super::{UserHandler, epoch, names, passwords};
 
-impl Anywhere<v1::SignUpRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::SignUpRequest,
@@ -40,8 +40,8 @@ impl Anywhere<v1::SignUpRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::LogInRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::LogInRequest,
@@ -84,8 +84,8 @@ impl UserHandler {
         user_id: String,
         command: impl FnOnce(Session) -> Kind,
     ) -> Result<v1::Session, Error> {
-        let token = Token::draw(namespace, &user_id);
-        let session = Session { hash: Token::hash(&token), epoch: epoch(&partition.replica()?)?, expires_at: 0 };
+        let token = SessionToken::generate(namespace, &user_id);
+        let session = Session { hash: SessionToken::hash(&token), epoch: epoch(&partition.replica()?)?, expires_at: 0 };
         let user = self.change_user(partition, namespace, &user_id, command(session)).await?.user;
         let expires_at = user.sessions.last().map(|session| moment(Timestamp::from_millis(session.expires_at)));
         Ok(v1::Session { user_id, token, expires_at })

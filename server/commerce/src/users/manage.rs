@@ -7,14 +7,14 @@ use node::partition::Partition;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::user::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
 use super::names::Name;
 use super::{UserHandler, epoch, passwords};
 
-impl Anywhere<v1::GetUserRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::GetUserRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::GetUserRequest,
@@ -29,8 +29,8 @@ impl Anywhere<v1::GetUserRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::SetPasswordRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::SetPasswordRequest,
@@ -51,8 +51,8 @@ impl Anywhere<v1::SetPasswordRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::BlockUserRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::BlockUserRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::BlockUserRequest,
@@ -71,8 +71,8 @@ impl Anywhere<v1::BlockUserRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::EraseUserRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::EraseUserRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::EraseUserRequest,

@@ -10,7 +10,7 @@ use proto::sale::v1 as sale;
 use proto::user::v1 as user;
 use proto::wallet::v1 as wallet;
 use rpc::auth::caller::Caller;
-use rpc::calls::decoded;
+use rpc::calls::decode_request;
 
 use super::UserHandler;
 use crate::sale::line::readers;
@@ -21,15 +21,15 @@ impl UserHandler {
     pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
         let Caller::User(token) = caller else { return of_anybody(caller, method, message) };
         let (sale_id, order_id) = match method {
-            "GetOrder" => decoded(message.clone()).map(|it: sale::GetOrderRequest| (it.sale_id, it.order_id))?,
-            "PayOrder" => decoded(message.clone()).map(|it: sale::PayOrderRequest| (it.sale_id, it.order_id))?,
+            "GetOrder" => decode_request(message.clone()).map(|it: sale::GetOrderRequest| (it.sale_id, it.order_id))?,
+            "PayOrder" => decode_request(message.clone()).map(|it: sale::PayOrderRequest| (it.sale_id, it.order_id))?,
             "CancelOrder" => {
-                let it: sale::CancelOrderRequest = decoded(message.clone())?;
+                let it: sale::CancelOrderRequest = decode_request(message.clone())?;
                 for_services(it.in_full, "in_full")?;
                 (it.sale_id, it.order_id)
             }
             "QuoteCancel" => {
-                let it: sale::QuoteCancelRequest = decoded(message.clone())?;
+                let it: sale::QuoteCancelRequest = decode_request(message.clone())?;
                 for_services(it.in_full, "in_full")?;
                 (it.sale_id, it.order_id)
             }
@@ -47,30 +47,30 @@ fn of_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result
             let is_other =
                 it.payment.as_ref().is_some_and(|paid| !paid.order_id.is_empty() && paid.order_id != it.gift_id);
             for_services(is_other, "a payment.order_id other than the id of the gift")?;
-            caller.claim(&mut it.sender.get_or_insert_default().id)
+            caller.bind_user_id(&mut it.sender.get_or_insert_default().id)
         }),
-        "GetGift" => edit(message, |it: &mut gift::GetGiftRequest| caller.claim(&mut it.sender_id)),
-        "ListGifts" => edit(message, |it: &mut gift::ListGiftsRequest| caller.claim(&mut it.sender_id)),
-        "EditGift" => edit(message, |it: &mut gift::EditGiftRequest| caller.claim(&mut it.sender_id)),
-        "CancelGift" => edit(message, |it: &mut gift::CancelGiftRequest| caller.claim(&mut it.sender_id)),
+        "GetGift" => edit(message, |it: &mut gift::GetGiftRequest| caller.bind_user_id(&mut it.sender_id)),
+        "ListGifts" => edit(message, |it: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut it.sender_id)),
+        "EditGift" => edit(message, |it: &mut gift::EditGiftRequest| caller.bind_user_id(&mut it.sender_id)),
+        "CancelGift" => edit(message, |it: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut it.sender_id)),
         "ListNotifications" => {
-            edit(message, |it: &mut notification::ListNotificationsRequest| caller.claim(&mut it.sender_id))
+            edit(message, |it: &mut notification::ListNotificationsRequest| caller.bind_user_id(&mut it.sender_id))
         }
         "PlaceOrder" => edit(message, |it: &mut sale::PlaceOrderRequest| {
             for_services(!it.given_by.is_empty(), "given_by")?;
-            caller.claim(&mut it.user_id)
+            caller.bind_user_id(&mut it.user_id)
         }),
         "JoinLine" => edit(message, |it: &mut sale::JoinLineRequest| {
             for_services(it.priority, "priority")?;
-            caller.claim(&mut it.user_id)
+            caller.bind_user_id(&mut it.user_id)
         }),
-        "ListOrders" => edit(message, |it: &mut sale::ListOrdersRequest| caller.claim(&mut it.user_id)),
-        "ListVouchers" => edit(message, |it: &mut sale::ListVouchersRequest| caller.claim(&mut it.user_id)),
-        "GetPlace" => edit(message, |it: &mut sale::GetPlaceRequest| caller.claim(&mut it.user_id)),
-        "EnterLine" => edit(message, |it: &mut sale::EnterLineRequest| caller.claim(&mut it.user_id)),
-        "LeaveLine" => edit(message, |it: &mut sale::LeaveLineRequest| caller.claim(&mut it.user_id)),
-        "GetWallet" => edit(message, |it: &mut wallet::GetWalletRequest| caller.claim(&mut it.user_id)),
-        "ListMovements" => edit(message, |it: &mut wallet::ListMovementsRequest| caller.claim(&mut it.user_id)),
+        "ListOrders" => edit(message, |it: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut it.user_id)),
+        "ListVouchers" => edit(message, |it: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut it.user_id)),
+        "GetPlace" => edit(message, |it: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut it.user_id)),
+        "EnterLine" => edit(message, |it: &mut sale::EnterLineRequest| caller.bind_user_id(&mut it.user_id)),
+        "LeaveLine" => edit(message, |it: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut it.user_id)),
+        "GetWallet" => edit(message, |it: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut it.user_id)),
+        "ListMovements" => edit(message, |it: &mut wallet::ListMovementsRequest| caller.bind_user_id(&mut it.user_id)),
         "LogOut" => edit(message, |it: &mut user::LogOutRequest| {
             for_services(!it.token.is_empty() && it.token != token, "the token of another session")?;
             token.clone_into(&mut it.token);
@@ -98,7 +98,7 @@ fn of_anybody(caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Er
 }
 
 fn edit<R: Request>(message: Bytes, rule: impl FnOnce(&mut R) -> Result<(), Error>) -> Result<Bytes, Error> {
-    let mut request = decoded::<R>(message)?;
+    let mut request = decode_request::<R>(message)?;
     rule(&mut request)?;
     Ok(request.encode_to_vec().into())
 }

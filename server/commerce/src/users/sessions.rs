@@ -14,8 +14,8 @@ use node::error::Error;
 use node::wire::Retry;
 use node::wire::moment;
 use proto::user::v1;
-use rpc::auth::session_token::Token;
-use rpc::calls::Anywhere;
+use rpc::auth::session_token::SessionToken;
+use rpc::calls::AnyNodeHandler;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -52,7 +52,8 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
     let (mut queue, mut batch) = (handler.memory.checks[partition as usize].1.lock().await, Vec::new());
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
-        let answer = handler.anywhere("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
+        let answer =
+            handler.handle_on_any_node("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
         let Ok(answer) = tokio::time::timeout(CHECK_WITHIN, answer).await else { continue };
         for (place, caller) in callers.into_iter().enumerate() {
             let end = answer.as_ref().map(|answer| answer.expires_ms.get(place).copied().unwrap_or(0));
@@ -64,7 +65,7 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
 
 impl UserHandler {
     /// Returns the expiry of a token's session, or UNAUTHENTICATED if the session has ended.
-    pub(crate) async fn check_session(&self, token: &Token) -> Result<Timestamp, Error> {
+    pub(crate) async fn check_session(&self, token: &SessionToken) -> Result<Timestamp, Error> {
         let (partition, (reply, answer)) = (self.node.partition_of_slot(token.slot).number(), oneshot::channel());
         let queued = self.memory.checks[partition as usize].0.try_send((token.text.clone(), reply));
         queued.map_err(|_| Error::Overloaded {
@@ -82,7 +83,7 @@ impl UserHandler {
     }
 
     /// Resolves when a session has ended, or can no longer be checked.
-    pub(crate) fn session_end(self, token: Arc<Token>) -> impl Future<Output = Error> {
+    pub(crate) fn session_end(self, token: Arc<SessionToken>) -> impl Future<Output = Error> {
         let (mut user, mut checked) = (self.wait_for_user(&token), Instant::now());
         async move {
             loop {
@@ -96,14 +97,14 @@ impl UserHandler {
         }
     }
 
-    pub(super) fn wait_for_user(&self, token: &Token) -> Subscription {
+    pub(super) fn wait_for_user(&self, token: &SessionToken) -> Subscription {
         let (record, key) = (users::watch_id(&token.user), keys::user(&token.namespace, &token.user));
         Subscription::new(&self.node, self.node.partition_of_slot(token.slot), &token.namespace, record, key)
     }
 }
 
-impl Anywhere<v1::CheckSessionsRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::CheckSessionsRequest,
@@ -122,8 +123,8 @@ impl Anywhere<v1::CheckSessionsRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::CheckSessionRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::CheckSessionRequest,
@@ -137,8 +138,8 @@ impl Anywhere<v1::CheckSessionRequest> for UserHandler {
     }
 }
 
-impl Anywhere<v1::LogOutRequest> for UserHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::LogOutRequest,
@@ -150,20 +151,20 @@ impl Anywhere<v1::LogOutRequest> for UserHandler {
             return Ok(answer);
         }
         if partition.find(|rows| users::get(rows, namespace, &token.user)).await?.is_some() {
-            self.change_user(partition, namespace, &token.user, Kind::LogOut(Token::hash(&token.text))).await?;
+            self.change_user(partition, namespace, &token.user, Kind::LogOut(SessionToken::hash(&token.text))).await?;
         }
         Ok(v1::LogOutResponse {})
     }
 }
 
-fn token_of(namespace: &str, text: &str) -> Result<Token, Error> {
-    let token = Some(Token::parse(text)?).filter(|token| token.namespace == namespace);
+fn token_of(namespace: &str, text: &str) -> Result<SessionToken, Error> {
+    let token = Some(SessionToken::parse(text)?).filter(|token| token.namespace == namespace);
     token.ok_or(Error::Unauthenticated { why: "the token belongs to another namespace" })
 }
 
 /// Returns the expiry of a token's session in milliseconds, or 0 if the session has ended.
 fn end_of(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
-    let Ok(token) = Token::parse(text) else { return Ok(0) };
-    let (user, hash) = (users::get(rows, &token.namespace, &token.user)?.unwrap_or_default(), Token::hash(text));
+    let Ok(token) = SessionToken::parse(text) else { return Ok(0) };
+    let (user, hash) = (users::get(rows, &token.namespace, &token.user)?.unwrap_or_default(), SessionToken::hash(text));
     Ok(user.open_sessions(epoch, now).find(|session| session.hash == hash).map_or(0, |session| session.expires_at))
 }

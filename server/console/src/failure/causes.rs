@@ -6,13 +6,13 @@ use proto::sale::v1::{OrderState, VoucherState};
 use rpc::http::Problem;
 
 use crate::context::Cx;
-use crate::format::moment;
+use crate::format::to_proto_time;
 
 impl Cx {
     /// Returns the cause of an error and what to do about it, if more is known than its title says.
     pub(super) fn cause(&self, problem: &Problem) -> Option<String> {
-        let about = |name| problem.about_what(name);
-        let time = |name| about(name).and_then(input::time::moment).map(|at| self.time(moment(at)));
+        let metadata = |name| problem.metadata_value(name);
+        let time = |name| metadata(name).and_then(input::time::moment).map(|at| self.format_time(to_proto_time(at)));
         let t = |korean, english| Some(self.t(korean, english).to_owned());
         match problem.reason() {
             "NOT_FOUND" => {
@@ -27,9 +27,9 @@ impl Cx {
             "ALREADY_EXISTS" => {
                 t("같은 ID가 다른 내용으로 이미 등록되어 있습니다.", "This id exists with other content.")
             }
-            "PERMISSION_DENIED" => self.denial(problem.detail()),
-            "WRONG_STATE" => self.wrong_state(problem),
-            "TOO_LATE" => match (time("startsAt"), self.state_in(problem)) {
+            "PERMISSION_DENIED" => self.denial_text(problem.detail()),
+            "WRONG_STATE" => self.wrong_state_text(problem),
+            "TOO_LATE" => match (time("startsAt"), self.state_name_in(problem)) {
                 (Some(start), _) => Some(tr!(
                     self,
                     "취소할 수 있는 기간이 지났습니다. 공연 시작: {start}.",
@@ -42,13 +42,13 @@ impl Cx {
                 )),
                 _ => t("변경할 수 있는 기간이 지났습니다.", "The time for this change has passed."),
             },
-            "NOT_CANCELLABLE" if about("voucher").is_some() => t(
+            "NOT_CANCELLABLE" if metadata("voucher").is_some() => t(
                 "이 주문의 이용권이 다른 사용자에게 양도되었습니다.",
                 "A voucher of the order was passed to another user.",
             ),
             "NOT_CANCELLABLE" => t("판매자만 취소할 수 있는 주문입니다.", "Only the seller can cancel this order."),
             "REFUND_CHANGED" => {
-                let won = self.won(about("refundWon")?.parse().ok()?);
+                let won = self.format_won(metadata("refundWon")?.parse().ok()?);
                 Some(tr!(self, "환불 금액이 {won}으로 바뀌었습니다.", "The refund is now {won}."))
             }
             "VERSION_MISMATCH" | "TOPIC_VERSION_STALE" => {
@@ -59,8 +59,8 @@ impl Cx {
                 Some(at) => Some(tr!(self, "{at}부터 다시 할 수 있습니다.", "It is possible again from {at}.")),
                 None => t("허용된 횟수를 모두 사용했습니다.", "It was done as often as is allowed."),
             },
-            "QUOTA_EXCEEDED" if about("quota") == Some("pending_max") => {
-                let limit = self.triggers(about("limit")?.parse().ok()?);
+            "QUOTA_EXCEEDED" if metadata("quota") == Some("pending_max") => {
+                let limit = self.format_trigger_count(metadata("limit")?.parse().ok()?);
                 Some(tr!(
                     self,
                     "이 네임스페이스에는 {limit}까지만 예약해 둘 수 있습니다. 운영자에게 문의하세요.",
@@ -85,11 +85,11 @@ impl Cx {
     }
 
     /// A denial has no metadata, so the right or the limit is found by its name in the text.
-    fn denial(&self, detail: &str) -> Option<String> {
+    fn denial_text(&self, detail: &str) -> Option<String> {
         let caller = self.person.as_ref()?;
-        let lacks = |right: &Right| caller.is_denied(*right) && detail.contains(right.name());
+        let lacks_right = |right: &Right| caller.is_denied(*right) && detail.contains(right.name());
         let topics = caller.scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
-        let text = match [Right::FullData, Right::RefundsBeyondTerms].into_iter().find(lacks) {
+        let text = match [Right::FullData, Right::RefundsBeyondTerms].into_iter().find(lacks_right) {
             Some(Right::FullData) => {
                 tr!(
                     self,
@@ -117,10 +117,11 @@ impl Cx {
         Some(tr!(self, "{text} 필요하면 운영자에게 요청하세요.", "{text} Ask an operator if you need more."))
     }
 
-    fn wrong_state(&self, problem: &Problem) -> Option<String> {
-        let number = |name| problem.about_what(name)?.parse::<u64>().ok();
+    fn wrong_state_text(&self, problem: &Problem) -> Option<String> {
+        let number = |name| problem.metadata_value(name)?.parse::<u64>().ok();
         if let Some((spent, needed)) = number("spentWon").zip(number("neededWon")) {
-            let (spent, needed) = (self.won(spent), self.won(needed));
+            let spent = self.format_won(spent);
+            let needed = self.format_won(needed);
             return Some(tr!(
                 self,
                 "이 상품권은 {needed} 이상 사용해야 잔액을 환불할 수 있습니다. 지금까지 {spent}을 사용했습니다.",
@@ -135,19 +136,21 @@ impl Cx {
                 "{taken} are already sold or held, so the stock cannot be smaller."
             ));
         }
-        let state = self.state_in(problem)?;
-        Some(match problem.about_what("voucher") {
+        let state = self.state_name_in(problem)?;
+        Some(match problem.metadata_value("voucher") {
             Some(_) => tr!(self, "이용권의 현재 상태: {state}.", "The voucher's current state is: {state}."),
             None => tr!(self, "현재 상태: {state}.", "The current state is: {state}."),
         })
     }
 
     /// Returns the name of the state of the gift, order or voucher that an error is about.
-    fn state_in(&self, problem: &Problem) -> Option<&'static str> {
-        let state = problem.about_what("state")?;
-        let voucher = VoucherState::from_str_name(&format!("VOUCHER_STATE_{state}")).map(|it| self.state_name(it));
-        let order = OrderState::from_str_name(&format!("ORDER_STATE_{state}")).map(|it| self.state_name(it));
-        let gift = GiftState::from_str_name(&format!("GIFT_STATE_{state}")).map(|it| self.state_name(it));
-        if problem.about_what("wanted").is_some() { gift } else { order.or(voucher) }
+    fn state_name_in(&self, problem: &Problem) -> Option<&'static str> {
+        let state = problem.metadata_value("state")?;
+        let voucher =
+            VoucherState::from_str_name(&format!("VOUCHER_STATE_{state}")).map(|parsed| self.state_name(parsed));
+        let order = OrderState::from_str_name(&format!("ORDER_STATE_{state}")).map(|parsed| self.state_name(parsed));
+        let gift = GiftState::from_str_name(&format!("GIFT_STATE_{state}")).map(|parsed| self.state_name(parsed));
+        // Gifts, orders and vouchers share some names of states, so the metadata decides.
+        if problem.metadata_value("wanted").is_some() { gift } else { order.or(voucher) }
     }
 }

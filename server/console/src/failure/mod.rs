@@ -8,39 +8,44 @@ use rpc::auth::caller::Caller;
 use rpc::http::Problem;
 
 use crate::context::Cx;
-use crate::view::{Block, Line, Notice, Section, Tone};
+use crate::view::{Block, Notice, NoticeLine, Section, Tone};
 
 impl Cx {
-    /// Returns the notice for an error. Marketers and support staff see the API's own text only if the cause is unknown.
-    pub fn failure(&self, error: &Error) -> Notice {
+    /// Returns the notice for an error. Marketers and support staff see the API's own text only if the cause is
+    /// unknown.
+    pub fn error_notice(&self, error: &Error) -> Notice {
         let problem = Problem::from(error.clone());
-        let (detail, title) = (problem.detail().to_owned(), self.reason_text(problem.reason()));
+        let detail = problem.detail().to_owned();
+        let title = self.error_title(problem.reason());
         if !problem.errors().is_empty() {
-            let lines = problem.errors().iter().map(|it| self.labelled_violation(&it.field, &it.expected));
+            let lines = problem
+                .errors()
+                .iter()
+                .map(|field_error| self.labelled_violation(&field_error.field, &field_error.expected));
             return Notice::new(Tone::Bad, title, lines);
-        } else if violations::is_sentence(&detail) {
+        } else if violations::is_console_text(&detail) {
             return Notice::new(Tone::Bad, title, [detail]);
         }
         let line = match self.cause(&problem) {
-            Some(text) if self.is_staff() => Line::from(text),
-            Some(text) => Line { command: detail, ..text.into() },
-            None => Line { command: detail, ..tr!(self, "서버의 응답:", "The node's answer:").into() },
+            Some(text) if self.is_staff() => NoticeLine::from(text),
+            Some(text) => NoticeLine { command: detail, ..text.into() },
+            None => NoticeLine { command: detail, ..tr!(self, "서버의 응답:", "The node's answer:").into() },
         };
         Notice::new(Tone::Bad, title, [line])
     }
 
     /// Returns an error as one text in the person's language.
-    pub fn explain(&self, error: &Error) -> String {
-        let notice = self.failure(error);
+    pub fn error_text(&self, error: &Error) -> String {
+        let notice = self.error_notice(error);
         let parts = notice.lines.iter().flat_map(|line| [&line.text, &line.command]).filter(|part| !part.is_empty());
         parts.fold(format!("{}.", notice.title), |text, part| format!("{text} {part}"))
     }
 
     /// Returns the message that the rejection of a form has for the field `name`, or an empty text.
-    pub fn error_of(&self, name: &str) -> String {
-        let Some(problem) = self.rejected.clone().map(Problem::from) else { return String::new() };
-        let found = problem.errors().iter().find(|it| violations::is_about(&it.field, name));
-        found.map(|it| self.violation(&it.field, &it.expected)).unwrap_or_default()
+    pub fn field_error(&self, name: &str) -> String {
+        let Some(problem) = self.form_error.clone().map(Problem::from) else { return String::new() };
+        let found = problem.errors().iter().find(|field_error| violations::is_form_field(&field_error.field, name));
+        found.map(|field_error| self.violation_text(&field_error.field, &field_error.expected)).unwrap_or_default()
     }
 
     fn is_staff(&self) -> bool {
@@ -50,11 +55,11 @@ impl Cx {
     /// Returns a section with the blocks, or with the error. A live section that fails keeps its earlier figures.
     pub fn section_or_error(&self, title: impl Into<String>, blocks: Result<Vec<Block>, Error>) -> Section {
         let has_failed = blocks.is_err();
-        let blocks = blocks.unwrap_or_else(|error| vec![self.failure(&error).into()]);
+        let blocks = blocks.unwrap_or_else(|error| vec![self.error_notice(&error).into()]);
         Section { has_failed, ..Section::new(title, blocks) }
     }
 
-    pub fn reason_text(&self, reason: &str) -> &'static str {
+    pub fn error_title(&self, reason: &str) -> &'static str {
         let t = |korean, english| self.t(korean, english);
         match reason {
             "INVALID_FIELD" | "BEYOND_HORIZON" => t("입력한 내용을 확인해 주세요", "Check your input"),

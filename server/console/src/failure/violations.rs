@@ -7,7 +7,8 @@ use pages::Language;
 
 use crate::context::Cx;
 
-/// The names of API fields, in the form that [`bare`] returns, with the name of their form field and their labels.
+/// The names of API fields, in the form that [`normalized_name`] returns, with the name of their form field and their
+/// labels.
 const FIELDS: &[(&[&str], &str, &str, &str)] = &[
     (&["id", "saleid", "giftid", "orderid"], "id", "ID", "Id"),
     (&["namespace"], "ns", "네임스페이스", "Namespace"),
@@ -35,31 +36,34 @@ const FIELDS: &[(&[&str], &str, &str, &str)] = &[
 
 /// Returns the last name of a path such as `sale.items[0].userLimit` or `labels["a.b"]`, in lower case without
 /// separators.
-fn bare(path: &str) -> String {
+fn normalized_name(path: &str) -> String {
     let path = path.split("[\"").next().unwrap_or_default();
     let name = path.rsplit('.').next().and_then(|name| name.split('[').next()).unwrap_or_default();
     name.replace(['_', '-'], "").to_lowercase()
 }
 
 /// Returns whether the path of an invalid field means the form field `name`.
-pub fn is_about(path: &str, name: &str) -> bool {
-    let found = bare(path);
-    found == bare(name) || FIELDS.iter().any(|(names, field, ..)| *field == name && names.contains(&found.as_str()))
+pub fn is_form_field(path: &str, name: &str) -> bool {
+    let api_name = normalized_name(path);
+    api_name == normalized_name(name)
+        || FIELDS.iter().any(|(names, field, ..)| *field == name && names.contains(&api_name.as_str()))
 }
 
 /// Returns whether a text is the console's own, and thus in the person's language. The API's have no final period.
-pub fn is_sentence(text: &str) -> bool {
+pub fn is_console_text(text: &str) -> bool {
     text.ends_with('.')
 }
 
 impl Cx {
     /// Returns what the API expects of a field, in the person's language.
-    pub fn violation(&self, field: &str, description: &str) -> String {
-        if is_sentence(description) {
+    pub fn violation_text(&self, field: &str, description: &str) -> String {
+        if is_console_text(description) {
             return description.to_owned();
         }
         let expected = description.trim_start_matches("expected ").split(", got ").next().unwrap_or_default();
-        if let Some(text) = self.limit(expected).or_else(|| self.rule(&bare(field), expected).map(str::to_owned)) {
+        if let Some(text) =
+            self.limit_text(expected).or_else(|| self.rule_text(&normalized_name(field), expected).map(str::to_owned))
+        {
             return text;
         }
         match self.language {
@@ -71,15 +75,17 @@ impl Cx {
 
     /// Returns a violation with the label of its field, for a place other than that field.
     pub(super) fn labelled_violation(&self, field: &str, description: &str) -> String {
-        let (text, name) = (self.violation(field, description), bare(field));
-        match FIELDS.iter().find(|(names, ..)| names.contains(&name.as_str())).filter(|_| !is_sentence(description)) {
+        let text = self.violation_text(field, description);
+        let name = normalized_name(field);
+        match FIELDS.iter().find(|(names, ..)| names.contains(&name.as_str())).filter(|_| !is_console_text(description))
+        {
             Some((_, _, korean, english)) => format!("{}: {text}", self.t(korean, english)),
             None => text,
         }
     }
 
     /// Explains `MIN to MAX UNIT` or `at most MAX UNIT`.
-    fn limit(&self, expected: &str) -> Option<String> {
+    fn limit_text(&self, expected: &str) -> Option<String> {
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b',');
         let expected = expected.trim_start_matches("keys of ");
         let (min, rest) = expected.strip_prefix("at most ").map(|rest| ("0", rest)).or(expected.split_once(" to "))?;
@@ -116,7 +122,8 @@ impl Cx {
         })
     }
 
-    fn rule(&self, field: &str, expected: &str) -> Option<&'static str> {
+    /// Returns the console's own description of a field's valid values, if it has one.
+    fn rule_text(&self, field: &str, expected: &str) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
         Some(match field {
             _ if expected.contains("is reserved") => {
@@ -186,7 +193,7 @@ mod tests {
             ("stock-a", "stock-b", false),
             ("sale.title", "id", false),
         ] {
-            assert_eq!(is_about(path, name), expected, "{path} {name}");
+            assert_eq!(is_form_field(path, name), expected, "{path} {name}");
         }
     }
 }

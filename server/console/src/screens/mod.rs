@@ -16,14 +16,14 @@ use self::overview::{cluster, delivery, tonight, topic};
 use self::triggers::{attention, bulk, dead_letters, list, selected, series, trigger};
 use crate::context::Cx;
 use crate::failure::no_such;
-use crate::view::{Answer, Page};
+use crate::view::{Page, ScreenResult};
 
-pub fn show(cx: &Cx) -> BoxFuture<'_, Answer> {
-    let now = |answer: Answer| std::future::ready(answer).boxed();
+pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
+    let ready = |answer: ScreenResult| std::future::ready(answer).boxed();
     match cx.screen {
-        "sign-in" => now(Ok(sign_in::show(cx))),
+        "sign-in" => ready(Ok(sign_in::show(cx))),
         "settings" => settings::show(cx).boxed(),
-        "header" => now(Ok(Page::new("Bosingak", Vec::new()).into())),
+        "header" => ready(Ok(Page::new("Bosingak", Vec::new()).into())),
         "tonight" => tonight::show(cx).boxed(),
         "gifts-today" => tonight::gifts(cx).boxed(),
         "pause" => delivery::pause_form(cx).boxed(),
@@ -46,28 +46,29 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, Answer> {
         "sales" => sales::list(cx).boxed(),
         "sale" => sales::show(cx).boxed(),
         "orders.csv" => sales::export(cx).boxed(),
-        "campaign" => now(Ok(sale_forms::create_form(cx))),
+        "campaign" => ready(Ok(sale_forms::create_form(cx))),
         "sale-edit" => sale_edit::show(cx).boxed(),
         "sale-state" => sale_forms::state_form(cx).boxed(),
-        "import" => now(Ok(import::show(cx))),
-        "customers" => now(Ok(customers::show(cx))),
+        "import" => ready(Ok(import::show(cx))),
+        "customers" => ready(Ok(customers::show(cx))),
         "gift" => gift::show(cx).boxed(),
         "gift-change" => gift::change_form(cx).boxed(),
         "order" => order::show(cx).boxed(),
         "order-cancel" => order::cancel_form(cx).boxed(),
         "order-reissue" => order::reissue_form(cx).boxed(),
-        _ => now(Err(no_such("page"))),
+        _ => ready(Err(no_such("page"))),
     }
 }
 
-/// The forms whose reply reports a state that can be switched back. Each checks a repeat against the current state.
-pub const SWITCHES: [&str; 5] = ["pause", "resume", "rate", "series-change", "sale-state"];
+/// The forms that set a state which can be switched back. A stored reply to one could be out of date, so a duplicate
+/// runs again, and is checked against the current state.
+pub const TOGGLE_FORMS: [&str; 5] = ["pause", "resume", "rate", "series-change", "sale-state"];
 
-pub fn submit(cx: &Cx) -> BoxFuture<'_, Answer> {
+pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     match cx.screen {
         "pause" => delivery::pause(cx).boxed(),
         "resume" => delivery::resume(cx).boxed(),
-        "rate" => delivery::rate(cx).boxed(),
+        "rate" => delivery::set_rate(cx).boxed(),
         "trigger-change" => trigger::change(cx).boxed(),
         "selected" => selected::submit(cx).boxed(),
         "bulk" => bulk::apply(cx).boxed(),

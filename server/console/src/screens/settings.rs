@@ -4,26 +4,30 @@ use node::error::Error;
 use proto::v1::ListNamespacesRequest;
 
 use crate::context::Cx;
-use crate::view::{Answer, Block, Field, Page, Section};
+use crate::view::{Block, Field, Page, ScreenResult, Section};
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     let caller = cx.caller()?;
-    let own = caller.scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
-    let names = match own {
+    let allowed = caller.scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
+    let names = match allowed {
         Some(names) => Ok(names),
-        None => cx.shared(ListNamespacesRequest {}).await.map(|list| {
-            let others = list.namespaces.into_iter().map(|it| it.name).filter(|name| name != "default" && name != "*");
+        None => cx.call_shared(ListNamespacesRequest {}).await.map(|list| {
+            let others = list
+                .namespaces
+                .into_iter()
+                .map(|namespace| namespace.name)
+                .filter(|name| name != "default" && name != "*");
             ["default".to_owned()].into_iter().chain(others).collect()
         }),
     };
-    let link = |name: &String| cx.link(name, cx.home(), &[("ns", name)]);
+    let link = |name: &String| cx.link(name, cx.home_screen(), &[("ns", name)]);
     let namespaces = names.map(|names| vec![Block::links(names.iter().map(link))]);
 
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
-    if cx.rejected.is_none() && cx.has("zone") && input::time::zone(cx.param("zone")).is_none() {
+    if cx.form_error.is_none() && cx.has_param("zone") && input::time::zone(cx.param("zone")).is_none() {
         return Err(Error::invalid("zone", expected));
     }
-    let zone: Field = cx.field_with("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();
+    let zone: Field = cx.field_with_default("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();
     let form = cx.filter_form("settings", &[], cx.t("저장", "Save")).fields([zone.example("Asia/Seoul")]);
     let note = cx.t(
         "이 브라우저에서 모든 시각을 이 시간대로 표시하고 입력합니다.",

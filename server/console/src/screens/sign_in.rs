@@ -12,7 +12,7 @@ use crate::view::{Block, Input, Notice, Page, Reply, Section, Tone};
 
 pub fn show(cx: &Cx) -> Reply {
     let hint = cx.t("API 키 ID.SECRET에서 점 뒤의 부분입니다.", "The part after the dot in your API key, ID.SECRET.");
-    let mut form = cx.form("sign-in", &cx.kept(&["next"]), cx.t("로그인", "Sign in")).fields([
+    let mut form = cx.post_form("sign-in", &cx.params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
         cx.field("id", cx.t("키 ID", "Key id")).input(Input::Username).required(),
         cx.field("secret", cx.t("시크릿", "Secret")).input(Input::Password).required().hint(hint),
     ]);
@@ -23,25 +23,25 @@ pub fn show(cx: &Cx) -> Reply {
         "The form that you have just sent was not accepted. Sign in, and fill it in again.",
     );
     let ended = Notice::new(Tone::Warning, cx.t("로그인이 만료되었습니다", "Your sign-in has ended"), [why.to_owned()]);
-    let blocks = cx.has("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
+    let blocks = cx.has_param("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
     Page::new(cx.t("콘솔 로그인", "Sign in to the console"), vec![Section::new("", blocks)]).into()
 }
 
 /// Returns the key, and the URL of the page that the person wanted.
 pub async fn submit(cx: &Cx) -> Result<(Arc<Key>, String), Error> {
-    let (id, secret) = (input::text::plain(cx.param("id")).to_lowercase(), input::text::plain(cx.param("secret")));
+    let id = input::text::plain(cx.param("id")).to_lowercase();
+    let secret = input::text::plain(cx.param("secret"));
     // People paste the whole key.
     let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
-    let Ok(Identity::Key(key)) =
-        cx.console.gateway.node.keys().caller(Some(format!("Bearer {id}.{secret}").as_bytes()))
-    else {
+    let Ok(Identity::Key(key)) = cx.node().keys().caller(Some(format!("Bearer {id}.{secret}").as_bytes())) else {
         tracing::warn!(address = ?cx.address, "a sign-in to the console failed");
-        return Err(Error::invalid(
+        return Err(cx.invalid_field(
             "secret",
-            cx.t("ID 또는 시크릿이 올바르지 않습니다.", "The id or the secret is wrong."),
+            "ID 또는 시크릿이 올바르지 않습니다.",
+            "The id or the secret is wrong.",
         ));
     };
-    if !access::ROLES.contains(&key.role) {
+    if !access::CONSOLE_ROLES.contains(&key.role) {
         let role = key.role.name();
         return Err(Error::invalid(
             "id",
@@ -49,10 +49,10 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<Key>, String), Error> {
         ));
     }
     let cx = Cx { person: Some(Caller::Key(key.clone())), namespace: String::new(), ..cx.clone() };
-    cx.audited("SignIn", "", async { Ok(()) }).await?;
+    cx.with_audit_entry("SignIn", "", async { Ok(()) }).await?;
     // Only a screen of the console is accepted, so the link cannot lead to another site.
     let next = cx.param("next");
     let is_screen =
-        next.bytes().all(|byte| byte.is_ascii_graphic()) && cx.may(next.split('?').next().unwrap_or_default());
+        next.bytes().all(|byte| byte.is_ascii_graphic()) && cx.may_open(next.split('?').next().unwrap_or_default());
     Ok((key, if is_screen { next } else { "./" }.to_owned()))
 }

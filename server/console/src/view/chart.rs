@@ -6,8 +6,8 @@ use input::number::grouped;
 use super::Tone;
 
 /// The position of the time axis, and the height of the value axis above it, in pixels.
-const AXIS: f64 = 166.0;
-const HEIGHT: f64 = 120.0;
+const TIME_AXIS_Y: f64 = 166.0;
+const PLOT_HEIGHT: f64 = 120.0;
 
 #[derive(Clone, Template)]
 #[template(path = "chart.html")]
@@ -58,14 +58,15 @@ impl Chart {
     /// Returns the values on the value axis, each with its position.
     fn levels(&self) -> Vec<(String, String)> {
         let (step, top) = scale(self.peak().map_or(0, |bar| bar.count));
-        let level = |value: u64| (grouped(value), format!("{:.0}", AXIS - value as f64 / top as f64 * HEIGHT));
+        let level =
+            |value: u64| (grouped(value), format!("{:.0}", TIME_AXIS_Y - value as f64 / top as f64 * PLOT_HEIGHT));
         (0..=top / step).map(|number| level(number * step)).collect()
     }
 
     /// Returns each bar with the position of its top. The smallest bar is still visible.
     fn tops(&self) -> Vec<(&Bar, String)> {
         let top = scale(self.peak().map_or(0, |bar| bar.count)).1 as f64;
-        let top_of = |bar: &Bar| format!("{:.0}", AXIS - (bar.count as f64 / top * HEIGHT).max(2.0));
+        let top_of = |bar: &Bar| format!("{:.0}", TIME_AXIS_Y - (bar.count as f64 / top * PLOT_HEIGHT).max(2.0));
         self.bars.iter().map(|bar| (bar, top_of(bar))).collect()
     }
 
@@ -76,10 +77,10 @@ impl Chart {
 }
 
 /// Returns a round step, and the multiple of it at which the value axis ends. There are at most four steps.
-fn scale(most: u64) -> (u64, u64) {
+fn scale(count_max: u64) -> (u64, u64) {
     let mut steps = (0..19).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
-    let step = steps.find(|step| most.div_ceil(*step) <= 4).unwrap_or(most);
-    (step, most.max(1).div_ceil(step).saturating_mul(step))
+    let step = steps.find(|step| count_max.div_ceil(*step) <= 4).unwrap_or(count_max);
+    (step, count_max.max(1).div_ceil(step).saturating_mul(step))
 }
 
 #[cfg(test)]

@@ -27,56 +27,61 @@ impl Json {
     /// Returns `None` unless the text is an object or an array of a size that can be shown.
     pub fn parse(text: &str) -> Option<Json> {
         serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
-        let (mut lines, mut line, mut depth) = (Vec::new(), String::new(), 0);
-        let (mut is_in_string, mut is_escaped, mut is_closing) = (false, false, false);
-        let mut end = |line: &mut String, is_closing: bool, is_opening: bool| {
-            match (std::mem::take(line), is_closing, is_opening) {
-                (text, ..) if text.is_empty() => {}
-                (text, true, _) => lines.push(Line::Close(text)),
-                (text, _, true) => lines.push(Line::Open(text)),
-                (text, ..) => lines.push(Line::Value(text)),
+        let mut lines = Vec::new();
+        let mut line = String::new();
+        let mut depth = 0;
+        let mut is_in_string = false;
+        let mut is_escaped = false;
+        // The kind of the current line, unless it ends with an opening bracket.
+        let mut line_kind: fn(String) -> Line = Line::Value;
+        let mut end_line = |line: &mut String, kind: fn(String) -> Line| {
+            if !line.is_empty() {
+                lines.push(kind(std::mem::take(line)));
             }
             (lines.len() <= LINES_MAX).then_some(())
         };
         let mut rest = text.chars();
-        while let Some(next) = rest.next() {
+        while let Some(character) = rest.next() {
             if is_in_string {
-                (is_in_string, is_escaped) = (is_escaped || next != '"', !is_escaped && next == '\\');
-                line.push(next);
+                is_in_string = is_escaped || character != '"';
+                is_escaped = !is_escaped && character == '\\';
+                line.push(character);
                 continue;
             }
-            match next {
+            match character {
                 '{' | '[' => {
-                    line.push(next);
+                    line.push(character);
                     if rest.as_str().trim_start().starts_with(['}', ']']) {
-                        line.extend(rest.find(|next| !next.is_whitespace()));
+                        line.extend(rest.find(|character| !character.is_whitespace()));
                         continue;
                     }
                     depth += 1;
                     if depth <= DEPTH_MAX {
-                        end(&mut line, false, true)?;
+                        end_line(&mut line, Line::Open)?;
                     }
                 }
                 '}' | ']' => {
                     if depth <= DEPTH_MAX {
-                        end(&mut line, std::mem::replace(&mut is_closing, true), false)?;
+                        end_line(&mut line, line_kind)?;
+                        line_kind = Line::Close;
                     }
-                    line.push(next);
+                    line.push(character);
                     depth -= 1;
                 }
                 ',' if depth <= DEPTH_MAX => {
-                    line.push(next);
-                    end(&mut line, std::mem::take(&mut is_closing), false)?;
+                    line.push(character);
+                    end_line(&mut line, line_kind)?;
+                    line_kind = Line::Value;
                 }
-                ':' | ',' => line.extend([next, ' ']),
-                _ if next.is_whitespace() => {}
+                ':' | ',' => line.extend([character, ' ']),
+                _ if character.is_whitespace() => {}
                 _ => {
-                    is_in_string = next == '"';
-                    line.push(next);
+                    is_in_string = character == '"';
+                    line.push(character);
                 }
             }
         }
-        end(&mut line, is_closing, false)?;
+        end_line(&mut line, line_kind)?;
         matches!(lines.first(), Some(Line::Open(_))).then_some(Json { lines })
     }
 

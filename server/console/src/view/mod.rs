@@ -1,4 +1,11 @@
 //! The blocks of which screens are made. Their templates escape every text.
+//!
+//! ```text
+//! Page ─ Section ─ Block ─┬ Table, Facts ─ Cell
+//!                         ├ Form ─ Field
+//!                         ├ Notice ─ NoticeLine
+//!                         └ Figures, Chart, Text, ...
+//! ```
 
 mod chart;
 mod form;
@@ -15,14 +22,14 @@ pub use table::{Row, Selection, Table};
 /// The number of rows on one page of a list.
 pub const PAGE_SIZE: u32 = 50;
 
-pub type Answer = Result<Reply, node::error::Error>;
+pub type ScreenResult = Result<Reply, node::error::Error>;
 
 /// The result of a screen.
 #[derive(Clone)]
 pub enum Reply {
     Page(Page),
     /// A change was made. The browser goes to `url`, which shows the notice once.
-    Done {
+    Redirect {
         url: String,
         notice: String,
     },
@@ -38,7 +45,7 @@ pub struct Page {
     pub actions: Vec<Link>,
     pub sections: Vec<Section>,
     /// The URL from which the page is refreshed. Empty if the page is not live.
-    pub refresh: String,
+    pub refresh_url: String,
 }
 
 impl Page {
@@ -75,7 +82,7 @@ pub struct Section {
     pub actions: Vec<Link>,
     pub blocks: Vec<Block>,
     /// The id by which a refresh finds the section again. Without one, it goes by the title.
-    pub live: &'static str,
+    pub refresh_id: &'static str,
     pub has_failed: bool,
     /// The blocks bring their own frames.
     pub is_bare: bool,
@@ -97,11 +104,11 @@ impl Section {
         Section { actions: links.into_iter().flatten().collect(), ..self }
     }
 
-    pub fn live(self, id: &'static str) -> Section {
-        Section { live: id, ..self }
+    pub fn refresh_id(self, id: &'static str) -> Section {
+        Section { refresh_id: id, ..self }
     }
 
-    pub fn bare(self) -> Section {
+    pub fn without_frame(self) -> Section {
         Section { is_bare: true, ..self }
     }
 }
@@ -115,6 +122,7 @@ pub enum Block {
     Notice(Notice),
     Figures(Vec<Figure>),
     Json(Json),
+    /// A list of names and their values.
     Facts(Vec<(String, Cell)>),
     /// A bar with its text. A `total` of 0 means that it is unknown.
     Progress {
@@ -140,7 +148,7 @@ impl Block {
     /// Returns a list of names and values, without the empty ones.
     pub fn facts<N: Into<String>>(facts: impl IntoIterator<Item = (N, Cell)>) -> Block {
         let is_empty =
-            |cell: &Cell| matches!(cell, Cell::Text(text) | Cell::Id(text) | Cell::Time(text) if text.is_empty());
+            |cell: &Cell| matches!(cell, Cell::Text(text) | Cell::Id(text) | Cell::NoWrap(text) if text.is_empty());
         Block::Facts(
             facts.into_iter().filter(|(_, cell)| !is_empty(cell)).map(|(name, cell)| (name.into(), cell)).collect(),
         )
@@ -201,7 +209,7 @@ impl Figure {
 pub enum Cell {
     Text(String),
     /// Text that is not wrapped.
-    Time(String),
+    NoWrap(String),
     Id(String),
     Number(Tone, String),
     /// A number that links to the items that it counts.
@@ -249,6 +257,7 @@ pub struct Link {
     pub text: String,
     pub href: String,
     pub tone: Tone,
+    /// A text that screen readers add to that of the link, such as the id of its row.
     pub subject: String,
     /// The name under which the target is saved, if it is a download.
     pub download: &'static str,
@@ -273,11 +282,11 @@ impl Link {
 pub struct Notice {
     pub tone: Tone,
     pub title: String,
-    pub lines: Vec<Line>,
+    pub lines: Vec<NoticeLine>,
 }
 
 impl Notice {
-    pub fn new(tone: Tone, title: impl Into<String>, lines: impl IntoIterator<Item = impl Into<Line>>) -> Notice {
+    pub fn new(tone: Tone, title: impl Into<String>, lines: impl IntoIterator<Item = impl Into<NoticeLine>>) -> Notice {
         Notice { tone, title: title.into(), lines: lines.into_iter().map(Into::into).collect() }
     }
 }
@@ -290,21 +299,22 @@ impl From<Notice> for Block {
 
 /// A statement in a notice, with what to do about it.
 #[derive(Clone, Default)]
-pub struct Line {
+pub struct NoticeLine {
     pub text: String,
+    /// A shell command or the API's own error text, which follows `text`.
     pub command: String,
     pub link: Option<Link>,
 }
 
-impl Line {
-    pub fn new(text: String, link: Option<Link>) -> Line {
-        Line { text, link, command: String::new() }
+impl NoticeLine {
+    pub fn new(text: String, link: Option<Link>) -> NoticeLine {
+        NoticeLine { text, link, command: String::new() }
     }
 }
 
-impl From<String> for Line {
-    fn from(text: String) -> Line {
-        Line::new(text, None)
+impl From<String> for NoticeLine {
+    fn from(text: String) -> NoticeLine {
+        NoticeLine::new(text, None)
     }
 }
 

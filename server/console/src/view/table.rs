@@ -39,7 +39,7 @@ impl<const N: usize> From<[Cell; N]> for Row<N> {
             _ => None,
         });
         let key = key.unwrap_or_else(|| match cells.first() {
-            Some(Cell::Text(text) | Cell::Time(text) | Cell::Number(_, text) | Cell::Badge(_, text)) => text.clone(),
+            Some(Cell::Text(text) | Cell::NoWrap(text) | Cell::Number(_, text) | Cell::Badge(_, text)) => text.clone(),
             _ => String::new(),
         });
         Row(key, cells)

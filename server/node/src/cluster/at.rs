@@ -27,7 +27,7 @@
 //!
 //! - **Place.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
 //!   copied then. Otherwise, and while this node stands aside as unfit, it runs on the partition's leader.
-//! - **Lists** with page tokens implement `rpc::pagination::List` instead.
+//! - **Lists** with page tokens implement `rpc::pagination::PagedList` instead.
 //! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds
 //!   behind, so call `peers::read_index::catch_up` first if the caller must see its own writes.
 //! - **Retries.** A query may run more than once. It is retried for two election timeouts while the partition has no

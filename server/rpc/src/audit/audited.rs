@@ -13,27 +13,27 @@ use proto::v1::ScheduleRequest;
 use tokio::sync::OnceCell;
 
 use super::fields::quoted;
-use super::subject::{self, Values};
-use super::{AuditLog, OK, WRITE_WITHIN, dynamic};
+use super::subject::{self, DistinctValues};
+use super::{AuditLog, OK, WRITE_TIMEOUT, to_dynamic};
 
 /// The audit entry of a request. If the request is not audited, its methods do nothing.
 #[derive(Clone, Default)]
-pub struct Audited(Option<Arc<Entry>>);
+pub struct RequestAudit(Option<Arc<EntryWriter>>);
 
-struct Entry {
+struct EntryWriter {
     log: AuditLog,
     /// The entry before the handler adds the fields of the request.
     draft: AuditEntry,
     written: OnceCell<AuditEntry>,
 }
 
-impl Audited {
-    pub(super) fn new(log: AuditLog, draft: AuditEntry) -> Audited {
-        Audited(Some(Arc::new(Entry { log, draft, written: OnceCell::new() })))
+impl RequestAudit {
+    pub(super) fn new(log: AuditLog, draft: AuditEntry) -> RequestAudit {
+        RequestAudit(Some(Arc::new(EntryWriter { log, draft, written: OnceCell::new() })))
     }
 
     /// Returns the entry of the request with these extensions.
-    pub fn of(extensions: &Extensions) -> Audited {
+    pub fn of(extensions: &Extensions) -> RequestAudit {
         extensions.get().cloned().unwrap_or_default()
     }
 
@@ -45,44 +45,51 @@ impl Audited {
     /// Like [`begin`](Self::begin), for a batch without the items that could not be read.
     pub async fn begin_batch(&self, request: &impl Name, unreadable: usize) {
         if self.0.is_some() {
-            let fields = dynamic(request).map(|request| subject::of(&request, None).subject).unwrap_or_default();
+            let fields = to_dynamic(request)
+                .map(|request| subject::entry_for_request(&request, None).subject)
+                .unwrap_or_default();
             let unreadable = if unreadable == 0 { String::new() } else { format!("unreadable=({unreadable})") };
-            self.write(&[&fields, &unreadable]).await;
+            self.write_once(&[&fields, &unreadable]).await;
         }
     }
 
     /// Writes the entry, unless that was done before, and returns it.
-    pub(super) async fn write(&self, more: &[&str]) -> Option<AuditEntry> {
-        let Entry { log, draft, written } = self.0.as_deref()?;
-        let parts = more.iter().filter(|part| !part.is_empty());
+    pub(super) async fn write_once(&self, subject_parts: &[&str]) -> Option<AuditEntry> {
+        let EntryWriter { log, draft, written } = self.0.as_deref()?;
+        let parts = subject_parts.iter().filter(|part| !part.is_empty());
         let subject = parts.fold(draft.subject.clone(), |subject, part| format!("{subject} {part}"));
         let entry = AuditEntry { subject, ..draft.clone() };
-        Some(written.get_or_init(|| log.write_audit(entry, WRITE_WITHIN)).await.clone())
+        Some(written.get_or_init(|| log.write_audit(entry, WRITE_TIMEOUT)).await.clone())
     }
 
     /// Returns a counter for the items of a stream.
-    pub fn tally(self) -> Tally {
-        Tally { audited: self, items: 0, namespaces: Values::default(), topics: Values::default() }
+    pub fn tally(self) -> StreamTotals {
+        StreamTotals {
+            audited: self,
+            items: 0,
+            namespaces: DistinctValues::default(),
+            topics: DistinctValues::default(),
+        }
     }
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Audited {
+impl<S: Send + Sync> FromRequestParts<S> for RequestAudit {
     type Rejection = Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Audited, Infallible> {
-        Ok(Audited::of(&parts.extensions))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<RequestAudit, Infallible> {
+        Ok(RequestAudit::of(&parts.extensions))
     }
 }
 
 /// The totals of a stream of triggers. They are written as a second entry when this is dropped.
-pub struct Tally {
-    audited: Audited,
+pub struct StreamTotals {
+    audited: RequestAudit,
     items: u64,
-    namespaces: Values,
-    topics: Values,
+    namespaces: DistinctValues,
+    topics: DistinctValues,
 }
 
-impl Tally {
+impl StreamTotals {
     /// Counts an item.
     pub fn add(&mut self, item: Option<&ScheduleRequest>) {
         if let Some(item) = item.filter(|_| self.audited.0.is_some()) {
@@ -93,14 +100,16 @@ impl Tally {
     }
 }
 
-impl Drop for Tally {
+impl Drop for StreamTotals {
     fn drop(&mut self) {
         let Some(entry) = self.audited.0.take().filter(|_| self.items > 0) else { return };
-        let (items, namespaces, topics) = (self.items, self.namespaces.text(), self.topics.text());
+        let items = self.items;
+        let namespaces = self.namespaces.text();
+        let topics = self.topics.text();
         let subject = format!("items=({items}) items[*].namespace={namespaces} items[*].topic={topics}");
         let totals = AuditEntry { subject, outcome: OK.to_owned(), ..entry.draft.clone() };
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(async move { entry.log.write_audit(totals, WRITE_WITHIN).await });
+            runtime.spawn(async move { entry.log.write_audit(totals, WRITE_TIMEOUT).await });
         }
     }
 }

@@ -8,7 +8,7 @@ pub(super) const TEXT_CHARS_MAX: usize = 256;
 
 /// The strings that are shown in any message, in addition to those whose name ends in `_id`.
 #[rustfmt::skip]
-const SHOWN: &[&str] = &[
+const SHOWN_FIELDS: &[&str] = &[
     "namespace", "id", "id_prefix", "topic", "topics", "approval_topic", "endpoint", "peer_endpoint", "digest",
     "depends_on", "parent",
     // Times and schedules.
@@ -20,7 +20,7 @@ const SHOWN: &[&str] = &[
 ];
 
 /// Returns the text of a single value, or `None` if it is hidden or is a message with fields of its own.
-pub(super) fn text_of(field: &FieldDescriptor, value: &Value) -> Option<String> {
+pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<String> {
     match value {
         Value::String(_) if is_personal(field) => Some("*".to_owned()),
         Value::String(text) if is_shown(field) => Some(quoted(text)),
@@ -45,15 +45,16 @@ pub(super) fn quoted(text: &str) -> String {
     if is_plain { text.to_owned() } else { format!("{text:?}") }
 }
 
-/// Returns whether the values of a map are shown. A filter's labels are all that says which triggers were changed.
-pub(super) fn shows_entries(field: &FieldDescriptor) -> bool {
+/// Returns whether the entries of a map are shown. The labels of a filter are, because nothing else identifies the
+/// triggers that a bulk change has changed.
+pub(super) fn shows_map_entries(field: &FieldDescriptor) -> bool {
     field.name() == "labels" && field.parent_message().name().ends_with("Filter")
 }
 
 /// Returns whether an entry shows only that a request sets this field.
 fn is_personal(field: &FieldDescriptor) -> bool {
-    let is_of_person = field.parent_message().name() == "Party" && !["id", "time_zone"].contains(&field.name());
-    is_of_person || field.name() == "message" || field.full_name() == "bosingak.gift.v1.ResendGiftRequest.phone"
+    let describes_person = field.parent_message().name() == "Party" && !["id", "time_zone"].contains(&field.name());
+    describes_person || field.name() == "message" || field.full_name() == "bosingak.gift.v1.ResendGiftRequest.phone"
 }
 
 fn is_shown(field: &FieldDescriptor) -> bool {
@@ -61,7 +62,7 @@ fn is_shown(field: &FieldDescriptor) -> bool {
         // Callers may build these from a voucher's code.
         "request_id" | "use_id" => field.parent_message().get_field_by_name("code").is_none(),
         "kakao_id" => false,
-        name => SHOWN.contains(&name) || name.ends_with("_id"),
+        name => SHOWN_FIELDS.contains(&name) || name.ends_with("_id"),
     }
 }
 
@@ -112,6 +113,6 @@ mod tests {
             hidden_in(&method.input(), &mut seen, &mut hidden);
         }
         assert!(seen.contains("bosingak.sale.v1.Item"));
-        assert_eq!(hidden, BTreeSet::new(), "add each to SHOWN or to HIDDEN");
+        assert_eq!(hidden, BTreeSet::new(), "add each to SHOWN_FIELDS or to HIDDEN");
     }
 }

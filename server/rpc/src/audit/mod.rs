@@ -2,7 +2,9 @@
 //! If partition 0 does not store an entry in time, the node keeps it in `pending`, and sends it again later.
 //!
 //! Declared calls are audited by `gateway`, and all others by `authenticate`. Only the handlers of hand-written HTTP
-//! routes and of streams add to their entries, through [`Audited`].
+//! routes and of streams add to their entries, through [`RequestAudit`].
+//!
+//! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`.
 
 mod audited;
 mod fields;
@@ -31,18 +33,18 @@ use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tonic::Status;
 
-pub use audited::{Audited, Tally};
+pub use audited::{RequestAudit, StreamTotals};
 pub use pending::copy_pending;
-pub(crate) use undeclared::{Failed, audited_method};
+pub(crate) use undeclared::{FailureReason, audited_method};
 
 use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
-use crate::calls::{Lead, Served};
-use pending::Pending;
-use shop_returns::ShopReturns;
+use crate::calls::{CallHandler, LeaderHandler};
+use pending::PendingEntries;
+use shop_returns::ShopReturnLimits;
 
 /// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
-const WRITE_WITHIN: Duration = Duration::from_secs(1);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most entries that a node keeps for partition 0.
 const PENDING_MAX: usize = 10_000;
 /// The delay before a pending entry is sent again.
@@ -56,30 +58,31 @@ const OK: &str = "OK";
 pub(crate) struct AuditLog {
     pub node: Node,
     pub customers: Arc<dyn Customers>,
-    late: Arc<Late>,
-    shop_returns: Arc<ShopReturns>,
+    retry_queue: Arc<RetryQueue>,
+    shop_returns: Arc<ShopReturnLimits>,
 }
 
-/// The state of the entries that are stored late.
-struct Late {
-    pending: Mutex<Pending>,
+/// The entries that partition 0 did not store in time, and that are sent again.
+struct RetryQueue {
+    pending: Mutex<PendingEntries>,
     added: Notify,
-    /// The earliest time for the next one. Each gets a time of its own, by which partition 0 recognizes a repetition.
-    next_ms: AtomicU64,
+    /// The earliest timestamp for the next pending entry. Each gets a unique one, by which partition 0 recognizes an
+    /// entry that is sent twice.
+    next_time_ms: AtomicU64,
 }
 
 crate::handler!(AuditLog: AuditService);
 
 /// Returns whether this node audits a declared call.
 pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: Call) -> bool {
-    let is_for_all = declared.service.ends_with(".TopicService")
+    let is_sensitive_change = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
         || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
         || matches!(declared.name, "ReissueVoucher" | "ResendGift")
         || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
-    let is_wanted = match caller {
-        // An executor that was given an operator's key would write two entries for each gift, and a waiting
-        // client for every few seconds.
+    let is_audited_for_caller = match caller {
+        // Frequent calls would flood the log. An executor with an operator's key would write two entries for each
+        // gift, and a client that polls with `Wait` would write one every few seconds.
         _ if caller.is_operator() => !matches!(
             declared.name,
             "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "ReportMail" | "Wait"
@@ -88,18 +91,18 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
         _ if caller.is_staff() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         Caller::Node(_) => false,
         Caller::Anonymous if call.is_forwarded() => false,
-        _ => is_for_all && declared.verb != "GET",
+        _ => is_sensitive_change && declared.verb != "GET",
     };
-    is_wanted && !declared.roles.contains(&"reader")
+    is_audited_for_caller && !declared.roles.contains(&"reader")
 }
 
 impl AuditLog {
     /// Returns the audit log of a node, and sends its pending entries until the node stops.
     pub(crate) fn new(node: Node, customers: Arc<dyn Customers>) -> AuditLog {
         node.serve::<names::VoucherQuery>();
-        let pending = Mutex::new(Pending::open(&node.config().data, PENDING_MAX));
-        let late = Arc::new(Late { pending, added: Notify::new(), next_ms: AtomicU64::new(0) });
-        let log = AuditLog { node, customers, late, shop_returns: Arc::default() };
+        let pending = Mutex::new(PendingEntries::open(&node.config().data, PENDING_MAX));
+        let retry_queue = Arc::new(RetryQueue { pending, added: Notify::new(), next_time_ms: AtomicU64::new(0) });
+        let log = AuditLog { node, customers, retry_queue, shop_returns: Arc::default() };
         let sender = log.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -111,7 +114,7 @@ impl AuditLog {
     }
 
     /// Writes the entry, runs a declared call, and writes its outcome.
-    pub(crate) async fn audited<T>(
+    pub(crate) async fn run_with_entry<T>(
         &self,
         entry: AuditEntry,
         call: Call,
@@ -125,41 +128,48 @@ impl AuditLog {
     }
 
     /// Returns the subject, reason and operator of a declared call. They are empty if its request cannot be decoded.
-    pub(crate) async fn about(&self, served: &Served, request: Bytes, calls: &[Arc<Served>], call: Call) -> AuditEntry {
-        let Some(request) = decoded(served.call.request, request) else { return AuditEntry::default() };
-        let mut entry = subject::of(&request, self.replacement(&request, calls, call).await.as_ref());
-        self.name_user(&mut entry, &request, call).await;
-        self.name_voucher(&mut entry, &request, call).await;
+    pub(crate) async fn describe_request(
+        &self,
+        handler: &CallHandler,
+        request: Bytes,
+        calls: &[Arc<CallHandler>],
+        call: Call,
+    ) -> AuditEntry {
+        let Some(request) = decode_dynamic(handler.call.request, request) else { return AuditEntry::default() };
+        let mut entry =
+            subject::entry_for_request(&request, self.read_replacement(&request, calls, call).await.as_ref());
+        self.add_user_to_subject(&mut entry, &request, call).await;
+        self.add_voucher_to_subject(&mut entry, &request, call).await;
         entry
     }
 
     /// Adds the caller and this node to an entry.
-    pub(crate) fn entry(&self, caller: &Caller, address: Option<IpAddr>, about: AuditEntry) -> AuditEntry {
+    pub(crate) fn with_caller(&self, caller: &Caller, address: Option<IpAddr>, details: AuditEntry) -> AuditEntry {
         AuditEntry {
             key_id: caller.key_id().to_owned(),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
             node: self.node.raft().id(),
-            ..about
+            ..details
         }
     }
 
     /// Writes to the node's log, and to partition 0 now or later. Returns the entry with its time, and with its number
     /// if it is stored.
-    async fn write_audit(&self, mut entry: AuditEntry, within: Duration) -> AuditEntry {
-        log(&entry);
+    async fn write_audit(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
+        write_to_node_log(&entry);
         let began_ms = self.node.clock().wall().as_millis();
         // The outcome of a pending entry replaces that entry.
         let is_pending = entry.number == 0 && entry.time.is_some();
-        if !is_pending && let Some(stored) = self.send(&entry, within.min(WRITE_WITHIN)).await {
+        if !is_pending && let Some(stored) = self.send_to_leader(&entry, timeout.min(WRITE_TIMEOUT)).await {
             return stored;
         }
         if entry.time.is_none() {
-            self.late.next_ms.fetch_max(began_ms, Ordering::Relaxed);
-            let time_ms = self.late.next_ms.fetch_add(1, Ordering::Relaxed);
+            self.retry_queue.next_time_ms.fetch_max(began_ms, Ordering::Relaxed);
+            let time_ms = self.retry_queue.next_time_ms.fetch_add(1, Ordering::Relaxed);
             entry.time = Some(node::wire::moment(Timestamp::from_millis(time_ms)));
         }
-        let kept = entry.clone();
-        if let Some(Err(error)) = self.with_pending(move |pending| pending.put(&kept)).await {
+        let pending_entry = entry.clone();
+        if let Some(Err(error)) = self.with_pending(move |pending| pending.put(&pending_entry)).await {
             let AuditEntry { key_id, address, method, subject, reason, outcome, .. } = &entry;
             tracing::warn!(target: LOG_TARGET,
                 key = key_id,
@@ -172,22 +182,22 @@ impl AuditLog {
                 "cannot store an audit entry; it exists only in this log"
             );
         }
-        self.late.added.notify_one();
+        self.retry_queue.added.notify_one();
         entry
     }
 
     /// Returns the entry as partition 0 has stored it, or `None` if that has not confirmed it in time.
-    async fn send(&self, entry: &AuditEntry, within: Duration) -> Option<AuditEntry> {
-        let written = self.ask(WriteAuditRequest { entry: Some(entry.clone()) }, Call::within(within));
-        tokio::time::timeout(within, written).await.ok()?.ok()?.entry
+    async fn send_to_leader(&self, entry: &AuditEntry, timeout: Duration) -> Option<AuditEntry> {
+        let written = self.call_leader(WriteAuditRequest { entry: Some(entry.clone()) }, Call::within(timeout));
+        tokio::time::timeout(timeout, written).await.ok()?.ok()?.entry
     }
 
     /// Sends the pending entries to partition 0, oldest first, until dropped.
     async fn send_pending(&self) {
         loop {
-            match self.with_pending(Pending::first).await.flatten() {
-                None => self.late.added.notified().await,
-                Some(entry) if self.send(&entry, self.node.config().call_timeout).await.is_some() => {
+            match self.with_pending(PendingEntries::first).await.flatten() {
+                None => self.retry_queue.added.notified().await,
+                Some(entry) if self.send_to_leader(&entry, self.node.config().call_timeout).await.is_some() => {
                     self.with_pending(move |pending| pending.remove(&entry)).await;
                 }
                 Some(_) => tokio::time::sleep(RETRY_AFTER).await,
@@ -195,32 +205,35 @@ impl AuditLog {
         }
     }
 
-    /// Calls `act` on a thread that may block. Returns `None` if the process is ending.
-    async fn with_pending<T: Send + 'static>(&self, act: impl FnOnce(&mut Pending) -> T + Send + 'static) -> Option<T> {
-        let late = self.late.clone();
-        let acted = move || act(&mut late.pending.lock());
-        tokio::task::spawn_blocking(acted).await.ok()
+    /// Calls `operation` on a thread that may block. Returns `None` if the process is ending.
+    async fn with_pending<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&mut PendingEntries) -> T + Send + 'static,
+    ) -> Option<T> {
+        let retry_queue = self.retry_queue.clone();
+        let run_locked = move || operation(&mut retry_queue.pending.lock());
+        tokio::task::spawn_blocking(run_locked).await.ok()
     }
 }
 
-fn log(entry: &AuditEntry) {
+fn write_to_node_log(entry: &AuditEntry) {
     let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = entry;
     tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
 }
 
-/// Decodes a request. `kind` is the full name of its type.
-fn decoded(kind: &str, request: Bytes) -> Option<DynamicMessage> {
-    DynamicMessage::decode(protojson::describe(kind).ok()?, request).ok()
+/// Decodes a request. `type_name` is the full name of its type.
+fn decode_dynamic(type_name: &str, request: Bytes) -> Option<DynamicMessage> {
+    DynamicMessage::decode(protojson::describe(type_name).ok()?, request).ok()
 }
 
-fn dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
-    decoded(&M::full_name(), message.encode_to_vec().into())
+fn to_dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
+    decode_dynamic(&M::full_name(), message.encode_to_vec().into())
 }
 
 fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
-    answer.as_ref().map_or_else(|error| outcome_of(&error.clone().into()), |_| OK.to_owned())
+    answer.as_ref().map_or_else(|error| outcome_of_status(&error.clone().into()), |_| OK.to_owned())
 }
 
-fn outcome_of(status: &Status) -> String {
+fn outcome_of_status(status: &Status) -> String {
     node::wire::status::reason_of(status).unwrap_or_else(|| format!("{:?}", status.code()).to_uppercase())
 }

@@ -16,28 +16,32 @@ use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 use super::AuditLog;
 
 /// The timeout of a search. Without a result, the entry is written without the user or the voucher.
-const FIND_WITHIN: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AuditLog {
     /// Adds the user that a request names to the entry's subject.
-    pub(super) async fn name_user(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
-        let Some((namespace, user)) = field_of(request, "bosingak.user.", &["user", "login"]) else { return };
-        let call = Call::within(FIND_WITHIN.min(call.left() / 4));
+    pub(super) async fn add_user_to_subject(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
+        let Some((namespace, user)) = namespace_and_field(request, "bosingak.user.", &["user", "login"]) else {
+            return;
+        };
+        let call = Call::within(LOOKUP_TIMEOUT.min(call.left() / 4));
         if let Some(id) = self.customers.user_id(&namespace, &user, call).await {
             format!("{} user={id}", entry.subject).trim_start().clone_into(&mut entry.subject);
         }
     }
 
     /// Adds the voucher or gift that a request names by its code to the entry's subject.
-    pub(super) async fn name_voucher(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
-        let Some((namespace, code)) = field_of(request, "bosingak.sale.", &["code"]) else { return };
-        let (Ok(read), Ok(hash)) = (crate::codes::read(&code), self.customers.voucher_hash(&namespace, &code)) else {
+    pub(super) async fn add_voucher_to_subject(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
+        let Some((namespace, code)) = namespace_and_field(request, "bosingak.sale.", &["code"]) else { return };
+        let (Ok(parsed_code), Ok(hash)) =
+            (crate::codes::parse_field(&code), self.customers.voucher_hash(&namespace, &code))
+        else {
             return;
         };
-        let partition = self.node.partition_of_slot(read.slot);
+        let partition = self.node.partition_of_slot(parsed_code.slot);
         let Ok(gift_hash) = self.customers.gift_hash(&namespace, &code) else { return };
         let query = VoucherQuery { namespace, hash, gift_hash };
-        let find = || self.node.at(partition, &query, Call::within(FIND_WITHIN.min(call.left() / 4)));
+        let find = || self.node.at(partition, &query, Call::within(LOOKUP_TIMEOUT.min(call.left() / 4)));
         let mut found = find().await;
         if found.as_ref().is_ok_and(String::is_empty) {
             // A replica on this node may not have a new voucher yet.
@@ -51,7 +55,8 @@ impl AuditLog {
     }
 }
 
-/// Asks for the words that identify a voucher or a gift. They are empty if neither has the code.
+/// Asks for the ids of the voucher or gift with a code, as text for an entry's subject. The response is empty if
+/// neither has the code.
 #[derive(prost::Message)]
 pub(super) struct VoucherQuery {
     #[prost(string, tag = "1")]
@@ -76,14 +81,14 @@ impl Query for VoucherQuery {
             None => sale::FoundVoucher::of_replaced_code(rows, &self.namespace, &self.hash),
             found => Ok(found),
         })?;
-        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, voucher_index: place, .. }| {
-            format!("sale_id={} order_id={} voucher={}", order.sale, order.id, place + 1)
+        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, voucher_index, .. }| {
+            format!("sale_id={} order_id={} voucher={}", order.sale, order.id, voucher_index + 1)
         }))
     }
 }
 
 /// Returns the namespace of a request of this package, and the first of these fields that it has.
-fn field_of(request: &DynamicMessage, package: &str, fields: &[&str]) -> Option<(String, String)> {
+fn namespace_and_field(request: &DynamicMessage, package: &str, fields: &[&str]) -> Option<(String, String)> {
     if !request.descriptor().full_name().starts_with(package) {
         return None;
     }

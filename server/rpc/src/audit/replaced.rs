@@ -17,18 +17,18 @@ use proto::v1::{LocalTimePolicy, Priority};
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
 use super::subject::Replacement;
-use super::{AuditLog, dynamic};
-use crate::calls::Served;
+use super::{AuditLog, to_dynamic};
+use crate::calls::CallHandler;
 
 /// The timeout of the read. Without a result, the entry summarizes the request.
-const READ_WITHIN: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AuditLog {
     /// Returns the record that a request replaces and its new form, or `None` for any other request.
-    pub(super) async fn replacement(
+    pub(super) async fn read_replacement(
         &self,
         request: &DynamicMessage,
-        calls: &[Arc<Served>],
+        calls: &[Arc<CallHandler>],
         call: Call,
     ) -> Option<Replacement> {
         match request.descriptor().name() {
@@ -40,14 +40,15 @@ impl AuditLog {
                     sale_id: after.id.clone(),
                     ..Default::default()
                 };
-                let before = read(calls, get, call).await?.sale.and_then(|sale| self.customers.sale_settings(sale));
+                let before =
+                    read_stored(calls, get, call).await?.sale.and_then(|sale| self.customers.sale_settings(sale));
                 Replacement::of(before, after, |sale| PutSaleRequest { sale: Some(sale), ..put.clone() })
             }
             "PutProductRequest" => {
                 let mut put: PutProductRequest = request.transcode_to().ok()?;
                 let after = self.customers.product_settings(put.product.take()?);
                 let get = GetProductRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::of(read(calls, get, call).await?.product, after, |product| PutProductRequest {
+                Replacement::of(read_stored(calls, get, call).await?.product, after, |product| PutProductRequest {
                     product: Some(Product { version: 0, ..product }),
                     ..put.clone()
                 })
@@ -56,7 +57,7 @@ impl AuditLog {
                 let mut put: PutSeriesRequest = request.transcode_to().ok()?;
                 let after = with_defaults(put.series.take()?);
                 let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::of(read(calls, get, call).await?.series, after, |series| PutSeriesRequest {
+                Replacement::of(read_stored(calls, get, call).await?.series, after, |series| PutSeriesRequest {
                     series: Some(Series { status: None, ..series }),
                     ..put.clone()
                 })
@@ -65,7 +66,7 @@ impl AuditLog {
                 let mut put: PutCalendarRequest = request.transcode_to().ok()?;
                 let after = std::mem::take(&mut put.days);
                 let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
-                let before = read(calls, get, call).await?.calendar;
+                let before = read_stored(calls, get, call).await?.calendar;
                 let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
                 Replacement::of(before, after, |days| PutCalendarRequest { days, ..put.clone() })
             }
@@ -75,23 +76,23 @@ impl AuditLog {
 }
 
 impl Replacement {
-    fn of<T, R: Name>(before: Option<T>, after: T, request: impl Fn(T) -> R) -> Option<Replacement> {
-        let before = before.and_then(|before| dynamic(&request(before)));
-        Some(Replacement { before, after: dynamic(&request(after))? })
+    fn of<T, R: Name>(before: Option<T>, after: T, to_request: impl Fn(T) -> R) -> Option<Replacement> {
+        let before = before.and_then(|before| to_dynamic(&to_request(before)));
+        Some(Replacement { before, after: to_dynamic(&to_request(after))? })
     }
 }
 
 /// Fills in the defaults that `series.proto` states. A stored series has them, so an omitted field is not a change.
 fn with_defaults(mut series: Series) -> Series {
-    let or = |given: i32, default: i32| if given == 0 { default } else { given };
-    series.clock_change = or(series.clock_change, LocalTimePolicy::Compatible.into());
-    series.missed = or(series.missed, Missed::Latest.into());
-    series.overlap = or(series.overlap, Overlap::Skip.into());
+    let or_default = |given: i32, default: i32| if given == 0 { default } else { given };
+    series.clock_change = or_default(series.clock_change, LocalTimePolicy::Compatible.into());
+    series.missed = or_default(series.missed, Missed::Latest.into());
+    series.overlap = or_default(series.overlap, Overlap::Skip.into());
     if let Some(trigger) = &mut series.trigger {
-        trigger.priority = or(trigger.priority, Priority::Normal.into());
+        trigger.priority = or_default(trigger.priority, Priority::Normal.into());
     }
     if !series.calendars.is_empty() || !series.weekend.is_empty() {
-        series.day_off = or(series.day_off, DayOff::Skip.into());
+        series.day_off = or_default(series.day_off, DayOff::Skip.into());
     }
     if series.day_off != 0 && series.weekend.is_empty() {
         series.weekend = if series.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" }.to_owned();
@@ -100,12 +101,12 @@ fn with_defaults(mut series: Series) -> Series {
 }
 
 /// Makes a call. Returns an empty response if the record does not exist, and `None` after any other error.
-async fn read<R: Request>(calls: &[Arc<Served>], request: R, call: Call) -> Option<R::Response> {
-    let served = calls.iter().find(|served| served.call.path == R::CALL.path)?;
-    let within = READ_WITHIN.min(call.left() / 4);
-    let answer = served.answer(request.encode_to_vec().into(), Call::within(within));
+async fn read_stored<R: Request>(calls: &[Arc<CallHandler>], request: R, call: Call) -> Option<R::Response> {
+    let handler = calls.iter().find(|handler| handler.call.path == R::CALL.path)?;
+    let timeout = READ_TIMEOUT.min(call.left() / 4);
+    let answer = handler.answer(request.encode_to_vec().into(), Call::within(timeout));
     let is_missing = |error: Error| tonic::Status::from(error).code() == tonic::Code::NotFound;
-    match tokio::time::timeout(within, answer).await.ok()? {
+    match tokio::time::timeout(timeout, answer).await.ok()? {
         Ok(response) => R::Response::decode(response).ok(),
         Err(error) => is_missing(error).then(R::Response::default),
     }

@@ -1,4 +1,7 @@
 //! Limits the entries that a shop key can add with returns that undo nothing. Returns are its only audited calls.
+//!
+//! A **return** (`ReturnVoucher`) undoes the use of a voucher. Without a limit, a shop could fill the audit log with
+//! returns that fail or are only retries.
 
 use std::collections::HashMap;
 
@@ -10,7 +13,7 @@ use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::sale::v1::ReturnVoucherResponse;
 
-use super::{AuditLog, OK, log, outcome_of_call};
+use super::{AuditLog, OK, outcome_of_call, write_to_node_log};
 
 /// The most returns without effect that a node stores for a key in one day.
 const WITHOUT_EFFECT_MAX: u32 = 100;
@@ -18,22 +21,23 @@ const DAY_MS: u64 = 86_400_000;
 
 /// For each shop key, a day and the number of its stored returns that are not known to have undone a use.
 #[derive(Default)]
-pub(super) struct ShopReturns(Mutex<HashMap<String, (u64, u32)>>);
+pub(super) struct ShopReturnLimits(Mutex<HashMap<String, (u64, u32)>>);
 
-impl ShopReturns {
+impl ShopReturnLimits {
     /// Counts a return before it runs, because its caller may disconnect. Returns false if the key is at its limit.
-    fn take(&self, key: &str, day: u64) -> bool {
+    fn try_count(&self, key: &str, day: u64) -> bool {
         let mut keys = self.0.lock();
         let (counted_day, count) = keys.entry(key.to_owned()).or_default();
         if *counted_day != day {
-            (*counted_day, *count) = (day, 0);
+            *counted_day = day;
+            *count = 0;
         }
         let has_room = *count < WITHOUT_EFFECT_MAX;
         *count += u32::from(has_room);
         has_room
     }
 
-    fn release(&self, key: &str) {
+    fn uncount(&self, key: &str) {
         if let Some((_, count)) = self.0.lock().get_mut(key) {
             *count = count.saturating_sub(1);
         }
@@ -41,35 +45,38 @@ impl ShopReturns {
 }
 
 impl AuditLog {
-    /// Like [`audited`](Self::audited), for the return of a shop key. Beyond the key's limit, the entry is stored after
-    /// the call, and only if that has undone a use. The node's log still has every call.
-    pub(crate) async fn audited_return(
+    /// Like [`run_with_entry`](Self::run_with_entry), for the return of a shop key. Beyond the key's limit, the entry
+    /// is stored after the call, and only if that has undone a use. The node's log still has every call.
+    pub(crate) async fn run_shop_return(
         &self,
         entry: AuditEntry,
         call: Call,
         answer: impl Future<Output = Result<Bytes, Error>>,
     ) -> Result<Bytes, Error> {
-        let (key, day) = (entry.key_id.clone(), self.node.clock().wall().as_millis() / DAY_MS);
-        if self.shop_returns.take(&key, day) {
-            let answer = self.audited(entry, call, answer).await;
+        let key = entry.key_id.clone();
+        let day = self.node.clock().wall().as_millis() / DAY_MS;
+        if self.shop_returns.try_count(&key, day) {
+            let answer = self.run_with_entry(entry, call, answer).await;
             if has_effect(&answer) {
-                self.shop_returns.release(&key);
+                self.shop_returns.uncount(&key);
             }
             return answer;
         }
-        log(&entry);
+        write_to_node_log(&entry);
         let answer = answer.await;
         if has_effect(&answer) {
             self.write_audit(AuditEntry { outcome: OK.to_owned(), ..entry }, call.left() / 2).await;
         } else {
-            log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
+            write_to_node_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
         }
         answer
     }
 }
 
 fn has_effect(answer: &Result<Bytes, Error>) -> bool {
-    answer.as_ref().is_ok_and(|bytes| ReturnVoucherResponse::decode(bytes.clone()).is_ok_and(|it| !it.replayed))
+    answer
+        .as_ref()
+        .is_ok_and(|bytes| ReturnVoucherResponse::decode(bytes.clone()).is_ok_and(|response| !response.replayed))
 }
 
 #[cfg(test)]
@@ -78,10 +85,10 @@ mod tests {
 
     #[test]
     fn each_key_has_its_own_limit_on_each_day() {
-        let returns = ShopReturns::default();
-        assert_eq!((0..300).filter(|_| returns.take("till-1", 7)).count(), 100);
-        returns.release("till-1");
+        let returns = ShopReturnLimits::default();
+        assert_eq!((0..300).filter(|_| returns.try_count("till-1", 7)).count(), 100);
+        returns.uncount("till-1");
         let taken = [("till-1", 7), ("till-1", 7), ("till-2", 7), ("till-1", 8)];
-        assert_eq!(taken.map(|(key, day)| returns.take(key, day)), [true, false, true, true]);
+        assert_eq!(taken.map(|(key, day)| returns.try_count(key, day)), [true, false, true, true]);
     }
 }

@@ -1,4 +1,9 @@
 //! Writes the subject of an audit entry: the fields of a request, as `field=value`.
+//!
+//! ```text
+//! a batch:        items=(737) items[*].topic=mail,push
+//! a replacement:  sale.id=tour sale.items[i2].price_won=123 (was 500) sale.items[i0]=removed
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,15 +11,15 @@ use input::text::cut;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
-use super::fields::{TEXT_CHARS_MAX, quoted, shows_entries, text_of};
+use super::fields::{TEXT_CHARS_MAX, quoted, shows_map_entries, value_text};
 
-/// It has room for the prices and stocks of the largest sale.
+/// The longest subject. It has room for the prices and stocks of the largest sale.
 const SUBJECT_CHARS_MAX: usize = 8_192;
 /// The most values that are shown for one field of a list's items.
 const VALUES_MAX: usize = 5;
 
 /// A path and its value. The value is empty for a message without fields.
-type Part = (String, String);
+type SubjectPart = (String, String);
 
 /// A record before and after the request that replaces it. Both have the type of the request.
 pub(super) struct Replacement {
@@ -25,7 +30,7 @@ pub(super) struct Replacement {
 
 /// How the items of a list are shown, after their number.
 #[derive(Clone, Copy)]
-enum Lists {
+enum ListStyle {
     /// Not at all.
     Counted,
     /// The first distinct values of each field: `items[*].topic=mail,push`.
@@ -35,14 +40,14 @@ enum Lists {
 }
 
 /// Returns an entry with the subject, reason and operator of a request.
-pub(super) fn of(request: &DynamicMessage, replacement: Option<&Replacement>) -> AuditEntry {
+pub(super) fn entry_for_request(request: &DynamicMessage, replacement: Option<&Replacement>) -> AuditEntry {
     let text = |name: &str| Some(cut(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
     let parts = match replacement {
         Some(replacement) => changes_of(replacement),
-        None => parts_of(request, Lists::Summarized),
+        None => parts_of(request, ListStyle::Summarized),
     };
     AuditEntry {
-        subject: joined(&parts),
+        subject: join_within_limit(&parts),
         reason: text("reason").or_else(|| text("note")).unwrap_or_default(),
         operator: text("operator").unwrap_or_default(),
         ..AuditEntry::default()
@@ -51,9 +56,9 @@ pub(super) fn of(request: &DynamicMessage, replacement: Option<&Replacement>) ->
 
 /// The first distinct values of a field.
 #[derive(Default)]
-pub(super) struct Values(Vec<String>);
+pub(super) struct DistinctValues(Vec<String>);
 
-impl Values {
+impl DistinctValues {
     pub fn add(&mut self, value: &str) {
         if self.0.len() <= VALUES_MAX && !self.0.iter().any(|known| known == value) {
             self.0.push(value.to_owned());
@@ -67,13 +72,13 @@ impl Values {
 }
 
 /// Joins as many parts as fit, and says how many are left out.
-fn joined(parts: &[Part]) -> String {
+fn join_within_limit(parts: &[SubjectPart]) -> String {
     let mut subject = Vec::new();
-    let mut room = SUBJECT_CHARS_MAX - " (+1000000 more)".len();
+    let mut chars_left = SUBJECT_CHARS_MAX - " (+1000000 more)".len();
     for (path, value) in parts {
         let part = if value.is_empty() { path.clone() } else { format!("{path}={value}") };
-        if let Some(left) = room.checked_sub(part.chars().count() + 1) {
-            room = left;
+        if let Some(left) = chars_left.checked_sub(part.chars().count() + 1) {
+            chars_left = left;
             subject.push(part);
         }
     }
@@ -84,40 +89,41 @@ fn joined(parts: &[Part]) -> String {
 }
 
 /// Returns the fields of a replacement, and the items that it changes. A changed field has its earlier value.
-fn changes_of(replacement: &Replacement) -> Vec<Part> {
-    let mut parts = parts_of(&replacement.after, Lists::Counted);
-    let after = parts_of(&replacement.after, Lists::Itemized);
-    let before = replacement.before.as_ref().map(|it| parts_of(it, Lists::Itemized)).unwrap_or_default();
-    let earlier: BTreeMap<&str, &str> = before.iter().map(|(path, value)| (&**path, &**value)).collect();
-    let kept: BTreeSet<&str> = after.iter().map(|(path, _)| &**path).collect();
+fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
+    let mut parts = parts_of(&replacement.after, ListStyle::Counted);
+    let after = parts_of(&replacement.after, ListStyle::Itemized);
+    let before = replacement.before.as_ref().map(|record| parts_of(record, ListStyle::Itemized)).unwrap_or_default();
+    let old_values: BTreeMap<&str, &str> = before.iter().map(|(path, value)| (&**path, &**value)).collect();
+    let new_paths: BTreeSet<&str> = after.iter().map(|(path, _)| &**path).collect();
 
     let mut changes = Vec::new();
     for (path, value) in &after {
-        match earlier.get(&**path) {
-            Some(was) if was != value => changes.push((path.clone(), format!("{value} (was {was})"))),
+        match old_values.get(&**path) {
+            Some(old_value) if old_value != value => changes.push((path.clone(), format!("{value} (was {old_value})"))),
             None => changes.push((path.clone(), value.clone())),
             _ => {}
         }
     }
     let mut removed_item = None;
-    for (path, was) in before.iter().filter(|(path, _)| !kept.contains(&**path)) {
+    for (path, old_value) in before.iter().filter(|(path, _)| !new_paths.contains(&**path)) {
         if removed_item.is_some_and(|item| path.starts_with(item)) {
             continue;
         }
-        if was.is_empty() {
+        if old_value.is_empty() {
             removed_item = path.ends_with(']').then_some(path);
             changes.push((path.clone(), "removed".to_owned()));
         } else {
             let zero = is_amount(path).then_some("0");
-            let empty = zero.unwrap_or(if was == "true" { "false" } else { "unset" });
-            changes.push((path.clone(), format!("{empty} (was {was})")));
+            let empty = zero.unwrap_or(if old_value == "true" { "false" } else { "unset" });
+            changes.push((path.clone(), format!("{empty} (was {old_value})")));
         }
     }
     // New items can fill the subject, so what existed comes first, and then prices and stocks.
-    changes.sort_by_key(|(path, _)| (item_of(path).is_some_and(|item| !earlier.contains_key(item)), !is_amount(path)));
-    let given = parts.len();
+    changes
+        .sort_by_key(|(path, _)| (item_of(path).is_some_and(|item| !old_values.contains_key(item)), !is_amount(path)));
+    let summary_len = parts.len();
     for (path, change) in changes {
-        match parts[..given].iter_mut().find(|(known, _)| *known == path) {
+        match parts[..summary_len].iter_mut().find(|(known, _)| *known == path) {
             Some((_, value)) => *value = change,
             None => parts.push((path, change)),
         }
@@ -135,28 +141,28 @@ fn item_of(path: &str) -> Option<&str> {
     path.find(']').map(|end| &path[..=end])
 }
 
-fn parts_of(message: &DynamicMessage, lists: Lists) -> Vec<Part> {
+fn parts_of(message: &DynamicMessage, list_style: ListStyle) -> Vec<SubjectPart> {
     let mut parts = Vec::new();
-    describe(message, "", lists, &mut parts);
+    push_fields(message, "", list_style, &mut parts);
     parts
 }
 
-fn describe(message: &DynamicMessage, prefix: &str, lists: Lists, parts: &mut Vec<Part>) {
+fn push_fields(message: &DynamicMessage, prefix: &str, list_style: ListStyle, parts: &mut Vec<SubjectPart>) {
     for (field, value) in message.fields() {
         let path = format!("{prefix}{}", field.name());
-        match (text_of(&field, value), value) {
+        match (value_text(&field, value), value) {
             (Some(text), _) => parts.push((path, text)),
             (None, Value::List(items)) => {
                 parts.push((path.clone(), format!("({})", items.len())));
-                match lists {
-                    Lists::Counted => {}
-                    Lists::Summarized => summarize(&field, items, &path, parts),
-                    Lists::Itemized => itemize(&field, items, &path, parts),
+                match list_style {
+                    ListStyle::Counted => {}
+                    ListStyle::Summarized => summarize(&field, items, &path, parts),
+                    ListStyle::Itemized => itemize(&field, items, &path, parts),
                 }
             }
             (None, Value::Map(entries)) => {
                 parts.push((path.clone(), format!("({})", entries.len())));
-                let shown = entries.iter().filter(|_| shows_entries(&field));
+                let shown = entries.iter().filter(|_| shows_map_entries(&field));
                 let sorted: BTreeMap<_, _> =
                     shown.filter_map(|(key, value)| key.as_str().zip(value.as_str())).collect();
                 parts
@@ -164,25 +170,25 @@ fn describe(message: &DynamicMessage, prefix: &str, lists: Lists, parts: &mut Ve
             }
             // An empty message can be a choice, such as the action of a bulk change.
             (None, Value::Message(inner)) if inner.fields().next().is_none() => parts.push((path, String::new())),
-            (None, Value::Message(inner)) => describe(inner, &format!("{path}."), lists, parts),
+            (None, Value::Message(inner)) => push_fields(inner, &format!("{path}."), list_style, parts),
             (None, _) => {}
         }
     }
 }
 
-fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec<Part>) {
-    let mut summary: Vec<(String, Values)> = Vec::new();
+fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec<SubjectPart>) {
+    let mut summary: Vec<(String, DistinctValues)> = Vec::new();
     for item in items {
-        let of_item = match item {
-            Value::Message(inner) => parts_of(inner, Lists::Counted),
-            _ => text_of(field, item).map(|text| (String::new(), text)).into_iter().collect(),
+        let item_parts = match item {
+            Value::Message(inner) => parts_of(inner, ListStyle::Counted),
+            _ => value_text(field, item).map(|text| (String::new(), text)).into_iter().collect(),
         };
-        for (name, value) in of_item {
-            let place = summary.iter().position(|(known, _)| *known == name).unwrap_or_else(|| {
-                summary.push((name, Values::default()));
+        for (name, value) in item_parts {
+            let index = summary.iter().position(|(known, _)| *known == name).unwrap_or_else(|| {
+                summary.push((name, DistinctValues::default()));
                 summary.len() - 1
             });
-            summary[place].1.add(&value);
+            summary[index].1.add(&value);
         }
     }
     for (name, values) in summary {
@@ -191,17 +197,17 @@ fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut V
     }
 }
 
-fn itemize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec<Part>) {
+fn itemize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec<SubjectPart>) {
     for (index, item) in items.iter().enumerate() {
         let Value::Message(inner) = item else {
-            parts.extend(text_of(field, item).map(|text| (format!("{path}[{text}]"), String::new())));
+            parts.extend(value_text(field, item).map(|text| (format!("{path}[{text}]"), String::new())));
             continue;
         };
-        let mut of_item = parts_of(inner, Lists::Itemized);
-        let id = of_item.iter().position(|(name, _)| name == "id" || name == "date");
-        let path = format!("{path}[{}]", id.map_or_else(|| index.to_string(), |id| of_item.remove(id).1));
+        let mut item_parts = parts_of(inner, ListStyle::Itemized);
+        let id = item_parts.iter().position(|(name, _)| name == "id" || name == "date");
+        let path = format!("{path}[{}]", id.map_or_else(|| index.to_string(), |id| item_parts.remove(id).1));
         parts.push((path.clone(), String::new()));
-        parts.extend(of_item.into_iter().map(|(name, value)| (format!("{path}.{name}"), value)));
+        parts.extend(item_parts.into_iter().map(|(name, value)| (format!("{path}.{name}"), value)));
     }
 }
 
@@ -211,11 +217,11 @@ mod tests {
     use proto::sale::v1::{Item, PutSaleRequest, ReturnVoucherRequest, Sale};
     use proto::v1::{ApplyBulkRequest, BatchScheduleRequest, ScheduleRequest};
 
-    use super::super::dynamic;
+    use super::super::to_dynamic;
     use super::*;
 
     fn subject<M: Name + Default>(json: &str) -> String {
-        of(&dynamic(&protojson::parse::<M>(json).expect("valid")).expect("known"), None).subject
+        entry_for_request(&to_dynamic(&protojson::parse::<M>(json).expect("valid")).expect("known"), None).subject
     }
 
     #[test]
@@ -245,9 +251,9 @@ mod tests {
             labels: [("phone".into(), "010".into())].into(),
             ..ScheduleRequest::default()
         };
-        let batch = dynamic(&BatchScheduleRequest { items: (0..737).map(item).collect() }).expect("known");
+        let batch = to_dynamic(&BatchScheduleRequest { items: (0..737).map(item).collect() }).expect("known");
         assert_eq!(
-            of(&batch, None).subject,
+            entry_for_request(&batch, None).subject,
             "items=(737) items[*].id=r0,r1,r2,r3,r4,... items[*].topic=mail,push items[*].labels=(1)"
         );
     }
@@ -257,11 +263,14 @@ mod tests {
         let request = |ids: std::ops::Range<u32>, price: fn(u32) -> u64| {
             let item = |n| Item { id: format!("i{n}"), stock: 10, price_won: price(n), ..Item::default() };
             let sale = Sale { id: "tour".into(), items: ids.rev().map(item).collect(), ..Sale::default() };
-            dynamic(&PutSaleRequest { sale: Some(sale), ..PutSaleRequest::default() }).expect("known")
+            to_dynamic(&PutSaleRequest { sale: Some(sale), ..PutSaleRequest::default() }).expect("known")
         };
         let after = request(1..200, |n| [0, 0, 123].get(n as usize).copied().unwrap_or(500));
-        let subject =
-            of(&after, Some(&Replacement { before: Some(request(0..30, |_| 500)), after: after.clone() })).subject;
+        let subject = entry_for_request(
+            &after,
+            Some(&Replacement { before: Some(request(0..30, |_| 500)), after: after.clone() }),
+        )
+        .subject;
         let start = "sale.id=tour sale.items=(199) (was (30)) sale.items[i2].price_won=123 (was 500) \
                      sale.items[i1].price_won=0 (was 500) sale.items[i0]=removed sale.items[i199].stock=10 \
                      sale.items[i199].price_won=500 ";

@@ -1,4 +1,5 @@
-//! Audits streams, batches and the other undeclared methods. The outcome of a stream is whether it opened.
+//! Audits streams, batches and the other methods that are not declared calls (see [`crate::calls`]). The outcome of a
+//! stream is whether it opened.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -14,16 +15,16 @@ use protojson::prost_reflect::MethodDescriptor;
 use tonic::Status;
 
 use super::fields::TEXT_CHARS_MAX;
-use super::{AuditLog, Audited, OK, WRITE_WITHIN, decoded, outcome_of, subject};
+use super::{AuditLog, OK, RequestAudit, WRITE_TIMEOUT, decode_dynamic, outcome_of_status, subject};
 use crate::auth::caller::Caller;
 
 /// The reason of an HTTP error, as an extension of its response.
 #[derive(Clone, Copy)]
-pub(crate) struct Failed(pub &'static str);
+pub(crate) struct FailureReason(pub &'static str);
 
 /// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
-pub(crate) fn audited_method(caller: &Caller, path: &str, over_http: bool) -> Option<MethodDescriptor> {
-    let is_declared = || CALLS.iter().any(|call| call.path == path && !(over_http && call.verb.is_empty()));
+pub(crate) fn audited_method(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
+    let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
     let is_person = caller.is_operator() || caller.is_staff();
     if !is_person || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
         return None;
@@ -36,46 +37,51 @@ pub(crate) fn audited_method(caller: &Caller, path: &str, over_http: bool) -> Op
 
 impl AuditLog {
     /// Writes the entry, handles a request, and writes its outcome.
-    pub(crate) async fn audited_request<F: Future<Output = Result<Response, Infallible>>>(
+    pub(crate) async fn run_undeclared<F: Future<Output = Result<Response, Infallible>>>(
         &self,
         method: MethodDescriptor,
         address: Option<IpAddr>,
         request: Request,
-        answer: impl FnOnce(Request) -> F,
+        handle: impl FnOnce(Request) -> F,
     ) -> Result<Response, Infallible> {
         let (mut head, mut body) = request.into_parts();
-        let over_http = head.uri.path().starts_with("/v1/");
-        let mut about = AuditEntry::default();
-        if over_http {
-            about.subject = format!("path={}", input::text::cut(head.uri.path(), TEXT_CHARS_MAX));
+        let is_http = head.uri.path().starts_with("/v1/");
+        let mut details = AuditEntry::default();
+        if is_http {
+            details.subject = format!("path={}", input::text::cut(head.uri.path(), TEXT_CHARS_MAX));
         } else if !method.is_client_streaming() {
             // The port has already limited and decompressed the message.
-            let whole = match axum::body::to_bytes(body, PREFIX_BYTES + self.node.config().message_bytes_max).await {
-                Ok(whole) => whole,
-                Err(error) => return Ok(Status::from_error(error.into_inner()).into_http()),
-            };
-            let request = decoded(method.input().full_name(), whole.slice(PREFIX_BYTES.min(whole.len())..));
-            about = request.map(|request| subject::of(&request, None)).unwrap_or_default();
-            body = whole.into();
+            let framed_message =
+                match axum::body::to_bytes(body, PREFIX_BYTES + self.node.config().message_bytes_max).await {
+                    Ok(framed_message) => framed_message,
+                    Err(error) => return Ok(Status::from_error(error.into_inner()).into_http()),
+                };
+            let request = decode_dynamic(
+                method.input().full_name(),
+                framed_message.slice(PREFIX_BYTES.min(framed_message.len())..),
+            );
+            details = request.map(|request| subject::entry_for_request(&request, None)).unwrap_or_default();
+            body = framed_message.into();
         }
-        about.method = method.name().to_owned();
-        let audited = Audited::new(self.clone(), self.entry(&Caller::of(&head.extensions), address, about));
+        details.method = method.name().to_owned();
+        let audited =
+            RequestAudit::new(self.clone(), self.with_caller(&Caller::of(&head.extensions), address, details));
         // The handler of an HTTP request with a body writes the entry, once it has read that body.
-        if !(over_http && head.method == Method::POST) {
-            audited.write(&[]).await;
+        if !(is_http && head.method == Method::POST) {
+            audited.write_once(&[]).await;
         }
         head.extensions.insert(audited.clone());
-        let response = answer(Request::from_parts(head, body)).await?;
-        let entry = audited.write(&[]).await.unwrap_or_default();
+        let response = handle(Request::from_parts(head, body)).await?;
+        let entry = audited.write_once(&[]).await.unwrap_or_default();
         let outcome = match (Status::from_header_map(response.headers()), response.status().as_u16()) {
-            (Some(status), _) => outcome_of(&status),
-            (None, status @ 400..) => match response.extensions().get::<Failed>() {
-                Some(Failed(reason)) => (*reason).to_owned(),
+            (Some(status), _) => outcome_of_status(&status),
+            (None, status @ 400..) => match response.extensions().get::<FailureReason>() {
+                Some(FailureReason(reason)) => (*reason).to_owned(),
                 None => format!("HTTP_{status}"),
             },
             (None, _) => OK.to_owned(),
         };
-        self.write_audit(AuditEntry { outcome, ..entry }, WRITE_WITHIN).await;
+        self.write_audit(AuditEntry { outcome, ..entry }, WRITE_TIMEOUT).await;
         Ok(response)
     }
 }

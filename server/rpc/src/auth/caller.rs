@@ -9,7 +9,7 @@ use http::request::Parts;
 use node::error::Error;
 use node::security::api_keys::{Key, Role, Scope, or_default};
 
-use super::session_token::Token;
+use super::session_token::SessionToken;
 
 /// The identity of a caller. `authenticate` puts it into the extensions of a request.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +21,7 @@ pub enum Caller {
     /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
     /// A user whose session was checked.
-    User(Arc<Token>),
+    User(Arc<SessionToken>),
     /// A caller without a key, who may make public calls in these namespaces.
     Public(Arc<[String]>),
 }
@@ -56,7 +56,7 @@ impl Caller {
     }
 
     /// Puts a signed-in user's id into a field that names a user. Rejects the id of another user.
-    pub fn claim(&self, id: &mut String) -> Result<(), Error> {
+    pub fn bind_user_id(&self, id: &mut String) -> Result<(), Error> {
         let Caller::User(token) = self else { return Ok(()) };
         if !id.is_empty() && *id != token.user {
             return Err(Error::Forbidden {
@@ -78,7 +78,7 @@ impl Caller {
         let namespace = or_default(namespace);
         match self {
             Caller::Key(key) if !key.scope.has_namespace(namespace) => {
-                Err(self.limited_to("namespaces", &key.scope.namespaces))
+                Err(self.out_of_scope_error("namespaces", &key.scope.namespaces))
             }
             Caller::User(token) if token.namespace != namespace => {
                 Err(Error::Forbidden { why: format!("the session token is for the namespace {}", token.namespace) })
@@ -99,21 +99,23 @@ impl Caller {
     pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
         match self.scope() {
             Some(scope) if !topics.iter().any(|topic| scope.has_topic(topic)) => {
-                Err(self.limited_to("topics", &scope.topics))
+                Err(self.out_of_scope_error("topics", &scope.topics))
             }
             _ => Ok(()),
         }
     }
 
     /// Rejects an executor that asks for a namespace or topic that its key does not allow.
-    pub fn check_work(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
+    pub fn check_subscription(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
         self.check_namespace(namespace)?;
         topics.iter().try_for_each(|topic| self.check_any_topic(&[topic]))
     }
 
-    fn limited_to(&self, what: &str, names: &[String]) -> Error {
-        tracing::warn!(key = self.key_id(), limit = what, "a call was denied");
-        Error::Forbidden { why: format!("the key {} is limited to these {what}: {}", self.key_id(), names.join(", ")) }
+    fn out_of_scope_error(&self, scope_kind: &str, names: &[String]) -> Error {
+        tracing::warn!(key = self.key_id(), limit = scope_kind, "a call was denied");
+        Error::Forbidden {
+            why: format!("the key {} is limited to these {scope_kind}: {}", self.key_id(), names.join(", ")),
+        }
     }
 }
 

@@ -8,25 +8,25 @@ use node::call::Call;
 use node::error::Error;
 
 use super::caller::Caller;
-use super::session_token::Token;
+use super::session_token::SessionToken;
 
 /// Access to users, sessions and vouchers. This is a trait, because its implementation is in a higher crate.
 #[tonic::async_trait]
 pub trait Customers: Send + Sync {
     /// Fails if the session of a token has ended.
-    async fn check_session(&self, token: &Token) -> Result<(), Error>;
+    async fn check_session(&self, token: &SessionToken) -> Result<(), Error>;
 
     /// Rejects one more stream of a user who has too many on this node.
-    fn check_room_for_stream(&self, token: &Token) -> Result<(), Error>;
+    fn check_room_for_stream(&self, token: &SessionToken) -> Result<(), Error>;
 
     /// Resolves when a session has ended, or can no longer be checked.
-    fn session_end(&self, token: Arc<Token>) -> BoxFuture<'static, Error>;
+    fn session_end(&self, token: Arc<SessionToken>) -> BoxFuture<'static, Error>;
 
     /// Restricts the request of a user, or of a caller in a public namespace, to that caller's own records.
     async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
 
     /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.
-    async fn user_id(&self, namespace: &str, given: &str, call: Call) -> Option<String>;
+    async fn user_id(&self, namespace: &str, login_or_id: &str, call: Call) -> Option<String>;
 
     /// Returns the hash under which a voucher code is stored.
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;

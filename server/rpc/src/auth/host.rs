@@ -7,8 +7,8 @@ use axum::extract::Request;
 use http::uri::Authority;
 use http::{Version, header};
 
-/// Returns whether a development node accepts this request. `names` are those of `api.dev_hosts`.
-pub(crate) fn is_allowed(request: &Request, names: &[String]) -> bool {
+/// Returns whether a development node accepts this request. `dev_hosts` are those of `api.dev_hosts`.
+pub(crate) fn is_allowed(request: &Request, dev_hosts: &[String]) -> bool {
     // Browsers use HTTP/2 only over TLS, where the certificate would not match the attacker's name.
     if request.version() == Version::HTTP_2 {
         return true;
@@ -20,7 +20,7 @@ pub(crate) fn is_allowed(request: &Request, names: &[String]) -> bool {
     let Some(host) = request.headers().get(header::HOST) else { return true };
     let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
     let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
-    is_beyond_public_dns(&host) || names.contains(&host)
+    is_safe_from_rebinding(&host) || dev_hosts.contains(&host)
 }
 
 /// Returns whether a request names this machine as its host.
@@ -35,7 +35,7 @@ pub fn is_loopback(request: &http::request::Parts) -> bool {
 
 /// Rebinding needs a name that the attacker's DNS server resolves. An IP address is not resolved, and no public server
 /// is responsible for `.localhost` or `.internal`. Container engines name their host in `.internal`.
-fn is_beyond_public_dns(host: &str) -> bool {
+fn is_safe_from_rebinding(host: &str) -> bool {
     host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         || matches!(host.rsplit('.').next(), Some("localhost" | "internal"))
 }

@@ -5,7 +5,7 @@ use proto::calls::CALLS;
 
 /// The paths that need no API key: health checks, API documentation, gift pages, whose links are secrets, the
 /// waiting room, and the console, which has its own sign-in.
-const OPEN: &[&str] = &[
+const OPEN_PATHS: &[&str] = &[
     "/",
     "/console",
     "/console/{*rest}",
@@ -49,11 +49,11 @@ pub(crate) fn takes_line_token(method: &str) -> bool {
 
 /// Returns whether a path needs no credentials.
 pub fn is_open(path: &str) -> bool {
-    OPEN.iter().any(|pattern| fits(pattern, path))
+    OPEN_PATHS.iter().any(|pattern| matches_pattern(pattern, path))
 }
 
 /// Returns whether a path matches a pattern. `{name}` matches one segment, and `{*rest}` all remaining ones.
-fn fits(pattern: &str, path: &str) -> bool {
+fn matches_pattern(pattern: &str, path: &str) -> bool {
     // A request is compared with every route, and most of them already differ before or after their parameters.
     let start: usize = pattern.bytes().position(|byte| byte == b'{').unwrap_or(pattern.len());
     let end: usize = pattern.bytes().rposition(|byte| byte == b'}').map_or(0, |last| last + 1);
@@ -66,7 +66,7 @@ fn fits(pattern: &str, path: &str) -> bool {
             return path.next().is_some();
         }
         match path.next() {
-            Some(found) if part.starts_with('{') && !found.is_empty() || found == part => {}
+            Some(segment) if part.starts_with('{') && !segment.is_empty() || segment == part => {}
             _ => return false,
         }
     }
@@ -87,8 +87,10 @@ pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
     // HEAD is a GET without its body (RFC 9110, section 9.3.2).
     let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
     let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));
-    let mut known = ROUTES.iter().copied().chain(declared);
-    known.find(|(of, route, _)| *of == verb && fits(route, path)).map(|(_, _, method)| method)
+    let mut routes = ROUTES.iter().copied().chain(declared);
+    routes
+        .find(|(route_verb, route, _)| *route_verb == verb && matches_pattern(route, path))
+        .map(|(_, _, method)| method)
 }
 
 #[cfg(test)]

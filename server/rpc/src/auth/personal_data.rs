@@ -12,50 +12,50 @@ use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
 const HIDDEN: &str = "***";
 
 /// Returns the part of a text that is shown.
-type Rule = fn(&str) -> String;
+type MaskRule = fn(&str) -> String;
 
 /// The text fields of each message, without the prefix `bosingak.`, and their rule.
 #[rustfmt::skip]
-const RULES: &[(&str, &[&str], Rule)] = &[
+const RULES: &[(&str, &[&str], MaskRule)] = &[
     ("gift.v1.Party", &["id", "name", "kakao"], mask::name),
     ("gift.v1.Party", &["phone"], mask::phone),
     ("gift.v1.Party", &["email"], mask::email),
-    ("gift.v1.Party", &["push_token"], hidden),
-    ("gift.v1.Party", &["time_zone", "language"], shown),
-    ("gift.v1.Gift", &["id", "shop"], shown),
+    ("gift.v1.Party", &["push_token"], hide_text),
+    ("gift.v1.Party", &["time_zone", "language"], show_all),
+    ("gift.v1.Gift", &["id", "shop"], show_all),
     // The errors of providers may quote an address.
-    ("gift.v1.Gift", &["message", "trouble"], hidden),
+    ("gift.v1.Gift", &["message", "trouble"], hide_text),
     ("gift.v1.GiftEvent", &["what"], without_note),
-    ("gift.v1.SearchGiftsResponse", &["next_page_token"], shown),
-    ("gift.v1.ListGiftsResponse", &["next_page_token"], shown),
-    ("gift.v1.FindGiftsResponse", &["next_page_token"], shown),
+    ("gift.v1.SearchGiftsResponse", &["next_page_token"], show_all),
+    ("gift.v1.ListGiftsResponse", &["next_page_token"], show_all),
+    ("gift.v1.FindGiftsResponse", &["next_page_token"], show_all),
     // `to` and `address` are stored masked.
-    ("notification.v1.Notification", &["id", "gift_id", "to", "provider_id"], shown),
-    ("notification.v1.Notification", &["last_error"], hidden),
-    ("notification.v1.Way", &["address"], shown),
-    ("payment.v1.Payment", &["id", "provider", "order_id", "method"], shown),
-    ("payment.v1.Payment", &["payment_key", "error"], hidden),
-    ("product.v1.Product", &["id", "name", "brand", "image_url", "topic"], shown),
-    ("sale.v1.Order", &["id", "sale_id", "item_id", "payment_order_id", "seats"], shown),
+    ("notification.v1.Notification", &["id", "gift_id", "to", "provider_id"], show_all),
+    ("notification.v1.Notification", &["last_error"], hide_text),
+    ("notification.v1.Way", &["address"], show_all),
+    ("payment.v1.Payment", &["id", "provider", "order_id", "method"], show_all),
+    ("payment.v1.Payment", &["payment_key", "error"], hide_text),
+    ("product.v1.Product", &["id", "name", "brand", "image_url", "topic"], show_all),
+    ("sale.v1.Order", &["id", "sale_id", "item_id", "payment_order_id", "seats"], show_all),
     // A user's id is often an e-mail address or a phone number.
     ("sale.v1.Order", &["user_id", "given_by"], mask::name),
-    ("sale.v1.Order", &["rejection"], hidden),
+    ("sale.v1.Order", &["rejection"], hide_text),
     ("sale.v1.OrderEvent", &["what"], without_note),
-    ("sale.v1.Voucher", &["shop", "seat"], shown),
-    ("sale.v1.Voucher", &["code"], hidden),
+    ("sale.v1.Voucher", &["shop", "seat"], show_all),
+    ("sale.v1.Voucher", &["code"], hide_text),
     ("sale.v1.Voucher", &["holder_id"], mask::name),
-    ("sale.v1.GetVoucherResponse", &["sale_id", "item_id", "item_name", "order_id"], shown),
-    ("sale.v1.UserVoucher", &["sale_id", "sale_title", "item_id", "item_name", "order_id"], shown),
-    ("sale.v1.ListVouchersResponse", &["next_page_token"], shown),
-    ("sale.v1.ListOrdersResponse", &["next_page_token"], shown),
-    ("v1.LocalTime", &["date_time", "time_zone", "tzdb_version"], shown),
+    ("sale.v1.GetVoucherResponse", &["sale_id", "item_id", "item_name", "order_id"], show_all),
+    ("sale.v1.UserVoucher", &["sale_id", "sale_title", "item_id", "item_name", "order_id"], show_all),
+    ("sale.v1.ListVouchersResponse", &["next_page_token"], show_all),
+    ("sale.v1.ListOrdersResponse", &["next_page_token"], show_all),
+    ("v1.LocalTime", &["date_time", "time_zone", "tzdb_version"], show_all),
 ];
 
-fn shown(text: &str) -> String {
+fn show_all(text: &str) -> String {
     text.to_owned()
 }
 
-pub(super) fn hidden(text: &str) -> String {
+pub(super) fn hide_text(text: &str) -> String {
     if text.is_empty() { String::new() } else { HIDDEN.to_owned() }
 }
 
@@ -70,10 +70,11 @@ pub fn masked<M: Name + Default>(message: &M) -> M {
     bytes.ok().and_then(|bytes| M::decode(bytes).ok()).unwrap_or_default()
 }
 
-/// Masks an encoded message. `kind` is the full name of its type.
-pub(super) fn mask_encoded(kind: &str, bytes: Bytes) -> Result<Bytes, Error> {
-    let kind = protojson::describe(kind).map_err(|wrong| Error::Internal(wrong.expected))?;
-    let mut message = DynamicMessage::decode(kind, bytes).map_err(|error| Error::Internal(error.to_string()))?;
+/// Masks an encoded message. `message_type` is the full name of its type.
+pub(super) fn mask_encoded(message_type: &str, bytes: Bytes) -> Result<Bytes, Error> {
+    let message_type = protojson::describe(message_type).map_err(|error| Error::Internal(error.expected))?;
+    let mut message =
+        DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))?;
     mask_message(&mut message);
     Ok(message.encode_to_vec().into())
 }
@@ -84,12 +85,12 @@ fn mask_message(message: &mut DynamicMessage) {
     for field in present {
         match rule_of(&field) {
             None if has_text(&field) => message.clear_field(&field),
-            rule => mask_value(message.get_field_mut(&field), rule.unwrap_or(hidden)),
+            rule => mask_value(message.get_field_mut(&field), rule.unwrap_or(hide_text)),
         }
     }
 }
 
-fn mask_value(value: &mut Value, rule: Rule) {
+fn mask_value(value: &mut Value, rule: MaskRule) {
     match value {
         Value::String(text) => *text = rule(text),
         Value::Message(message) => mask_message(message),
@@ -102,10 +103,13 @@ fn has_text(field: &FieldDescriptor) -> bool {
     field.is_map() || matches!(field.kind(), Kind::String | Kind::Bytes)
 }
 
-fn rule_of(field: &FieldDescriptor) -> Option<Rule> {
+fn rule_of(field: &FieldDescriptor) -> Option<MaskRule> {
     let parent = field.parent_message();
     let message = parent.full_name().strip_prefix("bosingak.")?;
-    RULES.iter().find(|(of, fields, _)| *of == message && fields.contains(&field.name())).map(|(.., rule)| *rule)
+    RULES
+        .iter()
+        .find(|(message_name, fields, _)| *message_name == message && fields.contains(&field.name()))
+        .map(|(.., rule)| *rule)
 }
 
 #[cfg(test)]
@@ -137,7 +141,9 @@ mod tests {
                 collect(&protojson::describe(call.response).expect("a message"), &mut reachable);
             }
         }
-        let ruled = RULES.iter().flat_map(|(of, fields, _)| fields.iter().map(move |it| format!("bosingak.{of}.{it}")));
+        let ruled = RULES.iter().flat_map(|(message_name, fields, _)| {
+            fields.iter().map(move |field| format!("bosingak.{message_name}.{field}"))
+        });
         let ruled: BTreeSet<String> = ruled.collect();
         assert_eq!(Vec::from_iter(reachable.symmetric_difference(&ruled)), Vec::<&String>::new());
     }

@@ -8,14 +8,14 @@ use proto::v1::{
     SummarizeDeadLettersResponse,
 };
 
-use super::personal_data::hidden;
-use super::staff::edit;
-use crate::calls::decoded;
+use super::personal_data::hide_text;
+use super::staff::edit_response;
+use crate::calls::decode_request;
 
 /// Rejects a search by error, because its count would reveal the text.
 pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> {
     if method == "SummarizeDeadLetters" {
-        let request: SummarizeDeadLettersRequest = decoded(request.clone())?;
+        let request: SummarizeDeadLettersRequest = decode_request(request.clone())?;
         if !request.error_contains.is_empty() || !request.error_group.is_empty() {
             return Err(Error::Forbidden { why: "the role reader cannot select dead letters by their error".into() });
         }
@@ -25,21 +25,21 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
 
 /// Replaces the errors in a response.
 pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
-    let hide = |error: &mut String| *error = hidden(error);
+    let hide = |error: &mut String| *error = hide_text(error);
     match method {
-        "ListBacklog" => edit(response, |it: &mut ListBacklogResponse| {
-            it.topics.iter_mut().for_each(|topic| hide(&mut topic.last_error))
+        "ListBacklog" => edit_response(response, |message: &mut ListBacklogResponse| {
+            message.topics.iter_mut().for_each(|topic| hide(&mut topic.last_error))
         }),
-        "GetTopicActivity" => edit(response, |it: &mut GetTopicActivityResponse| {
-            it.errors.iter_mut().for_each(|group| hide(&mut group.error))
+        "GetTopicActivity" => edit_response(response, |message: &mut GetTopicActivityResponse| {
+            message.errors.iter_mut().for_each(|group| hide(&mut group.error))
         }),
-        "SummarizeDeadLetters" => edit(response, |it: &mut SummarizeDeadLettersResponse| {
-            it.groups.iter_mut().for_each(|group| hide(&mut group.error))
+        "SummarizeDeadLetters" => edit_response(response, |message: &mut SummarizeDeadLettersResponse| {
+            message.groups.iter_mut().for_each(|group| hide(&mut group.error))
         }),
-        "GetVerdict" => edit(response, |it: &mut GetVerdictResponse| {
-            for finding in it.problems.iter_mut().chain(&mut it.doubts) {
+        "GetVerdict" => edit_response(response, |message: &mut GetVerdictResponse| {
+            for finding in message.problems.iter_mut().chain(&mut message.doubts) {
                 if let Some(start) = finding.text.strip_suffix(finding.error.as_str()) {
-                    finding.text = format!("{start}{}", hidden(&finding.error));
+                    finding.text = format!("{start}{}", hide_text(&finding.error));
                 }
                 hide(&mut finding.error);
             }

@@ -8,11 +8,10 @@ use bytes::Bytes;
 use node::call::Call;
 use node::error::Error;
 use prost::Message;
-use proto::calls::Request;
 use proto::v1::{GetRequest, GetResponse, IfExists, ScheduleRequest, TriggerState};
 
 use super::caller::Caller;
-use crate::calls::{Served, decoded};
+use crate::calls::{CallHandler, decode_request};
 
 /// Returns a request without the rule RESTART, which [`schedule`] checks.
 pub(crate) fn without_restart(request: ScheduleRequest) -> ScheduleRequest {
@@ -23,22 +22,21 @@ pub(crate) fn without_restart(request: ScheduleRequest) -> ScheduleRequest {
 /// one of any topic after this check. Unless that trigger was cancelled or aborted, the request has the default rule:
 /// a retry gets its first response, and nothing is replaced or sent again.
 pub(crate) async fn schedule(
-    calls: &[Arc<Served>],
+    calls: &[Arc<CallHandler>],
     caller: &Caller,
     mut message: Bytes,
     call: Call,
 ) -> Result<Bytes, Error> {
-    let served = |path| calls.iter().find(|served| served.call.path == path).expect("every call has a handler");
-    let request: ScheduleRequest = decoded(message.clone())?;
+    let request: ScheduleRequest = decode_request(message.clone())?;
     if request.if_exists() == IfExists::Restart {
-        let read = GetRequest { namespace: request.namespace.clone(), id: request.id.clone() };
-        let found = served(GetRequest::CALL.path).answer(read.encode_to_vec().into(), call).await?;
-        let found = GetResponse::decode(found).map_err(|error| Error::Internal(error.to_string()))?;
-        let trigger = found.trigger.unwrap_or_default();
+        let get_request = GetRequest { namespace: request.namespace.clone(), id: request.id.clone() };
+        let response = CallHandler::find::<GetRequest>(calls).answer(get_request.encode_to_vec().into(), call).await?;
+        let response = GetResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?;
+        let trigger = response.trigger.unwrap_or_default();
         caller.check_campaign_topic(&trigger.topic)?;
         if !matches!(trigger.state(), TriggerState::Cancelled | TriggerState::Aborted) {
             message = without_restart(request).encode_to_vec().into();
         }
     }
-    served(ScheduleRequest::CALL.path).answer(message, call).await
+    CallHandler::find::<ScheduleRequest>(calls).answer(message, call).await
 }

@@ -9,15 +9,17 @@ use sha2::{Digest, Sha256};
 const TOKEN_ID: &str = "User";
 
 /// A session token: `User.NAMESPACE.USER.SECRET`.
-pub struct Token {
+pub struct SessionToken {
     pub namespace: String,
     pub user: String,
+    /// The hash slot that stores the user.
     pub slot: u16,
+    /// The whole token, including its secret.
     pub text: String,
 }
 
-impl Token {
-    pub fn draw(namespace: &str, user: &str) -> String {
+impl SessionToken {
+    pub fn generate(namespace: &str, user: &str) -> String {
         format!("{TOKEN_ID}.{namespace}.{user}.{}", hex::encode(rand::random::<[u8; 32]>()))
     }
 
@@ -28,36 +30,41 @@ impl Token {
 
     /// Returns the session token in an `authorization` header, or `None` if the header holds something else.
     pub fn in_header(value: &[u8]) -> Option<&str> {
-        let (scheme, shown) = std::str::from_utf8(value).ok()?.split_once(' ')?;
-        (scheme.eq_ignore_ascii_case("bearer") && shown.trim_start().split('.').next() == Some(TOKEN_ID))
-            .then_some(shown)
+        let (scheme, credentials) = std::str::from_utf8(value).ok()?.split_once(' ')?;
+        (scheme.eq_ignore_ascii_case("bearer") && credentials.trim_start().split('.').next() == Some(TOKEN_ID))
+            .then_some(credentials)
     }
 
-    pub fn parse(text: &str) -> Result<Token, Error> {
+    pub fn parse(text: &str) -> Result<SessionToken, Error> {
         let text = text.trim();
         if let [TOKEN_ID, namespace, user, secret] = text.splitn(4, '.').collect::<Vec<_>>()[..]
             && let Some(slot) = slot_of_id(user)
             && namespace.len() <= 64
             && secret.len() == 64
         {
-            return Ok(Token { namespace: namespace.to_owned(), user: user.to_owned(), slot, text: text.to_owned() });
+            return Ok(SessionToken {
+                namespace: namespace.to_owned(),
+                user: user.to_owned(),
+                slot,
+                text: text.to_owned(),
+            });
         }
         Err(Error::Unauthenticated { why: "expected a session token from SignUp or LogIn" })
     }
 }
 
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for SessionToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Token of {}", self.user)
     }
 }
 
-/// Returns the slot of a login's keyed hash.
+/// Returns the hash slot of a login's keyed hash.
 pub fn slot_of_login(hash: &[u8]) -> u16 {
     u16::from_be_bytes([hash[0], hash[1]]) >> 4
 }
 
-/// Returns the slot of a user id, or `None` if the text is no user id.
+/// Returns the hash slot of a user id, or `None` if the text is no user id.
 pub fn slot_of_id(id: &str) -> Option<u16> {
     Some(slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
 }

@@ -17,7 +17,7 @@ use proto::v1::{
 
 use super::caller::Caller;
 use super::personal_data;
-use crate::calls::decoded;
+use crate::calls::decode_request;
 
 impl Caller {
     /// Returns whether the caller has the role `marketer` or `support`.
@@ -35,7 +35,8 @@ impl Caller {
         if !self.is_denied(right) {
             return Ok(());
         }
-        let (key, right) = (self.key_id(), right.name());
+        let key = self.key_id();
+        let right = right.name();
         tracing::warn!(key, limit = right, "a call was denied");
         Err(Error::Forbidden { why: format!("the key {key} is denied {right}, so it cannot {action}") })
     }
@@ -43,8 +44,8 @@ impl Caller {
     /// Rejects a trigger that the caller may not schedule.
     pub fn check_schedule(&self, request: &ScheduleRequest) -> Result<(), Error> {
         // The other rules would read or replace a trigger of any topic.
-        let is_plain = matches!(request.if_exists(), IfExists::Unspecified | IfExists::Same);
-        if self.role() == Some(Role::Marketer) && !is_plain {
+        let has_default_rule = matches!(request.if_exists(), IfExists::Unspecified | IfExists::Same);
+        if self.role() == Some(Role::Marketer) && !has_default_rule {
             return Err(Error::Forbidden { why: "the role marketer cannot set if_exists".into() });
         }
         // A link would read or delay a trigger of any topic.
@@ -78,32 +79,32 @@ pub(crate) fn check_request(caller: &Caller, method: &str, request: &Bytes) -> R
     };
     let check_in_full = || caller.check_right(Right::RefundsBeyondTerms, "ignore the terms of an order with in_full");
     match method {
-        "Schedule" => caller.check_schedule(&super::restarts::without_restart(decoded(request.clone())?)),
+        "Schedule" => caller.check_schedule(&super::restarts::without_restart(decode_request(request.clone())?)),
         // Without a topic, the handler lists those of the key.
-        "ListCampaigns" => match decoded::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
+        "ListCampaigns" => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
             "" if caller.scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
             topic => caller.check_campaign_topic(topic),
         },
-        "PreviewBulk" => check_bulk(decoded::<PreviewBulkRequest>(request.clone())?.change),
-        "ApplyBulk" => check_bulk(decoded::<ApplyBulkRequest>(request.clone())?.change),
-        "SearchGifts" if decoded::<SearchGiftsRequest>(request.clone())?.sender_id.is_empty() => {
+        "PreviewBulk" => check_bulk(decode_request::<PreviewBulkRequest>(request.clone())?.change),
+        "ApplyBulk" => check_bulk(decode_request::<ApplyBulkRequest>(request.clone())?.change),
+        "SearchGifts" if decode_request::<SearchGiftsRequest>(request.clone())?.sender_id.is_empty() => {
             caller.check_right(Right::FullData, "list gifts without a sender_id")
         }
-        "ListOrders" => match decoded::<ListOrdersRequest>(request.clone())? {
+        "ListOrders" => match decode_request::<ListOrdersRequest>(request.clone())? {
             // The handler rejects an order_id beside any other condition.
             list if !list.user_id.is_empty() || !list.order_id.is_empty() => Ok(()),
             _ => caller.check_right(Right::FullData, "list orders without a user_id"),
         },
-        "ResendGift" if !decoded::<ResendGiftRequest>(request.clone())?.phone.is_empty() => {
+        "ResendGift" if !decode_request::<ResendGiftRequest>(request.clone())?.phone.is_empty() => {
             caller.check_right(Right::FullData, "send a gift to another number")
         }
         "RefundGift" => caller.check_right(Right::RefundsBeyondTerms, "refund a gift that was sent"),
         // The new holder can read the code.
-        "ReissueVoucher" if !decoded::<ReissueVoucherRequest>(request.clone())?.user_id.is_empty() => {
+        "ReissueVoucher" if !decode_request::<ReissueVoucherRequest>(request.clone())?.user_id.is_empty() => {
             caller.check_right(Right::FullData, "pass a voucher to another user")
         }
-        "CancelOrder" if decoded::<CancelOrderRequest>(request.clone())?.in_full => check_in_full(),
-        "QuoteCancel" if decoded::<QuoteCancelRequest>(request.clone())?.in_full => check_in_full(),
+        "CancelOrder" if decode_request::<CancelOrderRequest>(request.clone())?.in_full => check_in_full(),
+        "QuoteCancel" if decode_request::<QuoteCancelRequest>(request.clone())?.in_full => check_in_full(),
         _ => Ok(()),
     }
 }
@@ -115,36 +116,41 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
     if caller.is_denied(Right::FullData) && !call.roles.contains(&"reader") {
         response = personal_data::mask_encoded(call.response, response)?;
     }
-    let hide = |voucher: &mut Voucher| voucher.code.clear();
-    let hide_all = |order: &mut Option<Order>| order.iter_mut().flat_map(|order| &mut order.vouchers).for_each(hide);
+    let hide_code = |voucher: &mut Voucher| voucher.code.clear();
+    let hide_codes =
+        |order: &mut Option<Order>| order.iter_mut().flat_map(|order| &mut order.vouchers).for_each(hide_code);
     match call.name {
-        "GetOrder" => edit(response, |it: &mut GetOrderResponse| hide_all(&mut it.order)),
-        "CancelOrder" => edit(response, |it: &mut CancelOrderResponse| hide_all(&mut it.order)),
-        "ReissueVoucher" => edit(response, |it: &mut ReissueVoucherResponse| hide_all(&mut it.order)),
-        "ListVouchers" => edit(response, |it: &mut ListVouchersResponse| {
-            it.vouchers.iter_mut().flat_map(|one| &mut one.voucher).for_each(hide)
+        "GetOrder" => edit_response(response, |message: &mut GetOrderResponse| hide_codes(&mut message.order)),
+        "CancelOrder" => edit_response(response, |message: &mut CancelOrderResponse| hide_codes(&mut message.order)),
+        "ReissueVoucher" => {
+            edit_response(response, |message: &mut ReissueVoucherResponse| hide_codes(&mut message.order))
+        }
+        "ListVouchers" => edit_response(response, |message: &mut ListVouchersResponse| {
+            message.vouchers.iter_mut().flat_map(|listed| &mut listed.voucher).for_each(hide_code)
         }),
-        "GetVoucher" => edit(response, |it: &mut GetVoucherResponse| it.voucher.iter_mut().for_each(hide)),
-        // The handler looks the key up again, and knows no limit if it has just been removed.
-        "ListCampaigns" => edit(response, |it: &mut ListCampaignsResponse| {
+        "GetVoucher" => {
+            edit_response(response, |message: &mut GetVoucherResponse| message.voucher.iter_mut().for_each(hide_code))
+        }
+        // The handler filters by the key's topics too, but finds no restriction if the key has just been removed.
+        "ListCampaigns" => edit_response(response, |message: &mut ListCampaignsResponse| {
             let is_allowed = |topic: &str| caller.scope().is_none_or(|scope| scope.has_topic(topic));
-            it.campaigns.retain(|campaign| is_allowed(&campaign.topic));
-            it.topics.retain(|topic| is_allowed(&topic.name));
+            message.campaigns.retain(|campaign| is_allowed(&campaign.topic));
+            message.topics.retain(|topic| is_allowed(&topic.name));
         }),
         "Get" => {
-            let mut found = GetResponse::decode(response).unwrap_or_default();
-            restrict_trigger(caller, found.trigger.get_or_insert_default()).map(|()| found.encode_to_vec().into())
+            let mut message = GetResponse::decode(response).unwrap_or_default();
+            restrict_trigger(caller, message.trigger.get_or_insert_default()).map(|()| message.encode_to_vec().into())
         }
         "Wait" => {
-            let mut found = WaitResponse::decode(response).unwrap_or_default();
-            restrict_trigger(caller, found.trigger.get_or_insert_default()).map(|()| found.encode_to_vec().into())
+            let mut message = WaitResponse::decode(response).unwrap_or_default();
+            restrict_trigger(caller, message.trigger.get_or_insert_default()).map(|()| message.encode_to_vec().into())
         }
         _ => Ok(response),
     }
 }
 
 /// Changes an encoded response.
-pub(super) fn edit<M: Message + Default>(response: Bytes, edit: impl FnOnce(&mut M)) -> Result<Bytes, Error> {
+pub(super) fn edit_response<M: Message + Default>(response: Bytes, edit: impl FnOnce(&mut M)) -> Result<Bytes, Error> {
     let mut message = M::decode(response).map_err(|error| Error::Internal(error.to_string()))?;
     edit(&mut message);
     Ok(message.encode_to_vec().into())
@@ -198,7 +204,9 @@ mod tests {
                 }
                 assert!(proto::calls::CALLS.iter().any(|call| call.path == path), "{path} bypasses the gateway");
                 let mut words = vec![method.name().to_owned()];
-                words.extend(method.input().fields().map(|it| it.name().to_owned()).filter(|it| it != "namespace"));
+                words.extend(
+                    method.input().fields().map(|field| field.name().to_owned()).filter(|name| name != "namespace"),
+                );
                 found.push(words.join(" "));
             }
         }

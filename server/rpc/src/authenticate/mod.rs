@@ -21,46 +21,49 @@ use node::security::api_keys::{Identity, Role, intern, roles};
 use tonic::Status;
 use tower::Service;
 
-use crate::address::address_of;
+use crate::address::client_address_of;
 use crate::auth::caller::Caller;
-use crate::auth::session_token::Token;
+use crate::auth::session_token::SessionToken;
 use crate::auth::{host, http_routes};
 use crate::gateway::Gateway;
 use crate::rate_limit::address::AddressLimit;
 use crate::{audit, http};
 
 /// Health checks need no credentials, because load balancers have none.
-const HEALTH: &str = "/grpc.health.v1.Health/";
+const HEALTH_SERVICE: &str = "/grpc.health.v1.Health/";
 
 /// Adds the middleware to every route.
 pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
-    let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(AddressLimit::new));
-    let gate = Arc::new(Gate { gateway, public, limit, began: Instant::now() });
+    let public_namespaces = config.public_namespaces.clone().into();
+    let public_rate_limit = config.gift_page_rate.map(AddressLimit::new);
+    let authenticator =
+        Arc::new(Authenticator { gateway, public_namespaces, public_rate_limit, started_at: Instant::now() });
     router.layer(tower::layer::layer_fn(move |mut route: Route| {
-        let gate = gate.clone();
+        let authenticator = authenticator.clone();
         tower::service_fn(move |request: Request| {
-            if gate.has_work(&request) {
-                gate.clone().pass(request, route.clone()).boxed().left_future()
+            if authenticator.needs_checks(&request) {
+                authenticator.clone().check_and_serve(request, route.clone()).boxed().left_future()
             } else {
-                gate.report_trust(&request, &Caller::Anonymous);
+                authenticator.report_trust(&request, &Caller::Anonymous);
                 route.call(request).right_future()
             }
         })
     }))
 }
 
-struct Gate {
+struct Authenticator {
     gateway: Arc<Gateway>,
     /// `api.public_namespaces`.
-    public: Arc<[String]>,
+    public_namespaces: Arc<[String]>,
     /// The rate limit of each address for public calls without a key.
-    limit: Option<AddressLimit>,
-    began: Instant,
+    public_rate_limit: Option<AddressLimit>,
+    started_at: Instant,
 }
 
-impl Gate {
-    fn has_work(&self, request: &Request) -> bool {
+impl Authenticator {
+    /// Returns false if the request can go straight to its route, as that of an anonymous caller.
+    fn needs_checks(&self, request: &Request) -> bool {
         self.gateway.node.keys().are_asked_for()
             || session_token(request.headers()).is_some()
             || self.is_for_another_host(request)
@@ -72,44 +75,45 @@ impl Gate {
         config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
     }
 
-    async fn pass(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
+    async fn check_and_serve(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
         if self.is_for_another_host(&request) {
             let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
             let why = format!(
                 "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
                  with --allow-host NAME"
             );
-            return Ok(refuse(&request, Error::Forbidden { why }));
+            return Ok(rejection(&request, Error::Forbidden { why }));
         }
         let (head, body) = request.into_parts();
-        let over_http = http_routes::method_of(&head.method, head.uri.path());
-        let identified = self.identify(&head, over_http).await;
+        let mapped_method = http_routes::method_of(&head.method, head.uri.path());
+        let identified = self.identify(&head, mapped_method).await;
         let mut request = Request::from_parts(head, body);
         let caller = match identified {
             Ok(caller) => caller,
-            Err(error) => return Ok(refuse(&request, error)),
+            Err(error) => return Ok(rejection(&request, error)),
         };
         self.report_trust(&request, &caller);
-        let method = over_http.unwrap_or(request.uri().path());
+        let method = mapped_method.unwrap_or(request.uri().path());
         if needs_a_member(method) && !self.gateway.node.is_member() {
-            return Ok(refuse(&request, Error::NotMember));
+            return Ok(rejection(&request, Error::NotMember));
         }
-        let (is_long, audited) =
-            (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
+        let is_long_lived = streams::is_long_lived(method);
+        let audited_method = audit::audited_method(&caller, method, mapped_method.is_some());
         request.extensions_mut().insert(caller);
-        let Some(method) = audited else { return self.answer(request, route, is_long).await };
-        let address = address_of(&self.gateway.node, request.extensions(), request.headers());
+        let Some(method) = audited_method else { return self.call_route(request, route, is_long_lived).await };
+        let address = client_address_of(&self.gateway.node, request.extensions(), request.headers());
         Box::pin(
             self.gateway
                 .audit
-                .audited_request(method, address, request, |request| self.answer(request, route, is_long)),
+                .run_undeclared(method, address, request, |request| self.call_route(request, route, is_long_lived)),
         )
         .await
     }
 
     /// Selects the port limits that apply to the request and its connection.
     fn report_trust(&self, request: &Request, caller: &Caller) {
-        let (node, path) = (&self.gateway.node, request.uri().path());
+        let node = &self.gateway.node;
+        let path = request.uri().path();
         let needs_keys = node.keys().are_asked_for() && !node.config().anonymous;
         let trust = match caller {
             Caller::Node(_) => Trust::Essential,
@@ -120,7 +124,7 @@ impl Gate {
             }
             Caller::Key(_) => Trust::Key,
             Caller::User(_) | Caller::Public(_) => return,
-            Caller::Anonymous if needs_keys || path.starts_with(HEALTH) || http_routes::is_open(path) => return,
+            Caller::Anonymous if needs_keys || path.starts_with(HEALTH_SERVICE) || http_routes::is_open(path) => return,
             Caller::Anonymous if is_for_executors_or_operators(path) => Trust::Essential,
             Caller::Anonymous => Trust::Key,
         };
@@ -129,52 +133,59 @@ impl Gate {
         }
     }
 
-    async fn answer(&self, request: Request, mut route: Route, is_long: bool) -> Result<Response, Infallible> {
-        if is_long {
+    async fn call_route(
+        &self,
+        request: Request,
+        mut route: Route,
+        is_long_lived: bool,
+    ) -> Result<Response, Infallible> {
+        if is_long_lived {
             return Box::pin(streams::serve(&self.gateway, request, route)).await;
         }
         route.call(request).await
     }
 
-    /// Identifies the caller and checks that it may call the method. `over_http` is the method of an HTTP request.
-    async fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
-        let (node, path) = (&self.gateway.node, head.uri.path());
-        if path.starts_with(HEALTH) || http_routes::is_open(path) {
+    /// Identifies the caller and checks that it may call the method. `mapped_method` is the gRPC method of an HTTP
+    /// route, and `None` for other requests.
+    async fn identify(&self, head: &Parts, mapped_method: Option<&str>) -> Result<Caller, Error> {
+        let node = &self.gateway.node;
+        let path = head.uri.path();
+        if path.starts_with(HEALTH_SERVICE) || http_routes::is_open(path) {
             return Ok(Caller::Anonymous);
         }
         // The handler checks the line token.
-        if over_http.is_some_and(http_routes::takes_line_token)
-            && http::LineToken::of(&head.headers, &head.uri).0.is_some()
+        if mapped_method.is_some_and(http_routes::takes_line_token)
+            && http::WaitingLineToken::of(&head.headers, &head.uri).0.is_some()
         {
             return Ok(Caller::Anonymous);
         }
         // Only operators may call an unknown route. They get a "no such call" error.
-        let method = over_http.unwrap_or(path);
-        let mut shown = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
+        let method = mapped_method.unwrap_or(path);
+        let mut credentials = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
         let is_public = || roles::is_declared_for("public", method);
         match session_token(&head.headers) {
             // Apps send their old token with a new login.
-            Some(_) if is_public() && !roles::is_for_users(method) => shown = None,
+            Some(_) if is_public() && !roles::is_for_users(method) => credentials = None,
             Some(token) => return Box::pin(self.identify_user(token, method, path)).await,
             None => {}
         }
-        if shown.is_none()
+        if credentials.is_none()
             && node.keys().are_asked_for()
             && !node.config().anonymous
-            && !self.public.is_empty()
+            && !self.public_namespaces.is_empty()
             && is_public()
         {
             return self.admit_public(head);
         }
         // From here on a key is needed.
-        if shown.is_none() && node.config().anonymous {
+        if credentials.is_none() && node.config().anonymous {
             node::metrics::count(node::metrics::CALLS_WITHOUT_KEY);
             return Ok(Caller::Anonymous);
         }
         if head.extensions.get::<node::security::tls::MissingCertificate>().is_some() {
             return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
         }
-        let caller = match node.keys().caller(shown)? {
+        let caller = match node.keys().caller(credentials)? {
             Identity::Node => {
                 let id = head.headers.get(forward::KEY_ID).and_then(|id| id.to_str().ok());
                 return Ok(Caller::Node(id.map_or("", intern)));
@@ -189,33 +200,32 @@ impl Gate {
         if caller.scope().is_some() && !roles::checks_namespace(method) {
             caller.check_all_namespaces()?;
         }
-        within_path(caller, path)
+        check_path_namespace(caller, path)
     }
 
     async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
-        let token = Token::parse(token)?;
+        let token = SessionToken::parse(token)?;
         self.gateway.customers.check_session(&token).await?;
         if !roles::is_for_users(method) {
             return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
         }
         self.gateway.rates.count_call(&token, method)?;
-        if streams::is_long(method) {
+        if streams::is_long_lived(method) {
             self.gateway.customers.check_room_for_stream(&token)?;
         }
-        within_path(Caller::User(Arc::new(token)), path)
+        check_path_namespace(Caller::User(Arc::new(token)), path)
     }
 
     fn admit_public(&self, head: &Parts) -> Result<Caller, Error> {
-        if let Some((limit, address)) =
-            self.limit.as_ref().zip(address_of(&self.gateway.node, &head.extensions, &head.headers))
+        if let Some((public_rate_limit, address)) =
+            self.public_rate_limit.as_ref().zip(client_address_of(&self.gateway.node, &head.extensions, &head.headers))
         {
-            let taken = limit.take(address, self.began.elapsed());
-            taken.map_err(|retry_after| Error::Overloaded {
+            public_rate_limit.take(address, self.started_at.elapsed()).map_err(|retry_after| Error::Overloaded {
                 what: "this address's share of public calls",
                 retry_after,
             })?;
         }
-        within_path(Caller::Public(self.public.clone()), head.uri.path())
+        check_path_namespace(Caller::Public(self.public_namespaces.clone()), head.uri.path())
     }
 }
 
@@ -234,21 +244,21 @@ fn is_for_executors_or_operators(path: &str) -> bool {
 }
 
 /// Returns the caller, or an error if the path names a namespace that it may not use.
-fn within_path(caller: Caller, path: &str) -> Result<Caller, Error> {
+fn check_path_namespace(caller: Caller, path: &str) -> Result<Caller, Error> {
     http_routes::namespace_of(path).map_or(Ok(()), |namespace| caller.check_namespace(namespace)).map(|()| caller)
 }
 
 fn session_token(headers: &HeaderMap) -> Option<&str> {
-    Token::in_header(headers.get(AUTHORIZATION)?.as_bytes())
+    SessionToken::in_header(headers.get(AUTHORIZATION)?.as_bytes())
 }
 
-fn refuse(request: &Request, error: Error) -> Response {
+fn rejection(request: &Request, error: Error) -> Response {
     if http::is_grpc_request(request.headers()) {
         return Status::from(error).into_http();
     }
-    let asks = matches!(error, Error::Unauthenticated { .. });
-    let mut response = http::finish(http::Problem::from(error).into_response(), request);
-    if asks {
+    let needs_credentials = matches!(error, Error::Unauthenticated { .. });
+    let mut response = http::finish_response(http::Problem::from(error).into_response(), request);
+    if needs_credentials {
         // RFC 6750, section 3.
         response.headers_mut().insert("www-authenticate", axum::http::HeaderValue::from_static("Bearer"));
     }

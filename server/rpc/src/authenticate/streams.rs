@@ -24,43 +24,45 @@ use crate::gateway::Gateway;
 use crate::http::Problem;
 
 /// Returns whether calls of this method can stay open: server streams and long polls.
-pub(super) fn is_long(method: &str) -> bool {
-    static LONG: LazyLock<HashSet<String>> = LazyLock::new(|| {
-        let mut long = HashSet::from(["/bosingak.v1.ExecutorService/Poll".to_owned()]);
+pub(super) fn is_long_lived(method: &str) -> bool {
+    static LONG_LIVED_METHODS: LazyLock<HashSet<String>> = LazyLock::new(|| {
+        let mut methods = HashSet::from(["/bosingak.v1.ExecutorService/Poll".to_owned()]);
         for file in prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS).expect("made by the build").file {
             for service in &file.service {
                 let streams = service.method.iter().filter(|method| method.server_streaming());
-                long.extend(streams.map(|method| format!("/{}.{}/{}", file.package(), service.name(), method.name())));
+                methods
+                    .extend(streams.map(|method| format!("/{}.{}/{}", file.package(), service.name(), method.name())));
             }
         }
-        long
+        methods
     });
-    LONG.contains(method)
+    LONG_LIVED_METHODS.contains(method)
 }
 
 /// Serves a long-lived call until the caller loses its rights.
 pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route) -> Result<Response, Infallible> {
     let caller = Caller::of(request.extensions());
     let Some(revoked) = gateway.revocation(&caller) else { return route.call(request).await };
-    let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
+    let revoked = revoked.shared();
+    let path = request.uri().path().to_owned();
     if path.starts_with("/v1/") {
         // The response to a poll is not a stream. Its handler watches for the revocation.
         if request.method() == http::Method::POST {
             return route.call(request).await;
         }
-        return Ok(ended_by(route.call(request).await?, revoked.map(move |error| last_event(error, &path))));
+        return Ok(end_body_with(route.call(request).await?, revoked.map(move |error| problem_event(error, &path))));
     }
     // End the request too: a caller that reads no responses would never see the error, and could keep sending.
     let request = request.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(revoked.clone()))));
     tokio::select! {
         biased;
         error = revoked.clone() => Ok(Status::from(error).into_http()),
-        response = route.call(request) => Ok(ended_by(response?, revoked.map(trailers))),
+        response = route.call(request) => Ok(end_body_with(response?, revoked.map(trailers))),
     }
 }
 
 /// Yields the items of a stream until `last` resolves, and then its result as the last item.
-pub fn cut_off<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
+pub fn end_with<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
     let mut open = Some((Box::pin(items), Box::pin(last)));
     stream::poll_fn(move |cx| {
         let Some((items, last)) = &mut open else { return Poll::Ready(None) };
@@ -70,12 +72,12 @@ pub fn cut_off<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -
     })
 }
 
-fn ended_by(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
+fn end_body_with(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
     // Errors and upgrades have no stream in their body.
     if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
         return response;
     }
-    response.map(|body| Body::new(StreamBody::new(cut_off(BodyStream::new(body), last.map(Ok)))))
+    response.map(|body| Body::new(StreamBody::new(end_with(BodyStream::new(body), last.map(Ok)))))
 }
 
 fn trailers(error: Error) -> Frame<Bytes> {
@@ -85,7 +87,7 @@ fn trailers(error: Error) -> Frame<Bytes> {
     Frame::trailers(trailers)
 }
 
-fn last_event(error: Error, path: &str) -> Frame<Bytes> {
-    let problem = serde_json::json!(Problem::from(error).about(path, ""));
+fn problem_event(error: Error, path: &str) -> Frame<Bytes> {
+    let problem = serde_json::json!(Problem::from(error).for_request(path, ""));
     Frame::data(format!("event: problem\ndata: {problem}\n\n").into())
 }

@@ -1,8 +1,9 @@
-//! Calls that are declared in their .proto files (`bosingak/call/v1/call.proto`).
+//! **Declared calls**: the unary methods whose .proto file states their route, roles and partition, with the options of
+//! `bosingak/call/v1/call.proto`.
 //!
-//! A service implements [`Lead`] or [`Anywhere`] for the request of each call. This module does the rest for all of
-//! them: it validates the namespace, forwards to the leader, and applies the timeout. `grpc` and `http::declared` have
-//! the transports. A declared call without an implementation does not compile.
+//! A service implements [`LeaderHandler`] or [`AnyNodeHandler`] for the request of each call. This module does the rest
+//! for all of them: it validates the namespace, forwards to the leader, and applies the timeout. `grpc` and
+//! `http::declared` have the transports. A declared call without an implementation does not compile.
 
 mod served;
 mod unary;
@@ -17,37 +18,42 @@ use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use proto::calls::{Place, Request};
 
-pub use served::Served;
-pub use unary::{Answers, answer, answer_call};
+pub use served::CallHandler;
+pub use unary::{MessageStream, answer, answer_call};
 
 /// Answers the calls of one or more services. [`handler!`](crate::handler) implements it.
 pub trait Handler: Clone + Send + Sync + 'static {
     fn node(&self) -> &Node;
 
     /// Returns the declared calls of the services.
-    fn calls(&self) -> Vec<Arc<Served>>;
+    fn calls(&self) -> Vec<Arc<CallHandler>>;
 
-    /// Returns the partition of the record behind a link. Only gifts have links.
+    /// Returns the partition of the record that the token in a gift's URL identifies. Other services have no such
+    /// links.
     fn partition_of_link(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
         Err(Error::Internal("this service has no links".into()))
     }
 }
 
 /// Answers a call about one partition, on the node that leads it.
-pub trait Lead<R: Request>: Handler {
+pub trait LeaderHandler<R: Request>: Handler {
     /// Handles the request on the leader.
-    fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
+    fn handle_on_leader(
+        &self,
+        context: LeaderContext<'_>,
+        message: R,
+    ) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
     /// Returns the feature level that the request's fields need. A leader of the previous release would ignore
-    /// new ones. `lead` must also call `require_level`.
+    /// new ones. `handle_on_leader` must also call `require_level`.
     fn level_needed(_message: &R) -> u32 {
         scheduler::upgrade::LEVEL_PREVIOUS
     }
 
     /// Makes the call: locally if this node leads the partition, and otherwise by forwarding it to the leader.
-    fn ask(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
+    fn call_leader(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
         async move {
-            let namespace = namespace(&mut message)?;
+            let namespace = validated_namespace(&mut message)?;
             // The partition depends on the id, so a generated id is written into the message before it is routed.
             if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
                 *id = uuid::Uuid::now_v7().to_string();
@@ -55,7 +61,7 @@ pub trait Lead<R: Request>: Handler {
             let partition = match message.place() {
                 Place::Record(id) => self.node().partition_of(&namespace, id),
                 Place::Code(code) => {
-                    let code = crate::codes::read(code)?;
+                    let code = crate::codes::parse_field(code)?;
                     self.node().partition_of_slot(code.slot)
                 }
                 Place::Link(token) => self.partition_of_link(&namespace, token)?,
@@ -66,17 +72,21 @@ pub trait Lead<R: Request>: Handler {
             if let Some(answer) = self.node().forward_to_leader(partition, &message, call).await? {
                 return Ok(answer);
             }
-            // A new leader does not know the time yet. Leave enough of the timeout to report that it is not ready.
+            // A new leader does not know the time yet. Wait for it, but keep a tenth of the timeout for the error.
             partition.catch_up_within(call.left() * 9 / 10).await?;
-            self.lead(At { partition: &partition.replica()?, namespace: &namespace, call }, message).await
+            self.handle_on_leader(
+                LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
+                message,
+            )
+            .await
         }
     }
 }
 
 /// Answers a call that has no partition of its own, with queries (`Node::at`) or by forwarding it.
-pub trait Anywhere<R: Request>: Handler {
+pub trait AnyNodeHandler<R: Request>: Handler {
     /// Handles the request on this node. `namespace` has been validated.
-    fn anywhere(
+    fn handle_on_any_node(
         &self,
         namespace: &str,
         message: R,
@@ -86,7 +96,7 @@ pub trait Anywhere<R: Request>: Handler {
 
 /// The context of a call on the leader of its partition.
 #[derive(Clone, Copy)]
-pub struct At<'a> {
+pub struct LeaderContext<'a> {
     /// The replica of the partition. This node leads it, or has only just lost the leadership.
     pub partition: &'a Replica,
     /// The validated namespace.
@@ -95,12 +105,12 @@ pub struct At<'a> {
     pub call: Call,
 }
 
-pub fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
+pub fn decode_request<R: Request>(message: Bytes) -> Result<R, Error> {
     R::decode(message).map_err(|error| Error::invalid("request", format!("expected a {}: {error}", R::CALL.request)))
 }
 
 /// Returns the validated namespace of a request. The request is not changed.
-fn namespace<R: Request>(message: &mut R) -> Result<String, Error> {
+fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     let given = message.namespace().cloned().unwrap_or_default();
     if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
         return Ok(given);

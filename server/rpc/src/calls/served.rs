@@ -9,11 +9,11 @@ use node::error::Error;
 use prost::Message;
 use proto::calls::Request;
 
-use super::{Anywhere, Handler, Lead, decoded, namespace};
+use super::{AnyNodeHandler, Handler, LeaderHandler, decode_request, validated_namespace};
 
 /// Implements [`Handler`] for a struct with a field `node`, and names the services that it answers.
 ///
-/// The compiler reports each declared call of these services that has no [`Lead`] or [`Anywhere`].
+/// The compiler reports each declared call of these services that has no [`LeaderHandler`] or [`AnyNodeHandler`].
 #[macro_export]
 macro_rules! handler {
     ($handler:ty: $($service:ident),+ $(; $method:item)?) => {
@@ -22,7 +22,7 @@ macro_rules! handler {
                 &self.node
             }
 
-            fn calls(&self) -> Vec<std::sync::Arc<$crate::calls::Served>> {
+            fn calls(&self) -> Vec<std::sync::Arc<$crate::calls::CallHandler>> {
                 [$(proto::declared_calls!([$crate::served], $service, self)),+].concat()
             }
 
@@ -34,68 +34,75 @@ macro_rules! handler {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! served {
-    ($handler:expr; [$($led:ty,)*] [$($anywhere:ty,)*]) => {
+    ($handler:expr; [$($on_leader:ty,)*] [$($on_any_node:ty,)*]) => {
         vec![
-            $($crate::calls::Served::led::<$led, _>($handler),)*
-            $($crate::calls::Served::anywhere::<$anywhere, _>($handler),)*
+            $($crate::calls::CallHandler::on_leader::<$on_leader, _>($handler),)*
+            $($crate::calls::CallHandler::on_any_node::<$on_any_node, _>($handler),)*
         ]
     };
 }
 
-type Answer<'a> = BoxFuture<'a, Result<Bytes, Error>>;
+type ResponseFuture<'a> = BoxFuture<'a, Result<Bytes, Error>>;
 
 /// A declared call and its handler.
-pub struct Served {
+pub struct CallHandler {
     pub call: &'static proto::calls::Call,
-    handler: Arc<dyn Erased>,
+    handler: Arc<dyn EncodedHandler>,
     /// Whether the call may read many rows, and so runs in a task of its own. A command to one leader saves that cost,
     /// and uses [`Call::detach`] itself if it scans.
-    is_detached: bool,
+    has_own_task: bool,
     namespace: fn(Bytes) -> Result<Option<String>, Error>,
 }
 
 /// Hides the types of the handler and the request.
-trait Erased: Send + Sync {
-    fn answer(&self, message: Bytes, call: Call) -> Answer<'_>;
+trait EncodedHandler: Send + Sync {
+    fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_>;
 }
 
-impl<H: Handler> Erased for (H, fn(&H, Bytes, Call) -> Answer<'_>) {
-    fn answer(&self, message: Bytes, call: Call) -> Answer<'_> {
+impl<H: Handler> EncodedHandler for (H, fn(&H, Bytes, Call) -> ResponseFuture<'_>) {
+    fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_> {
         self.1(&self.0, message, call)
     }
 }
 
-impl Served {
+impl CallHandler {
     /// Serves a call that the leader of a partition answers.
-    pub fn led<R: Request, H: Lead<R>>(handler: &H) -> Arc<Served> {
-        Served::new::<R, H>(handler, R::CALL.verb == "GET", |handler, message, call| {
-            Box::pin(async move { Ok(handler.ask(decoded::<R>(message)?, call).await?.encode_to_vec().into()) })
+    pub fn on_leader<R: Request, H: LeaderHandler<R>>(handler: &H) -> Arc<CallHandler> {
+        CallHandler::new::<R, H>(handler, R::CALL.verb == "GET", |handler, message, call| {
+            Box::pin(async move {
+                Ok(handler.call_leader(decode_request::<R>(message)?, call).await?.encode_to_vec().into())
+            })
         })
     }
 
     /// Serves a call that any node answers.
-    pub fn anywhere<R: Request, H: Anywhere<R>>(handler: &H) -> Arc<Served> {
-        Served::new::<R, H>(handler, true, |handler, message, call| {
+    pub fn on_any_node<R: Request, H: AnyNodeHandler<R>>(handler: &H) -> Arc<CallHandler> {
+        CallHandler::new::<R, H>(handler, true, |handler, message, call| {
             Box::pin(async move {
-                let mut message = decoded::<R>(message)?;
-                let namespace = namespace(&mut message)?;
-                Ok(handler.anywhere(&namespace, message, call).await?.encode_to_vec().into())
+                let mut message = decode_request::<R>(message)?;
+                let namespace = validated_namespace(&mut message)?;
+                Ok(handler.handle_on_any_node(&namespace, message, call).await?.encode_to_vec().into())
             })
         })
     }
 
     fn new<R: Request, H: Handler>(
         handler: &H,
-        is_detached: bool,
-        answer: fn(&H, Bytes, Call) -> Answer<'_>,
-    ) -> Arc<Served> {
-        let namespace = |message| Ok(decoded::<R>(message)?.namespace().map(std::mem::take));
-        Arc::new(Served { call: R::CALL, handler: Arc::new((handler.clone(), answer)), is_detached, namespace })
+        has_own_task: bool,
+        answer: fn(&H, Bytes, Call) -> ResponseFuture<'_>,
+    ) -> Arc<CallHandler> {
+        let namespace = |message| Ok(decode_request::<R>(message)?.namespace().map(std::mem::take));
+        Arc::new(CallHandler { call: R::CALL, handler: Arc::new((handler.clone(), answer)), has_own_task, namespace })
+    }
+
+    /// Returns the handler of the call whose request is `R`. The gateway has one for every declared call.
+    pub(crate) fn find<R: Request>(calls: &[Arc<CallHandler>]) -> &CallHandler {
+        calls.iter().find(|handler| handler.call.path == R::CALL.path).expect("every call has a handler")
     }
 
     /// Answers a request, without checking its caller.
-    pub fn answer(&self, message: Bytes, call: Call) -> Answer<'_> {
-        if !self.is_detached {
+    pub fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_> {
+        if !self.has_own_task {
             return self.handler.answer(message, call);
         }
         let handler = self.handler.clone();

@@ -8,7 +8,7 @@ use node::error::Error;
 use tonic::{Request, Response, Status};
 
 /// A stream of gRPC messages.
-pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
+pub type MessageStream<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
 /// Answers a unary gRPC call.
 pub async fn answer<T, R>(

@@ -15,7 +15,7 @@ use crate::gateway::Gateway;
 /// The maximum number of open HTTP watches on a node. Each holds a task and a few events.
 pub const WATCHES_MAX: usize = 1_000;
 
-/// The state of a group of routes. Clones share it.
+/// The state of a group of routes, whose calls the handler `H` answers. Clones share it.
 #[derive(Clone)]
 pub struct Api<H = ()> {
     pub handler: H,
@@ -48,7 +48,7 @@ impl<H> Api<H> {
         message: T,
         handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
     ) -> Result<R, Problem> {
-        let call = Call::within(deadline.or(self.gateway.node.config().call_timeout));
+        let call = Call::within(deadline.capped_at(self.gateway.node.config().call_timeout));
         calls::answer_call(method, message, call, handle).await.map_err(Problem::from)
     }
 }

@@ -12,7 +12,7 @@ use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{ObjectBuilder, Required, Type};
 
 use super::problem::Problem;
-use crate::audit::Failed;
+use crate::audit::FailureReason;
 
 /// The header that identifies a request in responses and logs.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -24,32 +24,33 @@ const REQUEST_TIMEOUT: HeaderName = HeaderName::from_static("request-timeout");
 const REQUEST_ID_CHARS_MAX: usize = 128;
 
 /// The middleware around every handler.
-pub async fn exchange(mut request: Request, next: Next) -> Response {
+pub async fn request_id_and_errors(mut request: Request, next: Next) -> Response {
     let id = request_id(request.headers());
     // For handlers that put problems into a successful response.
     request.headers_mut().insert(REQUEST_ID, id.clone());
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let method = request.method().clone();
+    let path = request.uri().path().to_owned();
     let response = next.run(request).await;
-    finish(response, &format!("{method} {path}"), &path, id)
+    finish_response(response, &format!("{method} {path}"), &path, id)
 }
 
 /// Adds the request id to a response. Writes the handler's problem as the body, or a generic problem for a bare error
-/// status.
-pub(super) fn finish(mut response: Response, what: &str, path: &str, id: HeaderValue) -> Response {
+/// status. `what` is the request's method and path.
+pub(super) fn finish_response(mut response: Response, what: &str, path: &str, id: HeaderValue) -> Response {
     let status = response.status();
     let mut problem = response.extensions_mut().remove::<Problem>();
     if problem.is_none() && (status.is_client_error() || status.is_server_error()) {
         problem = Some(Problem::of_status(status, what));
     }
     if let Some(problem) = problem {
-        let problem = problem.about(path, id.to_str().unwrap_or_default());
+        let problem = problem.for_request(path, id.to_str().unwrap_or_default());
         if problem.is_internal() {
             tracing::error!(request_id = ?id, what, detail = problem.detail(), "a call over HTTP failed");
         }
         let allow = response.headers_mut().remove("allow").filter(|_| status == StatusCode::METHOD_NOT_ALLOWED);
         let reason = problem.reason();
-        response = problem.write();
-        response.extensions_mut().insert(Failed(reason));
+        response = problem.to_response();
+        response.extensions_mut().insert(FailureReason(reason));
         if let Some(allow) = allow {
             response.headers_mut().insert("allow", allow);
         }
@@ -60,14 +61,14 @@ pub(super) fn finish(mut response: Response, what: &str, path: &str, id: HeaderV
 
 /// Returns the caller's request id if it is valid, or a new one.
 pub(super) fn request_id(headers: &HeaderMap) -> HeaderValue {
-    let fits = |value: &&HeaderValue| {
+    let is_valid = |value: &&HeaderValue| {
         (1..=REQUEST_ID_CHARS_MAX).contains(&value.len()) && value.as_bytes().iter().all(u8::is_ascii_graphic)
     };
-    match headers.get(REQUEST_ID).filter(fits) {
+    match headers.get(REQUEST_ID).filter(is_valid) {
         Some(given) => given.clone(),
         None => {
-            let made = uuid::Uuid::now_v7().to_string();
-            HeaderValue::from_str(&made).unwrap_or(HeaderValue::from_static("unknown"))
+            let generated = uuid::Uuid::now_v7().to_string();
+            HeaderValue::from_str(&generated).unwrap_or(HeaderValue::from_static("unknown"))
         }
     }
 }
@@ -79,7 +80,7 @@ pub struct Deadline(Option<Duration>);
 
 impl Deadline {
     /// Returns the timeout of the call, which is at most `cap`.
-    pub(super) fn or(self, cap: Duration) -> Duration {
+    pub(super) fn capped_at(self, cap: Duration) -> Duration {
         self.0.map_or(cap, |given| given.min(cap))
     }
 
@@ -106,9 +107,9 @@ impl<S: Send + Sync> FromRequestParts<S> for Deadline {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let Some(value) = parts.headers.get(REQUEST_TIMEOUT) else { return Ok(Deadline(None)) };
-        let length = value.to_str().ok().and_then(protojson::length);
-        match length.and_then(|length| Duration::try_from(length).ok()).filter(|length| !length.is_zero()) {
-            Some(length) => Ok(Deadline(Some(length))),
+        let timeout = value.to_str().ok().and_then(protojson::length);
+        match timeout.and_then(|timeout| Duration::try_from(timeout).ok()).filter(|timeout| !timeout.is_zero()) {
+            Some(timeout) => Ok(Deadline(Some(timeout))),
             None => Err(Problem::field("Request-Timeout", "expected a positive duration such as 5s or 250ms")),
         }
     }
@@ -135,8 +136,8 @@ mod tests {
     #[test]
     fn the_shorter_time_counts() {
         let cap = Duration::from_secs(10);
-        assert_eq!(Deadline(None).or(cap), cap);
-        assert_eq!(Deadline(Some(cap * 2)).or(cap), cap);
-        assert_eq!(Deadline(Some(cap / 2)).or(cap), cap / 2);
+        assert_eq!(Deadline(None).capped_at(cap), cap);
+        assert_eq!(Deadline(Some(cap * 2)).capped_at(cap), cap);
+        assert_eq!(Deadline(Some(cap / 2)).capped_at(cap), cap / 2);
     }
 }

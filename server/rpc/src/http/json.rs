@@ -14,7 +14,7 @@ use node::ports::Meter;
 use prost::Name;
 use serde::de::DeserializeOwned;
 
-use super::LineToken;
+use super::WaitingLineToken;
 use super::problem::Problem;
 use crate::auth::caller::Caller;
 use crate::gzip;
@@ -25,17 +25,17 @@ pub const BODY_BYTES_MAX: usize = 1 << 20;
 const COMPRESSIONS: &[&str] = &["gzip", "deflate", "br", "zstd", "compress"];
 
 /// The body of a successful response, as JSON text.
-pub struct Answer(pub Vec<u8>);
+pub struct JsonResponse(pub Vec<u8>);
 
-impl Answer {
-    pub fn of(message: &impl Name) -> Result<Answer, Problem> {
+impl JsonResponse {
+    pub fn of(message: &impl Name) -> Result<JsonResponse, Problem> {
         let mut json = Vec::new();
         protojson::write_response(message, &mut json)?;
-        Ok(Answer(json))
+        Ok(JsonResponse(json))
     }
 }
 
-impl IntoResponse for Answer {
+impl IntoResponse for JsonResponse {
     fn into_response(self) -> Response {
         ([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], Body::from(self.0)).into_response()
     }
@@ -110,7 +110,7 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
 }
 
 fn decompression_limit(request: &Request) -> usize {
-    match LineToken::of(request.headers(), request.uri()).0 {
+    match WaitingLineToken::of(request.headers(), request.uri()).0 {
         Some(_) => gzip::SMALL_BYTES_MAX,
         None => gzip::limit_for(&Caller::of(request.extensions()), BODY_BYTES_MAX),
     }
@@ -144,11 +144,12 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         // A parameter that is repeated with the same value counts once.
-        let (pairs, mut seen) = (parts.uri.query().unwrap_or_default().split('&'), BTreeSet::new());
+        let pairs = parts.uri.query().unwrap_or_default().split('&');
+        let mut seen = BTreeSet::new();
         let query = pairs.filter(|pair| seen.insert(*pair)).collect::<Vec<_>>().join("&");
         let reader = serde_html_form::Deserializer::from_bytes(query.as_bytes());
         let value = serde_path_to_error::deserialize(reader)
-            .map_err(|error| wrong("query", error.path(), &error.inner().to_string()))?;
+            .map_err(|error| serde_problem("query", error.path(), &error.inner().to_string()))?;
         Ok(Query(value))
     }
 }
@@ -161,8 +162,8 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let found = axum::extract::Path::<T>::from_request_parts(parts, state).await;
-        found.map(|axum::extract::Path(names)| Path(names)).map_err(|rejection: PathRejection| {
+        let extracted = axum::extract::Path::<T>::from_request_parts(parts, state).await;
+        extracted.map(|axum::extract::Path(names)| Path(names)).map_err(|rejection: PathRejection| {
             Problem::field("path", format!("expected percent-encoded UTF-8: {}", rejection.body_text()))
         })
     }
@@ -182,8 +183,9 @@ pub(super) fn check_as_in_path(given: &str, in_path: &str, field: impl Display) 
     Ok(())
 }
 
-/// Converts a serde error to a problem. `whole` is the field name for an error that belongs to no single field.
-fn wrong(whole: &str, path: &serde_path_to_error::Path, message: &str) -> Problem {
+/// Converts a serde error to a problem. `fallback_field` is the field name for an error that belongs to no single
+/// field.
+fn serde_problem(fallback_field: &str, path: &serde_path_to_error::Path, message: &str) -> Problem {
     let path = path.to_string();
     // The standard library's errors for numbers do not state what was expected.
     let is_number = message.contains("invalid digit")
@@ -194,5 +196,5 @@ fn wrong(whole: &str, path: &serde_path_to_error::Path, message: &str) -> Proble
         return protojson::Error::twice(&path).into();
     }
     let message = if is_number { "expected a whole number" } else { message };
-    Problem::field(if path == "." || path == "?" { whole.to_owned() } else { path }, message)
+    Problem::field(if path == "." || path == "?" { fallback_field.to_owned() } else { path }, message)
 }

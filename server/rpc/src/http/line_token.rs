@@ -1,18 +1,20 @@
 //! The token of a place in a waiting line, which a browser sends instead of an API key.
+//!
+//! A **line** is the waiting room of a sale, and a **place** is one user's entry in it.
 
 use axum::http::{HeaderMap, Uri};
 
 /// The line token of a request, which is never empty. Authentication and the handlers both read it here, so a request
 /// that passes without a key is always handled with the same token.
 #[derive(Clone, Default)]
-pub struct LineToken(pub Option<String>);
+pub struct WaitingLineToken(pub Option<String>);
 
-impl LineToken {
+impl WaitingLineToken {
     /// Reads the header `Line-Token`, or `?token=`, because EventSource and WebSocket cannot set headers.
-    pub fn of(headers: &HeaderMap, uri: &Uri) -> LineToken {
+    pub fn of(headers: &HeaderMap, uri: &Uri) -> WaitingLineToken {
         let in_header = headers.get("line-token").and_then(|value| value.to_str().ok());
         // Tokens have no characters that a query escapes.
         let in_query = || uri.query()?.split('&').find_map(|pair| pair.strip_prefix("token="));
-        LineToken(in_header.or_else(in_query).filter(|token| !token.is_empty()).map(str::to_owned))
+        WaitingLineToken(in_header.or_else(in_query).filter(|token| !token.is_empty()).map(str::to_owned))
     }
 }

@@ -39,7 +39,7 @@ use utoipa_swagger_ui::SwaggerUi;
 
 pub use api::{Api, WATCHES_MAX};
 pub use json::BODY_BYTES_MAX;
-pub use line_token::LineToken;
+pub use line_token::WaitingLineToken;
 pub use origins::allow_origins;
 pub use problem::{FieldError, Problem};
 
@@ -59,16 +59,16 @@ pub use problem::{FieldError, Problem};
         (name = "problems", description = "The reasons of errors."),
     )
 )]
-struct Document;
+struct DocumentHeader;
 
 fn problem_routes() -> OpenApiRouter {
     OpenApiRouter::new().routes(routes!(list_problems)).routes(routes!(get_problem))
 }
 
-/// Returns the OpenAPI document of the declared calls and of `by_hand`, which describes the other routes.
-pub fn document(by_hand: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> utoipa::openapi::OpenApi {
-    let mut document = Document::openapi().merge_from(declared::document());
-    by_hand.into_iter().chain([problem_routes().into_openapi()]).for_each(|part| document.merge(part));
+/// Returns the OpenAPI document of the declared calls and of `handwritten`, which describes the other routes.
+pub fn document(handwritten: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> utoipa::openapi::OpenApi {
+    let mut document = DocumentHeader::openapi().merge_from(declared::document());
+    handwritten.into_iter().chain([problem_routes().into_openapi()]).for_each(|part| document.merge(part));
     // utoipa's macro cannot mark a body as required if its schema is a reference.
     for operation in document.paths.paths.values_mut().filter_map(|item| item.post.as_mut()) {
         if let Some(RefOr::T(body)) = &mut operation.request_body {
@@ -79,29 +79,34 @@ pub fn document(by_hand: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> 
     document
 }
 
-/// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `by_hand`, the
+/// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `handwritten`, the
 /// `document`, and the `pages` for people, which have their own middleware.
-pub fn router(api: Api, by_hand: Router, document: fn() -> utoipa::openapi::OpenApi, pages: Router) -> Router {
+pub fn router(api: Api, handwritten: Router, document: fn() -> utoipa::openapi::OpenApi, pages: Router) -> Router {
     // Most nodes are never asked for the document, and building it would take a quarter of their startup.
     let document = Arc::new(LazyLock::new(move || Bytes::from(serde_json::to_vec(&document()).expect("plain data"))));
     let serve_document = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&document)));
     // A relative address also works under a path prefix.
-    let relative = utoipa_swagger_ui::Config::from("../openapi.json");
-    by_hand
+    let swagger_config = utoipa_swagger_ui::Config::from("../openapi.json");
+    handwritten
         .merge(declared::routes(&api.gateway).with_state(api))
         .merge(problem_routes())
         .route("/openapi.json", get(serve_document))
-        .merge(SwaggerUi::new("/docs").config(relative))
+        .merge(SwaggerUi::new("/docs").config(swagger_config))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(axum::middleware::from_fn(exchange::exchange))
+        .layer(axum::middleware::from_fn(exchange::request_id_and_errors))
         .merge(pages)
-        .layer(axum::middleware::from_fn(prefix::restore))
+        .layer(axum::middleware::from_fn(prefix::add_to_response))
 }
 
 /// Adds the request id and the problem body to a response that did not pass through [`router`].
-pub fn finish(response: axum::response::Response, request: &Request) -> axum::response::Response {
+pub fn finish_response(response: axum::response::Response, request: &Request) -> axum::response::Response {
     let path = request.uri().path();
-    exchange::finish(response, &format!("{} {path}", request.method()), path, exchange::request_id(request.headers()))
+    exchange::finish_response(
+        response,
+        &format!("{} {path}", request.method()),
+        path,
+        exchange::request_id(request.headers()),
+    )
 }
 
 /// Rejects a request that matches no route, with a gRPC status or an HTTP 404.
@@ -111,7 +116,7 @@ pub async fn fallback(request: Request) -> axum::response::Response {
     if is_grpc_request(request.headers()) {
         return Status::from(Error::NoSuchCall { what: format!("method {}", request.uri().path()) }).into_http();
     }
-    finish(StatusCode::NOT_FOUND.into_response(), &request)
+    finish_response(StatusCode::NOT_FOUND.into_response(), &request)
 }
 
 /// Returns whether a request uses gRPC.

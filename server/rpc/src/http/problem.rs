@@ -93,9 +93,9 @@ impl Problem {
     }
 
     /// Returns the problem for an error response that has only a status.
-    pub(super) fn of_status(status: StatusCode, what: &str) -> Problem {
+    pub(super) fn of_status(status: StatusCode, request_line: &str) -> Problem {
         let error = match status {
-            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Error::NoSuchCall { what: what.into() },
+            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Error::NoSuchCall { what: request_line.into() },
             status if status.is_client_error() => Error::invalid("request", status.to_string()),
             status => Error::Internal(status.to_string()),
         };
@@ -111,11 +111,11 @@ impl Problem {
 
     /// Adds the path and the id of the request.
     #[must_use]
-    pub fn about(mut self, instance: &str, request_id: &str) -> Problem {
+    pub fn for_request(mut self, instance: &str, request_id: &str) -> Problem {
         if self.reason == Reason::InvalidField.text() && !self.errors.is_empty() {
             // Rebuild the text, so that it also uses the HTTP names of the fields.
             let fields = self.errors.iter().map(|error| (error.field.as_str(), error.expected.as_str()));
-            let omitted = self.about_what(status::OMITTED_FIELDS).and_then(|count| count.parse().ok());
+            let omitted = self.metadata_value(status::OMITTED_FIELDS).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
         let instance = brief::shorten(instance, brief::MESSAGE_BYTES_MAX).into();
@@ -135,7 +135,7 @@ impl Problem {
     }
 
     /// Returns the metadata value with this name.
-    pub fn about_what(&self, name: &str) -> Option<&str> {
+    pub fn metadata_value(&self, name: &str) -> Option<&str> {
         self.metadata.get(name).map(String::as_str)
     }
 
@@ -151,7 +151,7 @@ impl Problem {
     }
 
     /// Returns the HTTP response.
-    pub(super) fn write(&self) -> Response {
+    pub(super) fn to_response(&self) -> Response {
         // Serializing strings, numbers and maps of strings cannot fail.
         let body = serde_json::to_vec(self).unwrap_or_default();
         let mut response = (self.status(), [("content-type", "application/problem+json")], body).into_response();
@@ -200,22 +200,22 @@ impl From<Status> for Problem {
             request_id: String::new(),
         };
         // A status without a reason comes from a proxy between nodes, or from a node of another version.
-        let mut found = Reason::Internal;
-        for any in &details {
-            let value = any.value.as_slice();
-            match any.type_url.rsplit('/').next().unwrap_or_default() {
+        let mut known_reason = Reason::Internal;
+        for detail in &details {
+            let value = detail.value.as_slice();
+            match detail.type_url.rsplit('/').next().unwrap_or_default() {
                 "google.rpc.ErrorInfo" => {
                     let info = pb::ErrorInfo::decode(value).unwrap_or_default();
                     if let Some((reason, ..)) = REASONS.iter().find(|(_, text, ..)| *text == info.reason) {
-                        found = *reason;
+                        known_reason = *reason;
                     }
                     problem.metadata = info.metadata.into_iter().collect();
                 }
                 "google.rpc.BadRequest" => {
                     let fields = pb::BadRequest::decode(value).unwrap_or_default().field_violations;
-                    let error = |one: pb::bad_request::FieldViolation| FieldError {
-                        field: camel_case(&one.field),
-                        expected: one.description,
+                    let error = |violation: pb::bad_request::FieldViolation| FieldError {
+                        field: camel_case(&violation.field),
+                        expected: violation.description,
                     };
                     problem.errors = fields.into_iter().map(error).collect();
                 }
@@ -225,13 +225,13 @@ impl From<Status> for Problem {
                 "bosingak.v1.Receipt" => {
                     problem.receipt = proto::v1::Receipt::decode(value)
                         .ok()
-                        .and_then(|it| protojson::response(&it).ok())
+                        .and_then(|receipt| protojson::response(&receipt).ok())
                         .map(Box::new);
                 }
                 _ => {}
             }
         }
-        let (_, text, _, meaning) = REASONS[found as usize];
+        let (_, text, _, meaning) = REASONS[known_reason as usize];
         Problem { kind: format!("/problems/{text}"), title: meaning.trim(), reason: text, ..problem }
     }
 }
@@ -251,7 +251,9 @@ fn camel_case(path: &str) -> String {
     if path.starts_with(|c: char| c.is_ascii_uppercase()) {
         return path.into();
     }
-    let (mut out, mut depth, mut raise) = (String::with_capacity(path.len()), 0usize, false);
+    let mut out = String::with_capacity(path.len());
+    let mut depth = 0usize;
+    let mut is_word_start = false;
     for c in path.chars() {
         match c {
             '[' => depth += 1,
@@ -259,11 +261,11 @@ fn camel_case(path: &str) -> String {
             _ => {}
         }
         if c == '_' && depth == 0 {
-            raise = true;
+            is_word_start = true;
             continue;
         }
-        out.push(if raise { c.to_ascii_uppercase() } else { c });
-        raise = false;
+        out.push(if is_word_start { c.to_ascii_uppercase() } else { c });
+        is_word_start = false;
     }
     out
 }
@@ -342,8 +344,8 @@ mod tests {
 
     #[test]
     fn a_problem_is_short_and_counts_the_fields_that_it_omits() {
-        let one = node::error::Violation { field: "time_zone".into(), description: "x".repeat(100_000) };
-        let problem = Problem::from(Error::Invalid(vec![one; 10])).about(&"/".repeat(60_000), "r-1");
+        let violation = node::error::Violation { field: "time_zone".into(), description: "x".repeat(100_000) };
+        let problem = Problem::from(Error::Invalid(vec![violation; 10])).for_request(&"/".repeat(60_000), "r-1");
         assert!(problem.detail.starts_with("timeZone: x") && problem.detail.ends_with("x; and 8 more"));
         assert!(serde_json::to_vec(&problem).expect("JSON").len() < 5_000);
     }
@@ -351,8 +353,8 @@ mod tests {
     #[test]
     fn a_problem_has_the_retry_delay() {
         let error = Error::Overloaded { what: "the queue", retry_after: std::time::Duration::from_millis(50) };
-        let problem = Problem::from(error).about("/v1/x", "r-1");
-        let response = problem.write();
+        let problem = Problem::from(error).for_request("/v1/x", "r-1");
+        let response = problem.to_response();
         assert_eq!(
             (response.status().as_u16(), &response.headers()["retry-after"]),
             (429, &"1".parse().expect("a value"))

@@ -18,7 +18,7 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 const UNANSWERED_PINGS_MAX: u32 = 2;
 
 /// Returns the close frame for a stream that ends with this error.
-pub fn close_after(error: &Error) -> Message {
+pub fn close_frame_for(error: &Error) -> Message {
     let problem = Problem::from(error.clone());
     let code = match problem.status() {
         _ if matches!(error, Error::ShuttingDown) => close_code::AWAY,
@@ -26,21 +26,22 @@ pub fn close_after(error: &Error) -> Message {
         status if status.is_client_error() => close_code::POLICY,
         _ => close_code::ERROR,
     };
-    close(code, problem.reason())
+    close_frame(code, problem.reason())
 }
 
 /// Sends the messages until one is a close frame, the stream ends, or the client is gone.
 pub async fn serve(mut socket: WebSocket, mut messages: BoxStream<'static, Message>, heartbeat: Duration) {
     let mut pings = tokio::time::interval_at(Instant::now() + heartbeat, heartbeat);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut unanswered, mut is_readable) = (0, true);
+    let mut unanswered_pings = 0;
+    let mut is_readable = true;
     loop {
         let message = tokio::select! {
-            next = messages.next() => next.unwrap_or_else(|| close(close_code::NORMAL, "")),
+            next = messages.next() => next.unwrap_or_else(|| close_frame(close_code::NORMAL, "")),
             received = socket.recv() => match received {
                 Some(Ok(Message::Close(_))) => break,
                 Some(Ok(_)) => {
-                    unanswered = 0;
+                    unanswered_pings = 0;
                     continue;
                 }
                 Some(Err(error)) => {
@@ -51,10 +52,10 @@ pub async fn serve(mut socket: WebSocket, mut messages: BoxStream<'static, Messa
                 None => return,
             },
             _ = pings.tick() => {
-                if unanswered == UNANSWERED_PINGS_MAX {
+                if unanswered_pings == UNANSWERED_PINGS_MAX {
                     return;
                 }
-                unanswered += 1;
+                unanswered_pings += 1;
                 Message::Ping(bytes::Bytes::new())
             }
         };
@@ -76,15 +77,15 @@ pub async fn serve(mut socket: WebSocket, mut messages: BoxStream<'static, Messa
 /// Returns the close frame for a failed read, or `None` if the connection is lost.
 fn close_after_bad_input(error: axum::Error) -> Option<Message> {
     match *error.into_inner().downcast::<SocketError>().ok()? {
-        SocketError::Capacity(_) => Some(close(close_code::SIZE, "the message is too large")),
-        SocketError::Utf8(_) => Some(close(close_code::INVALID, "the text is not UTF-8")),
+        SocketError::Capacity(_) => Some(close_frame(close_code::SIZE, "the message is too large")),
+        SocketError::Utf8(_) => Some(close_frame(close_code::INVALID, "the text is not UTF-8")),
         SocketError::Protocol(ProtocolError::ResetWithoutClosingHandshake) => None,
-        SocketError::Protocol(_) => Some(close(close_code::PROTOCOL, "the frame is invalid")),
+        SocketError::Protocol(_) => Some(close_frame(close_code::PROTOCOL, "the frame is invalid")),
         _ => None,
     }
 }
 
-fn close(code: u16, reason: &'static str) -> Message {
+fn close_frame(code: u16, reason: &'static str) -> Message {
     Message::Close(Some(CloseFrame { code, reason: reason.into() }))
 }
 
@@ -95,13 +96,13 @@ mod tests {
     #[test]
     fn each_kind_of_error_has_its_close_code() {
         for (error, expected) in [
-            (Error::ShuttingDown, close(1001, "SHUTTING_DOWN")),
-            (Error::Unauthenticated { why: "revoked" }, close(1008, "UNAUTHENTICATED")),
-            (Error::Internal("a bug".into()), close(1011, "INTERNAL")),
-            (Error::OutcomeUnknown { reason: "no leader".into() }, close(1013, "OUTCOME_UNKNOWN")),
-            (Error::Overloaded { what: "a queue", retry_after: CLOSE_WITHIN }, close(1013, "OVERLOADED")),
+            (Error::ShuttingDown, close_frame(1001, "SHUTTING_DOWN")),
+            (Error::Unauthenticated { why: "revoked" }, close_frame(1008, "UNAUTHENTICATED")),
+            (Error::Internal("a bug".into()), close_frame(1011, "INTERNAL")),
+            (Error::OutcomeUnknown { reason: "no leader".into() }, close_frame(1013, "OUTCOME_UNKNOWN")),
+            (Error::Overloaded { what: "a queue", retry_after: CLOSE_WITHIN }, close_frame(1013, "OVERLOADED")),
         ] {
-            assert_eq!(close_after(&error), expected);
+            assert_eq!(close_frame_for(&error), expected);
         }
     }
 }

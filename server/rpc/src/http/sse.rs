@@ -12,12 +12,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Api, Problem, WATCHES_MAX};
 
 /// The first state of a record, and its later changes.
-pub type Started<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
+pub type StartedWatch<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// The right to keep one of the node's [`WATCHES_MAX`] watches open.
-pub struct Permit(OwnedSemaphorePermit);
+pub struct WatchPermit(OwnedSemaphorePermit);
 
-impl Permit {
+impl WatchPermit {
     /// Returns the same items, as a stream that holds the permit until it is dropped.
     pub fn hold<T>(self, items: impl Stream<Item = T> + Send + 'static) -> BoxStream<'static, T> {
         Box::pin(items.inspect(move |_| {
@@ -30,7 +30,7 @@ impl Permit {
     pub async fn start<T>(
         self,
         items: impl Stream<Item = Result<T, Error>> + Send + 'static,
-    ) -> Result<Started<T>, Problem> {
+    ) -> Result<StartedWatch<T>, Problem> {
         let mut items = self.hold(items);
         Ok((items.next().await.transpose()?, items))
     }
@@ -38,8 +38,8 @@ impl Permit {
 
 impl<H> Api<H> {
     /// Takes a permit, or rejects the watch with OVERLOADED.
-    pub fn watch_permit(&self) -> Result<Permit, Problem> {
-        self.watches.clone().try_acquire_owned().map(Permit).map_err(|_| {
+    pub fn watch_permit(&self) -> Result<WatchPermit, Problem> {
+        self.watches.clone().try_acquire_owned().map(WatchPermit).map_err(|_| {
             // Only at debug level: thousands of users in a waiting line are rejected, and they poll instead.
             tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
             too_many_watches()
@@ -55,7 +55,7 @@ impl<H> Api<H> {
         rest: impl Stream<Item = Result<T, E>> + Send + 'static,
         to_event: impl Fn(T) -> Event + Send + 'static,
     ) -> Response {
-        let problem = move |error: E| event("problem", &error.into().about(&path, ""));
+        let problem = move |error: E| event("problem", &error.into().for_request(&path, ""));
         let events =
             stream::iter(first.map(&to_event)).chain(rest.map(move |item| item.map_or_else(&problem, &to_event)));
         let heartbeat = KeepAlive::new().interval(self.gateway.node.config().event_heartbeat).text("");

@@ -25,7 +25,7 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected;
 use tower::Service;
 
-use crate::forwarded::Drain;
+use crate::forwarded::ConnectionDrain;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
 /// The time that calls have to finish when their connection closes, unless `shutdown.grace` is longer.
@@ -33,42 +33,42 @@ const GRACE: Duration = Duration::from_secs(30);
 /// The time that a caller has to read its last responses when the node stops.
 const LAST_RESPONSE_WITHIN: Duration = Duration::from_secs(2);
 /// The lifetime of a plain connection when TLS is required.
-const REFUSED_AGE_MAX: Duration = Duration::from_secs(10);
+const PLAINTEXT_AGE_MAX: Duration = Duration::from_secs(10);
 /// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// The maximum number of calls in flight on one connection.
 const CALLS_MAX: u32 = 16_384;
 /// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The port that a listener belongs to.
 #[derive(Clone, Copy, Debug)]
-pub enum Role {
+pub enum PortRole {
     Client,
     /// It never uses TLS.
     Admin,
 }
 
 /// Serves connections until `closing`, then waits for the calls in flight.
-pub async fn serve(node: Node, role: Role, router: Router, listener: TcpListener, closing: CancellationToken) {
+pub async fn serve(node: Node, role: PortRole, router: Router, listener: TcpListener, closing: CancellationToken) {
     // Turns handlers into services once, and not for every request.
     let router = router.with_state(());
     let connections = TaskTracker::new();
     let port = match role {
-        Role::Client => &node.ports().client,
-        Role::Admin => &node.ports().admin,
+        PortRole::Client => &node.ports().client,
+        PortRole::Admin => &node.ports().admin,
     };
     while let Some(accepted) = closing.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, _)) => {
                 let Some(slot) = closing.run_until_cancelled(port.admit()).await else { break };
                 let evicted = slot.connection.evicted.clone();
-                let served = connection(node.clone(), role, router.clone(), stream, slot, closing.child_token());
-                connections.spawn(evicted.run_until_cancelled_owned(served));
+                let serving = serve_connection(node.clone(), role, router.clone(), stream, slot, closing.child_token());
+                connections.spawn(evicted.run_until_cancelled_owned(serving));
             }
             Err(error) => {
                 tracing::warn!(%error, ?role, "the port cannot accept a connection");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -77,14 +77,23 @@ pub async fn serve(node: Node, role: Role, router: Router, listener: TcpListener
     connections.wait().await;
 }
 
-async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, slot: Slot, closing: CancellationToken) {
+async fn serve_connection(
+    node: Node,
+    role: PortRole,
+    router: Router,
+    stream: TcpStream,
+    slot: Slot,
+    closing: CancellationToken,
+) {
     // It fails only on a connection that has ended, which the first read reports.
     let _ = stream.set_nodelay(true);
-    let (peer, age_max) = (stream.connect_info(), node.config().connection_age_max);
-    let (connection, port) = (slot.connection.clone(), slot.connection.port.clone());
+    let peer = stream.connect_info();
+    let age_max = node.config().connection_age_max;
+    let connection = slot.connection.clone();
+    let port = slot.connection.port.clone();
     let deadline = Instant::now() + port.limits.first_byte_timeout;
     let handshake = async {
-        if matches!(role, Role::Admin) {
+        if matches!(role, PortRole::Admin) {
             return Ok((Box::new(stream) as Box<dyn raft::Connection>, None));
         }
         let accepted = tokio::time::timeout_at(deadline, node.tls().accept_client(stream)).await;
@@ -99,37 +108,41 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
         }
         None => return,
     };
-    let (router, age_max, missing) = match &arrival {
-        Some(Arrival::Secure(missing)) => (router, age_max, *missing),
+    let (router, age_max, missing_certificate) = match &arrival {
+        Some(Arrival::Secure(missing_certificate)) => (router, age_max, *missing_certificate),
         Some(Arrival::Plain { .. }) | None => (router, age_max, None),
-        Some(Arrival::Refused) => (Router::new().fallback(needs_tls), Some(REFUSED_AGE_MAX), None),
+        Some(Arrival::Refused) => (Router::new().fallback(reject_plaintext), Some(PLAINTEXT_AGE_MAX), None),
     };
     let grace = GRACE.max(node.config().shutdown_grace);
-    let (watched, drain) = (connection.clone(), Drain::default());
-    let running: Drain = drain.clone();
+    let idle_watch = connection.clone();
+    let drain = ConnectionDrain::default();
+    let request_drain: ConnectionDrain = drain.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        if let Some(missing) = missing {
-            request.extensions_mut().insert(missing);
+        if let Some(missing_certificate) = missing_certificate {
+            request.extensions_mut().insert(missing_certificate);
         }
         if request.uri().path() == FORWARD_PATH {
-            request.extensions_mut().insert(running.clone());
+            request.extensions_mut().insert(request_drain.clone());
         }
-        let (mut router, node, connection) = (router.clone(), node.clone(), connection.clone());
-        let handler = running.calls.token();
+        let mut router = router.clone();
+        let node = node.clone();
+        let connection = connection.clone();
+        let call_guard = request_drain.calls.token();
         // Boxed, because every layer below moves it.
         Box::pin(async move {
-            let _handler = handler;
+            let _call_guard = call_guard;
             let in_flight = connection.begin_request(&request);
-            // It lives until the response, because the handler keeps the decoded body until then.
+            // The meter counts the request's memory. It lives until the response, because the handler keeps the decoded
+            // body until then.
             let meter = Meter::new(connection.clone());
             let (mut head, body) = request.into_parts();
             head.extensions.insert(meter.clone());
-            let (body, progress) = unread::track(body, head.version);
+            let (body, body_progress) = unread::track(body, head.version);
             let body = MeteredBody::new(body, head.uri.path(), meter.clone(), node.config().message_bytes_max);
             let answer = router.call(http::Request::from_parts(head, body));
             let mut response = response::count_until_sent(answer.await?, in_flight);
-            progress.announce_close(&mut response);
+            body_progress.announce_close(&mut response);
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
                 connection.mark_upgraded();
             }
@@ -138,40 +151,40 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
             Ok::<_, Infallible>(response)
         })
     });
-    let protocols = protocols(port.limits.idle_timeout);
+    let builder = connection_builder(port.limits.idle_timeout);
     let stream = GuardedStream::new(stream, slot, deadline);
     let expired = async {
         tokio::select! {
             () = sleep_until_some(age_max.map(|age| Instant::now() + age)) => {}
-            () = watched.idle() => port.hit(Limit::Idle),
+            () = idle_watch.idle() => port.hit(Limit::Idle),
         }
     };
-    let mut served = pin!(protocols.serve_connection_with_upgrades(TokioIo::new(stream), service));
-    let ended = tokio::select! {
+    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let result = tokio::select! {
         // A connection that has hit two limits counts for the earlier one.
         biased;
-        ended = served.as_mut() => ended.inspect_err(|error| match error.downcast_ref::<hyper::Error>() {
+        result = serving.as_mut() => result.inspect_err(|error| match error.downcast_ref::<hyper::Error>() {
             Some(error) if error.is_parse_too_large() => port.hit(Limit::HeadSize),
             Some(error) if error.is_timeout() => port.hit(Limit::Idle),
             _ => {}
         }),
         _ = closing.run_until_cancelled(expired) => {
-            served.as_mut().graceful_shutdown();
+            serving.as_mut().graceful_shutdown();
             drain.begun.cancel();
             tokio::select! {
-                ended = tokio::time::timeout(grace, served) => ended.unwrap_or(Ok(())),
-                () = abandoned(&closing, &drain.calls) => Ok(()),
+                result = tokio::time::timeout(grace, serving) => result.unwrap_or(Ok(())),
+                () = last_responses_timed_out(&closing, &drain.calls) => Ok(()),
             }
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(%error, "a connection failed");
     }
 }
 
 /// Resolves when the port is closing, and a connection has had the time to send its last responses. HTTP/2 would wait
 /// for the caller to confirm the end, which a caller that hangs never does.
-async fn abandoned(closing: &CancellationToken, handlers: &TaskTracker) {
+async fn last_responses_timed_out(closing: &CancellationToken, handlers: &TaskTracker) {
     closing.cancelled().await;
     handlers.close();
     loop {
@@ -184,7 +197,7 @@ async fn abandoned(closing: &CancellationToken, handlers: &TaskTracker) {
 }
 
 /// Answers every plain request when TLS is required. A closed connection would not show the caller what to change.
-async fn needs_tls(headers: http::HeaderMap) -> Response {
+async fn reject_plaintext(headers: http::HeaderMap) -> Response {
     let why = "this node accepts only TLS: use https:// or an access file";
     if crate::http::is_grpc_request(&headers) {
         return tonic::Status::from(Error::Unauthenticated { why }).into_http();
@@ -192,7 +205,7 @@ async fn needs_tls(headers: http::HeaderMap) -> Response {
     (http::StatusCode::BAD_REQUEST, format!("{why}\n")).into_response()
 }
 
-fn protocols(idle_timeout: Duration) -> Builder<TokioExecutor> {
+fn connection_builder(idle_timeout: Duration) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     // hyper has one timeout for the pause between requests and the head of the next.
     builder.http1().timer(TokioTimer::new()).header_read_timeout(idle_timeout).max_buf_size(HEAD_BYTES_MAX);

@@ -15,9 +15,9 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 /// Tells whether a request's body has been read to its end. It is empty for HTTP/2, and without a body.
 #[derive(Clone)]
-pub(super) struct Progress(Option<Arc<AtomicBool>>);
+pub(super) struct BodyProgress(Option<Arc<AtomicBool>>);
 
-impl Progress {
+impl BodyProgress {
     /// Adds `Connection: close` to an error response, if some of the body is unread.
     pub(super) fn announce_close(&self, response: &mut Response) {
         let is_error = response.status().is_client_error() || response.status().is_server_error();
@@ -27,14 +27,14 @@ impl Progress {
     }
 }
 
-/// A request body that reports its end to a [`Progress`].
+/// A request body that reports its end to a [`BodyProgress`].
 pub(super) struct TrackedBody {
     body: Incoming,
-    progress: Progress,
+    progress: BodyProgress,
 }
 
-pub(super) fn track(body: Incoming, version: Version) -> (TrackedBody, Progress) {
-    let progress = Progress((version <= Version::HTTP_11 && !body.is_end_stream()).then(Arc::default));
+pub(super) fn track(body: Incoming, version: Version) -> (TrackedBody, BodyProgress) {
+    let progress = BodyProgress((version <= Version::HTTP_11 && !body.is_end_stream()).then(Arc::default));
     (TrackedBody { body, progress: progress.clone() }, progress)
 }
 

@@ -10,12 +10,12 @@ const CELLS: usize = 1 << 15;
 const BURST: Duration = Duration::from_secs(10);
 
 /// A rate limit for each IP address.
-pub struct AddressLimit(super::Limit);
+pub struct AddressLimit(super::RateLimit);
 
 impl AddressLimit {
     /// Returns a limit with this rate, and a burst of ten seconds at that rate.
     pub fn new(per_second: NonZeroU32) -> AddressLimit {
-        AddressLimit(super::Limit::new(per_second, BURST, CELLS))
+        AddressLimit(super::RateLimit::new(per_second, BURST, CELLS))
     }
 
     /// Counts a request, or returns the time until the next one is allowed.

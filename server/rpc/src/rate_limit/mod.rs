@@ -4,6 +4,9 @@
 //! Two hashes map each client to two cells of a fixed table, and it is rejected only if both cells are over the limit.
 //! So sharing one cell with a busy client does no harm. The hashes have random keys, so an attacker cannot choose whose
 //! cells to share.
+//!
+//! Each request moves its client's arrival time one interval into the future. A request is rejected if that time would
+//! be more than `burst` ahead of now.
 
 pub mod address;
 
@@ -14,23 +17,23 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 /// A rate limit for each client.
-pub struct Limit {
+pub struct RateLimit {
     interval_ns: u64,
     burst: Duration,
     cells: Mutex<Box<[u64]>>,
     hashes: [RandomState; 2],
 }
 
-impl Limit {
+impl RateLimit {
     /// Returns a limit with this rate, and a burst of `burst` at that rate. A cell takes 8 bytes. There should be more
     /// cells than busy clients.
-    pub fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> Limit {
-        Limit::per(Duration::from_secs(1), per_second, burst, cells)
+    pub fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
+        RateLimit::per(Duration::from_secs(1), per_second, burst, cells)
     }
 
     /// Works like [`new`](Self::new), for `count` calls in each `period`.
-    pub(crate) fn per(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> Limit {
-        Limit {
+    pub(crate) fn per(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
+        RateLimit {
             interval_ns: period.as_nanos() as u64 / u64::from(count.get()),
             burst,
             cells: Mutex::new(vec![0; cells].into()),
@@ -45,14 +48,14 @@ impl Limit {
         let now = nanos(now);
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
         let mut cells = self.cells.lock();
-        let [one, other] = hashes.map(|hash| hash % cells.len());
+        let [first, second] = hashes.map(|hash| hash % cells.len());
         // The smaller value is more accurate, because other clients can only have increased a cell.
-        let arrival = cells[one].min(cells[other]).max(now).saturating_add(self.interval_ns);
-        let latest = now.saturating_add(nanos(self.burst));
-        if arrival > latest {
-            return Err(Duration::from_nanos(arrival - latest));
+        let arrival = cells[first].min(cells[second]).max(now).saturating_add(self.interval_ns);
+        let arrival_max = now.saturating_add(nanos(self.burst));
+        if arrival > arrival_max {
+            return Err(Duration::from_nanos(arrival - arrival_max));
         }
-        for cell in [one, other] {
+        for cell in [first, second] {
             cells[cell] = cells[cell].max(arrival);
         }
         Ok(())
@@ -62,9 +65,9 @@ impl Limit {
     pub(crate) fn refund(&self, client: impl Hash) {
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
         let mut cells = self.cells.lock();
-        let [one, other] = hashes.map(|hash| hash % cells.len());
-        let arrival = cells[one].min(cells[other]);
-        for cell in [one, other] {
+        let [first, second] = hashes.map(|hash| hash % cells.len());
+        let arrival = cells[first].min(cells[second]);
+        for cell in [first, second] {
             // Leave a larger value alone: another client that shares the cell has raised it.
             if cells[cell] == arrival {
                 cells[cell] = arrival.saturating_sub(self.interval_ns);

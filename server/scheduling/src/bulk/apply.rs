@@ -9,7 +9,7 @@ use node::error::Error;
 use node::leadership::dispatch::Event;
 use node::partition::Replica;
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::command::Abort;
 use scheduler::dispatcher::Cause;
 use scheduler::read::{self, TriggerView};
@@ -25,8 +25,8 @@ use super::{BulkHandler, shifts};
 /// The interval for checking whether a dispatcher has stopped.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-impl Anywhere<v1::ApplyBulkRequest> for BulkHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         mut message: v1::ApplyBulkRequest,

@@ -4,7 +4,7 @@ use node::call::Call;
 use node::error::Error;
 use node::wire;
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, ListQuery, TriggerView};
 
 use super::plan::{Action, Plan, Verdict};
@@ -14,8 +14,8 @@ use super::{BulkHandler, shifts};
 /// The number of sample triggers in a preview.
 const SAMPLES: usize = 20;
 
-impl Anywhere<v1::PreviewBulkRequest> for BulkHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         mut message: v1::PreviewBulkRequest,

@@ -7,7 +7,7 @@ use node::error::Error;
 use node::time::zones::Zones;
 use proto::v1;
 use proto::v1::operation::Operation as Given;
-use rpc::calls::At;
+use rpc::calls::LeaderContext;
 use scheduler::command::{Change, Transact};
 
 /// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. Returns
@@ -39,7 +39,7 @@ pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Tran
 /// stored payload if that is the rounded form of its own. Any other request stores the exact payload.
 pub(crate) fn seal_series(
     intake: &Intake<'_>,
-    at: At<'_>,
+    at: LeaderContext<'_>,
     id: &str,
     expected_version: u64,
     payload: &mut Bytes,

@@ -13,7 +13,7 @@ use node::validate::Violations;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use rpc::auth::caller::Caller;
-use rpc::calls::Lead;
+use rpc::calls::LeaderHandler;
 use scheduler::dispatcher::HeldLease;
 use tokio::sync::oneshot;
 
@@ -143,7 +143,7 @@ impl ExecutorHandler {
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
-        let trigger = Box::pin(self.triggers.ask(request, Call::within(PRESENCE_WITHIN))).await.ok()?.trigger?;
+        let trigger = Box::pin(self.triggers.call_leader(request, Call::within(PRESENCE_WITHIN))).await.ok()?.trigger?;
         (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 

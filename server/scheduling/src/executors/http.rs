@@ -10,7 +10,7 @@ use node::validate::Violations;
 use proto::v1;
 use rpc::auth::caller::Caller;
 use rpc::http::exchange::Deadline;
-use rpc::http::json::{Answer, Json, Path, take_from_path};
+use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
 use rpc::http::{Api, Problem};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
@@ -43,17 +43,17 @@ async fn poll(
     caller: Caller,
     Path(namespace): Path<String>,
     body: Json,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     let mut message: v1::PollRequest = body.message()?;
     take_from_path(&mut message.namespace, &namespace, "namespace")?;
-    caller.check_work(&namespace, &message.topics)?;
+    caller.check_subscription(&namespace, &message.topics)?;
     let revoked = api.gateway.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let answer = tokio::select! {
         biased;
         error = revoked => Err(error),
         answer = api.handler.poll_all(tonic::Request::new(message)) => answer,
     };
-    Answer::of(&answer?)
+    JsonResponse::of(&answer?)
 }
 
 /// Renews leases.
@@ -77,11 +77,11 @@ async fn extend(
     deadline: Deadline,
     Path(namespace): Path<String>,
     body: Json,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     let mut message: v1::ExtendLeasesRequest = body.message()?;
     take_from_path(&mut message.namespace, &namespace, "namespace")?;
     let handle = async |message, call| api.handler.extend_all(message, &caller, call).await;
-    Answer::of(&api.call("ExtendLeases", deadline, message, handle).await?)
+    JsonResponse::of(&api.call("ExtendLeases", deadline, message, handle).await?)
 }
 
 /// Reports the outcomes of deliveries.
@@ -106,7 +106,7 @@ async fn complete(
     uri: Uri,
     Path(namespace): Path<String>,
     body: Json,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     let mut message: v1::CompleteRequest = body.message()?;
     for (place, outcome) in message.outcomes.iter_mut().enumerate() {
@@ -115,7 +115,7 @@ async fn complete(
     let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
     let mut answer = api.call("Complete", deadline, message, handle).await?;
     if answer.results.iter().all(|result| result.error.is_none()) {
-        return Answer::of(&answer);
+        return JsonResponse::of(&answer);
     }
     // Write the error of an item as a problem, like any other error.
     let errors: Vec<_> = answer.results.iter_mut().map(|result| result.error.take()).collect();
@@ -127,7 +127,8 @@ async fn complete(
             Some((_, rest)) => format!("outcomes[{place}]{rest}"),
             None => field.to_owned(),
         };
-        answer["results"][place]["error"] = json!(Problem::from(error).with_fields(by_place).about(uri.path(), ""));
+        answer["results"][place]["error"] =
+            json!(Problem::from(error).with_fields(by_place).for_request(uri.path(), ""));
     }
-    Ok(Answer(answer.to_string().into_bytes()))
+    Ok(JsonResponse(answer.to_string().into_bytes()))
 }

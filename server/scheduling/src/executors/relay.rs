@@ -10,7 +10,7 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::work_request::Message;
-use rpc::calls::Answers;
+use rpc::calls::MessageStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
@@ -38,8 +38,8 @@ impl ExecutorHandler {
         partition: Partition,
         leader: &str,
         hello: v1::Hello,
-        inbound: Answers<v1::WorkRequest>,
-    ) -> Result<Answers<Bytes>, Error> {
+        inbound: MessageStream<v1::WorkRequest>,
+    ) -> Result<MessageStream<Bytes>, Error> {
         let opening = self.work_at(leader, requests(hello, inbound)).map_err(forward::failed);
         let mut there = match self.node.await_leader(&partition, opening).await {
             Ok(there) => there,
@@ -78,7 +78,7 @@ impl ExecutorHandler {
 }
 
 /// Returns the requests for the leader. They end when the executor's requests end or fail.
-fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
+fn requests(hello: v1::Hello, inbound: MessageStream<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
     let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
     stream::iter([hello]).chain(tokio_stream::StreamExt::map_while(inbound, Result::ok)).boxed()
 }

@@ -5,7 +5,7 @@ use node::leadership::dispatch::Outbound;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::work_response::Message;
-use rpc::response_size::{LISTED_BYTES_MAX, parts};
+use rpc::response_size::{LISTED_BYTES_MAX, split_to_fit};
 
 use crate::convert;
 
@@ -33,18 +33,19 @@ pub(super) fn of(partition: u32, outbound: Outbound) -> Vec<Bytes> {
 /// Encodes a message, in parts if it exceeds the size that clients accept.
 pub(super) fn in_parts(message: Message) -> Vec<Bytes> {
     match message {
-        Message::Deliveries(found) => parts(found.deliveries)
+        Message::Deliveries(found) => split_to_fit(found.deliveries)
             .into_iter()
             .map(|deliveries| encode(Message::Deliveries(v1::Deliveries { deliveries })))
             .collect(),
-        Message::Results(found) => parts(found.results)
+        Message::Results(found) => split_to_fit(found.results)
             .into_iter()
             .map(|results| encode(Message::Results(v1::OutcomeResults { results })))
             .collect(),
         Message::Extended(found) if found.encoded_len() > LISTED_BYTES_MAX => {
-            let extended = parts(found.extended).into_iter();
+            let extended = split_to_fit(found.extended).into_iter();
             let extended = extended.map(|extended| v1::ExtendResults { extended, lost: Vec::new() });
-            let lost = parts(found.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
+            let lost =
+                split_to_fit(found.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
             extended.chain(lost).map(Message::Extended).map(encode).collect()
         }
         other => vec![encode(other)],

@@ -14,8 +14,8 @@ use proto::v1;
 use proto::v1::work_request::Message;
 use proto::v1::work_response::Message as Answer;
 use rpc::auth::caller::Caller;
-use rpc::calls::{Answers, Lead};
-use rpc::response_size::parts;
+use rpc::calls::{LeaderHandler, MessageStream};
+use rpc::response_size::split_to_fit;
 use tokio::sync::mpsc;
 
 use super::{ExecutorHandler, responses};
@@ -95,7 +95,9 @@ impl ExecutorHandler {
             return Ok(scope.has_topic(&trigger.topic));
         }
         let call = Call::within(self.node.config().call_timeout);
-        match Box::pin(self.triggers.ask(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call)).await {
+        match Box::pin(self.triggers.call_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call))
+            .await
+        {
             Ok(found) => Ok(found
                 .trigger
                 .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
@@ -108,8 +110,8 @@ impl ExecutorHandler {
     pub(crate) fn screen(
         &self,
         caller: Caller,
-        inbound: Answers<v1::WorkRequest>,
-    ) -> (Answers<v1::WorkRequest>, Refusals) {
+        inbound: MessageStream<v1::WorkRequest>,
+    ) -> (MessageStream<v1::WorkRequest>, Refusals) {
         let (handler, (refuse, refusals)) = (self.clone(), mpsc::channel(1));
         let allowed = inbound.then(move |request| {
             let (handler, caller, refuse) = (handler.clone(), caller.clone(), refuse.clone());
@@ -136,11 +138,11 @@ impl ExecutorHandler {
                         None => report.outcomes.push(outcome),
                     }
                 }
-                let parts = parts(results).into_iter().filter(|part| !part.is_empty());
+                let parts = split_to_fit(results).into_iter().filter(|part| !part.is_empty());
                 parts.map(|results| Answer::Results(v1::OutcomeResults { results })).collect()
             }
             Some(Message::Extend(extend)) => {
-                let parts = parts(self.refuse_leases(caller, &mut extend.leases).await)
+                let parts = split_to_fit(self.refuse_leases(caller, &mut extend.leases).await)
                     .into_iter()
                     .filter(|part| !part.is_empty());
                 parts.map(|lost| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
@@ -155,7 +157,7 @@ pub(crate) struct Refusals(mpsc::Receiver<Answer>);
 
 impl Refusals {
     /// Merges them into the responses of the session, after its welcome.
-    pub fn among(mut self, mut answers: Answers<Bytes>) -> Answers<Bytes> {
+    pub fn among(mut self, mut answers: MessageStream<Bytes>) -> MessageStream<Bytes> {
         let mut welcomed = false;
         Box::pin(stream::poll_fn(move |cx| {
             if welcomed && let std::task::Poll::Ready(Some(message)) = self.0.poll_recv(cx) {

@@ -11,7 +11,7 @@ use node::wire;
 use proto::v1;
 use proto::v1::executor_service_server::ExecutorService;
 use rpc::auth::caller::Caller;
-use rpc::calls::{self, Answers};
+use rpc::calls::{self, MessageStream};
 use scheduler::dispatcher::{Hello, SessionId};
 use scheduler::read;
 use tokio::sync::mpsc;
@@ -33,7 +33,7 @@ pub(super) const ANSWERS_AHEAD: usize = 4;
 #[tonic::async_trait]
 impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
-        Caller::of(request.extensions()).check_work(&request.get_ref().namespace, &request.get_ref().topics)?;
+        Caller::of(request.extensions()).check_subscription(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
         let answer = self.poll_all(request).await.map_err(Status::from)?;
         Ok(Response::new(answer))
@@ -96,8 +96,8 @@ impl ExecutorHandler {
     /// Serves `Work`, the stream of an executor.
     pub(crate) async fn open_stream(
         self,
-        request: Request<Answers<v1::WorkRequest>>,
-    ) -> Result<Answers<Bytes>, Status> {
+        request: Request<MessageStream<v1::WorkRequest>>,
+    ) -> Result<MessageStream<Bytes>, Status> {
         // A stream is forwarded at most once.
         let may_forward = !forward::is_forwarded(request.metadata());
         let caller = Caller::of(request.extensions());
@@ -112,7 +112,7 @@ impl ExecutorHandler {
         if caller.scope().is_none() {
             return self.begin_work(hello, inbound, may_forward).await;
         }
-        caller.check_work(&hello.namespace, &hello.topics)?;
+        caller.check_subscription(&hello.namespace, &hello.topics)?;
         self.refuse_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.screen(caller, inbound);
         Ok(refusals.among(self.begin_work(hello, inbound, may_forward).await?))
@@ -127,9 +127,9 @@ impl ExecutorHandler {
     async fn begin_work(
         &self,
         hello: v1::Hello,
-        inbound: Answers<v1::WorkRequest>,
+        inbound: MessageStream<v1::WorkRequest>,
         may_forward: bool,
-    ) -> Result<Answers<Bytes>, Status> {
+    ) -> Result<MessageStream<Bytes>, Status> {
         let partition = self.node.partition(hello.partition)?.clone();
         let number = partition.number();
         let passed_on = may_forward.then(|| hello.clone());
@@ -171,7 +171,7 @@ impl ExecutorHandler {
         self,
         session: Session,
         executor: Arc<str>,
-        inbound: Answers<v1::WorkRequest>,
+        inbound: MessageStream<v1::WorkRequest>,
         mut outbox: Unread<Vec<Bytes>>,
         first: Bytes,
         answers: mpsc::Sender<Result<Bytes, Status>>,
@@ -251,7 +251,7 @@ async fn listen(
     handler: &ExecutorHandler,
     session: Session,
     executor: Arc<str>,
-    mut inbound: Answers<v1::WorkRequest>,
+    mut inbound: MessageStream<v1::WorkRequest>,
     answers: mpsc::Sender<Result<Bytes, Status>>,
 ) -> Error {
     while let Some(message) = inbound.next().await {
@@ -360,7 +360,7 @@ async fn send_all(answers: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<B
     true
 }
 
-fn go_away(leader: Option<String>) -> Answers<Bytes> {
+fn go_away(leader: Option<String>) -> MessageStream<Bytes> {
     let message = responses::go_away("another node leads the partition".into(), leader);
     Box::pin(futures::stream::once(async { Ok(message) }))
 }

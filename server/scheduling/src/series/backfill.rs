@@ -5,7 +5,7 @@ use domain::series::{self, Date};
 use node::admission::Intake;
 use node::error::Error;
 use proto::series::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::sealed::is_sealed;
 use scheduler::command::{Kind, Schedule};
 use scheduler::reply::Reply;
@@ -17,8 +17,12 @@ const OCCURRENCES_MAX: usize = 1_000;
 /// The number of commands in flight. It keeps a backfill from filling the proposer's queue.
 const CHUNK: usize = 100;
 
-impl Lead<v1::BackfillRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::BackfillRequest) -> Result<v1::BackfillResponse, Error> {
+impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::BackfillRequest,
+    ) -> Result<v1::BackfillResponse, Error> {
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if !(1..=16).contains(&message.name.len()) || !message.name.bytes().all(allowed) {
             return Err(Error::invalid("name", "expected 1 to 16 characters of [a-z0-9-]"));

@@ -4,16 +4,16 @@ use domain::series::{Date, Exclude, Kind, Series};
 use jiff::civil;
 use node::error::Error;
 use proto::series::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::calendar::Calendar;
 use super::times::{self, Given, SECOND_PASS};
 use super::{SeriesHandler, manage, plan};
 
-impl Lead<v1::ExcludeOccurrenceRequest> for SeriesHandler {
-    async fn lead(
+impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::ExcludeOccurrenceRequest,
     ) -> Result<v1::ExcludeOccurrenceResponse, Error> {
         let series = manage::stored(at, &message.id).await?;

@@ -6,16 +6,20 @@ use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
 use proto::series::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 use super::calendar::Calendar;
 use super::days_off::Snapshot;
 use super::{SeriesHandler, convert, plan, work};
 
-impl Lead<v1::PutSeriesRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, mut message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
+impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        mut message: v1::PutSeriesRequest,
+    ) -> Result<v1::PutSeriesResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let traceparent = node::wire::trace::checked(&message.traceparent)?;
         let given = message.series.unwrap_or_default();
@@ -42,15 +46,19 @@ impl Lead<v1::PutSeriesRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::GetSeriesRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetSeriesRequest) -> Result<v1::GetSeriesResponse, Error> {
+impl LeaderHandler<v1::GetSeriesRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetSeriesRequest,
+    ) -> Result<v1::GetSeriesResponse, Error> {
         let series = stored(at, &message.id).await?;
         Ok(v1::GetSeriesResponse { series: Some(self.shown(at, series)?) })
     }
 }
 
-impl Anywhere<v1::ListSeriesRequest> for SeriesHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListSeriesRequest> for SeriesHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListSeriesRequest,
@@ -73,11 +81,11 @@ pub(super) struct SeriesList {
     now_ms: u64,
 }
 
-impl List for SeriesList {
+impl PagedList for SeriesList {
     const NAME: &'static str = "series.list";
     type Item = v1::Series;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Series>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Series>, StoreError> {
         let mut page = Vec::new();
         for series in series::list(from.rows, &self.namespace, after, most)? {
             let (id, snapshot) =
@@ -92,8 +100,12 @@ impl List for SeriesList {
     }
 }
 
-impl Lead<v1::DeleteSeriesRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::DeleteSeriesRequest) -> Result<v1::DeleteSeriesResponse, Error> {
+impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::DeleteSeriesRequest,
+    ) -> Result<v1::DeleteSeriesResponse, Error> {
         let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
         // Do this even if the series is already deleted, so that a retry finishes an interrupted call.
         let aborted = if message.abort_pending { Some(work::abort_pending(at, &message.id).await?) } else { None };
@@ -101,15 +113,23 @@ impl Lead<v1::DeleteSeriesRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::PauseSeriesRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PauseSeriesRequest) -> Result<v1::PauseSeriesResponse, Error> {
+impl LeaderHandler<v1::PauseSeriesRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PauseSeriesRequest,
+    ) -> Result<v1::PauseSeriesResponse, Error> {
         let (series, replayed) = self.change_series(at, message.id, Kind::Pause(())).await?;
         Ok(v1::PauseSeriesResponse { series, replayed })
     }
 }
 
-impl Lead<v1::ResumeSeriesRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResumeSeriesRequest) -> Result<v1::ResumeSeriesResponse, Error> {
+impl LeaderHandler<v1::ResumeSeriesRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ResumeSeriesRequest,
+    ) -> Result<v1::ResumeSeriesResponse, Error> {
         let resume = Kind::Resume(Resume { catch_up: message.catch_up });
         let (series, replayed) = self.change_series(at, message.id, resume).await?;
         Ok(v1::ResumeSeriesResponse { series, replayed })
@@ -120,7 +140,7 @@ impl SeriesHandler {
     /// Commits a command. Returns the resulting series, and whether there was nothing to change.
     pub(super) async fn change_series(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         id: String,
         kind: Kind,
     ) -> Result<(Option<v1::Series>, bool), Error> {
@@ -136,14 +156,14 @@ impl SeriesHandler {
         Ok(Calendar::of(rule, self.node.zones())?.with(snapshot))
     }
 
-    fn shown(&self, at: At<'_>, series: Series) -> Result<v1::Series, Error> {
+    fn shown(&self, at: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
         let snapshot = at.partition.find_local(|rows| Snapshot::read(rows, at.namespace, &series.settings.rule))?;
         Ok(convert::shown(series, snapshot, at.partition, at.namespace, at.partition.present().as_millis()))
     }
 }
 
 /// Returns a series, with a linearizable read.
-pub(super) async fn stored(at: At<'_>, id: &str) -> Result<Series, Error> {
+pub(super) async fn stored(at: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid)?;
     let found = at.partition.find(|rows| series::get(rows, at.namespace, id)).await?;
     found.ok_or_else(|| not_found(at.partition.number(), "series"))

@@ -12,7 +12,7 @@ use node::error::{Error, not_found};
 use node::partition::Replica;
 use node::validate::{Violations, shown};
 use proto::series::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::times::{self, YEARS};
 use super::{SeriesHandler, days_off, holidays};
@@ -24,8 +24,12 @@ const SERIES_PAGE_ROWS: usize = 1_000;
 /// How often to look for a copy without a notification, which a replica that installs a snapshot does not send.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-impl Lead<v1::PutCalendarRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PutCalendarRequest) -> Result<v1::PutCalendarResponse, Error> {
+impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PutCalendarRequest,
+    ) -> Result<v1::PutCalendarResponse, Error> {
         let mut v = Violations::new();
         v.require(message.id != KOREAN, "id", || {
             format!("expected a calendar other than the built-in {KOREAN}: add and remove its days instead")
@@ -37,8 +41,12 @@ impl Lead<v1::PutCalendarRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::UpdateCalendarRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::UpdateCalendarRequest) -> Result<v1::UpdateCalendarResponse, Error> {
+impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::UpdateCalendarRequest,
+    ) -> Result<v1::UpdateCalendarResponse, Error> {
         let mut v = Violations::new();
         v.require(!message.add.is_empty() || !message.remove.is_empty(), "add", || {
             "expected a day to add or to remove, got none".into()
@@ -60,8 +68,12 @@ impl Lead<v1::UpdateCalendarRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::GetCalendarRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetCalendarRequest) -> Result<v1::GetCalendarResponse, Error> {
+impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetCalendarRequest,
+    ) -> Result<v1::GetCalendarResponse, Error> {
         let mut v = Violations::new();
         days_off::check_id(&mut v, "id", &message.id);
         let year = i16::try_from(message.year).ok().filter(|year| YEARS.contains(year));
@@ -79,8 +91,12 @@ impl Lead<v1::GetCalendarRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::ListCalendarsRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, _: v1::ListCalendarsRequest) -> Result<v1::ListCalendarsResponse, Error> {
+impl LeaderHandler<v1::ListCalendarsRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        _: v1::ListCalendarsRequest,
+    ) -> Result<v1::ListCalendarsResponse, Error> {
         let mut all = at.partition.read(|rows| calendar::rows(rows, at.namespace)).await?;
         if let Err(index) = all.binary_search_by(|one| one.id.as_str().cmp(KOREAN)) {
             all.insert(index, Calendar { id: KOREAN.to_owned(), ..Calendar::default() });
@@ -91,8 +107,12 @@ impl Lead<v1::ListCalendarsRequest> for SeriesHandler {
     }
 }
 
-impl Lead<v1::DeleteCalendarRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::DeleteCalendarRequest) -> Result<v1::DeleteCalendarResponse, Error> {
+impl LeaderHandler<v1::DeleteCalendarRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::DeleteCalendarRequest,
+    ) -> Result<v1::DeleteCalendarResponse, Error> {
         if message.id != KOREAN {
             let users = self.users_of(at, &message.id).await?;
             if !users.is_empty() {
@@ -108,7 +128,7 @@ impl Lead<v1::DeleteCalendarRequest> for SeriesHandler {
 impl SeriesHandler {
     /// Commits a command, and waits until every partition has the result. Returns the calendar, and whether there was
     /// nothing to change.
-    async fn change_calendar(&self, at: At<'_>, id: String, kind: Kind) -> Result<(Calendar, bool), Error> {
+    async fn change_calendar(&self, at: LeaderContext<'_>, id: String, kind: Kind) -> Result<(Calendar, bool), Error> {
         Violations::check(|v| days_off::check_id(v, "id", &id))?;
         let answered = at.partition.commit_as::<Calendars>(at.namespace, Command { id, kind: Some(kind) }).await?;
         let changed = answered.answer;
@@ -121,7 +141,7 @@ impl SeriesHandler {
     }
 
     /// Returns the ids of the first series that use a calendar and have not ended.
-    async fn users_of(&self, at: At<'_>, id: &str) -> Result<Vec<String>, Error> {
+    async fn users_of(&self, at: LeaderContext<'_>, id: &str) -> Result<Vec<String>, Error> {
         node::peers::read_index::catch_up(&self.node, at.call).await;
         let query = UsersQuery { namespace: at.namespace.to_owned(), id: id.to_owned() };
         let (node, call) = (self.node.clone(), at.call);

@@ -4,15 +4,15 @@ use node::call::Call;
 use node::deadline;
 use node::error::Error;
 use proto::series::v1;
-use rpc::calls::{Anywhere, Lead};
+use rpc::calls::{AnyNodeHandler, LeaderHandler};
 
 use super::{SeriesHandler, convert, plan, status, times};
 
 const COUNT_DEFAULT: usize = 10;
 const COUNT_MAX: u32 = 1_000;
 
-impl Anywhere<v1::PreviewSeriesRequest> for SeriesHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::PreviewSeriesRequest,
@@ -29,7 +29,7 @@ impl Anywhere<v1::PreviewSeriesRequest> for SeriesHandler {
             None if is_stored => {
                 // Read from the leader, so that a preview right after a change includes that change.
                 let request = v1::GetSeriesRequest { namespace: namespace.to_owned(), id: message.id };
-                self.ask(request, Call::within(call.left())).await?.series.unwrap_or_default()
+                self.call_leader(request, Call::within(call.left())).await?.series.unwrap_or_default()
             }
             _ => {
                 return Err(Error::invalid("series", "expected either a rule here or the id of a stored series in id"));

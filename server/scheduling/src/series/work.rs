@@ -5,7 +5,7 @@ use node::admission::Intake;
 use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::series::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::Abort;
 use scheduler::read;
 use scheduler::reply::Refusal;
@@ -16,8 +16,12 @@ use crate::triggers::fired;
 /// The number of aborts in flight.
 const CHUNK: usize = 100;
 
-impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RunSeriesNowRequest) -> Result<v1::RunSeriesNowResponse, Error> {
+impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RunSeriesNowRequest,
+    ) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
@@ -42,7 +46,7 @@ impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
 }
 
 /// Aborts the work of a series that has not ended, and returns the number of triggers that it stopped.
-pub(super) async fn abort_pending(at: At<'_>, id: &str) -> Result<u32, Error> {
+pub(super) async fn abort_pending(at: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_PREFIX);
     let (partition, namespace) = (at.partition.clone(), at.namespace.to_owned());
     let search = async move { partition.read(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };

@@ -12,7 +12,7 @@ use node::partition::{Partition, Replica, backlog};
 use node::{Node, wire};
 use prost::Message;
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::dispatcher::{Cause, SessionStatus};
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
@@ -27,8 +27,8 @@ use super::{TopicHandler, pause};
 /// The timeout for the call to a leader.
 const WITHIN: Duration = Duration::from_secs(2);
 
-impl Anywhere<v1::ListBacklogRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListBacklogRequest,

@@ -12,7 +12,7 @@ use node::error::Error;
 use node::partition::Replica;
 use node::peers::settings_sync::{Change, Deletion};
 use proto::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{DeleteTopic, SetPause};
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
@@ -21,8 +21,12 @@ use super::{TopicHandler, settings};
 
 const SERIES_AT_ONCE: usize = 1_000;
 
-impl Lead<v1::DeleteTopicRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::DeleteTopicRequest) -> Result<v1::DeleteTopicResponse, Error> {
+impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::DeleteTopicRequest,
+    ) -> Result<v1::DeleteTopicResponse, Error> {
         settings::check(at.namespace, &message.name)?;
         let query = UsesQuery { namespace: at.namespace.to_owned(), topic: message.name };
         let uses = self.node.at_all(&query, at.call).await?.into_iter().fold(Uses::default(), Uses::merge);

@@ -11,7 +11,7 @@ use node::partition::{Partition, Replica};
 use node::peers::settings_sync::Change;
 use node::validate::{RESERVED_NAMESPACE, Violations};
 use proto::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::NamespaceSettings;
 use scheduler::read;
 use scheduler::record::{EVERY_NAMESPACE, Namespace};
@@ -22,10 +22,10 @@ const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
 /// The retry interval for confirming a change with a partition that has no leader.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
-    async fn lead(
+impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::UpdateNamespaceRequest,
     ) -> Result<v1::UpdateNamespaceResponse, Error> {
         let mut v = Violations::new();
@@ -54,8 +54,12 @@ impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
     }
 }
 
-impl Lead<v1::ListNamespacesRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, _: v1::ListNamespacesRequest) -> Result<v1::ListNamespacesResponse, Error> {
+impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        _: v1::ListNamespacesRequest,
+    ) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = at.partition.read(read::namespaces).await?;
         let usage = total(self.node.at_all(&UsageQuery::of(EVERY_NAMESPACE), at.call).await?);
         let set = stored.iter().filter(|one| one.pause.is_some() || one.settings.is_some()).map(|one| &one.namespace);
@@ -130,7 +134,7 @@ impl TopicHandler {
     /// Changes the row of a namespace in partition 0.
     pub(super) async fn change_namespace(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
     ) -> Result<Change, Error> {
         Violations::check(|v| v.not_reserved_namespace("namespace", at.namespace))?;
@@ -150,7 +154,7 @@ impl TopicHandler {
     }
 
     /// Returns the hash of this node's payload key for the namespace.
-    fn key_hash(&self, at: At<'_>) -> Result<Vec<u8>, Error> {
+    fn key_hash(&self, at: LeaderContext<'_>) -> Result<Vec<u8>, Error> {
         let key = at.partition.keyring().read(at.namespace);
         Ok(key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?.hash().to_vec())
     }
@@ -164,7 +168,7 @@ impl TopicHandler {
         }
     }
 
-    async fn namespace(&self, at: At<'_>) -> Result<v1::Namespace, Error> {
+    async fn namespace(&self, at: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
         let usage = total(self.node.at_all(&UsageQuery::of(at.namespace), at.call).await?);
         self.shown_namespace(at.namespace, &usage)
     }

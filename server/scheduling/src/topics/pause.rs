@@ -18,7 +18,7 @@ use node::wire::status::Reason;
 use node::{Node, wire};
 use proto::calls::Request;
 use proto::v1;
-use rpc::calls::{Anywhere, At};
+use rpc::calls::{AnyNodeHandler, LeaderContext};
 use scheduler::command::{Pause, SetPause, TopicSettings};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic, pauses_with_namespace};
@@ -34,8 +34,8 @@ const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
 const COMPARE_WITHIN: Duration = Duration::from_millis(300);
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-impl Anywhere<v1::PauseTopicRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::PauseTopicRequest,
@@ -57,8 +57,8 @@ impl Anywhere<v1::PauseTopicRequest> for TopicHandler {
     }
 }
 
-impl Anywhere<v1::PauseDeliveryRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::PauseDeliveryRequest,
@@ -76,8 +76,8 @@ impl Anywhere<v1::PauseDeliveryRequest> for TopicHandler {
     }
 }
 
-impl Anywhere<v1::ResumeTopicRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ResumeTopicRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ResumeTopicRequest,
@@ -93,8 +93,8 @@ impl Anywhere<v1::ResumeTopicRequest> for TopicHandler {
     }
 }
 
-impl Anywhere<v1::PauseNamespaceRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::PauseNamespaceRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::PauseNamespaceRequest,
@@ -112,8 +112,8 @@ impl Anywhere<v1::PauseNamespaceRequest> for TopicHandler {
     }
 }
 
-impl Anywhere<v1::ResumeNamespaceRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ResumeNamespaceRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ResumeNamespaceRequest,
@@ -223,7 +223,7 @@ impl TopicHandler {
     /// Stores a new version of the settings in partition 0.
     async fn decide_as_leader(&self, first: &Partition, wanted: &Wanted<'_>) -> Result<Decision, Error> {
         let Wanted { namespace, topic, call, .. } = *wanted;
-        let (at, known) = (At { partition: &first.replica()?, namespace, call }, self.node.pauses());
+        let (at, known) = (LeaderContext { partition: &first.replica()?, namespace, call }, self.node.pauses());
         pause_sync::compare(&self.node, COMPARE_WITHIN.min(call.left() / 4)).await;
         let next = |before| {
             let SetPause { stamp, pause, .. } = wanted.after(before, at.partition.present());

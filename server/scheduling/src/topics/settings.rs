@@ -15,7 +15,7 @@ use node::peers::settings_sync::Change;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::Topics;
 use scheduler::command::{SetTopic, TopicSettings};
 use scheduler::machine::check_new_topic;
@@ -31,16 +31,24 @@ const TARGET_MS_MAX: u64 = 86_400_000;
 /// The time that a partition has to report a topic. Other changes of topics wait meanwhile.
 const SEARCH_WITHIN: Duration = Duration::from_millis(500);
 
-impl Lead<v1::GetTopicRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
+impl LeaderHandler<v1::GetTopicRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetTopicRequest,
+    ) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
         node::peers::read_index::catch_up(&self.node, at.call).await;
         Ok(v1::GetTopicResponse { topic: Some(self.topic(at, &message.name).await?) })
     }
 }
 
-impl Lead<v1::ListTopicsRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse, Error> {
+impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        _: v1::ListTopicsRequest,
+    ) -> Result<v1::ListTopicsResponse, Error> {
         let mut found: BTreeMap<String, Option<Topic>> = BTreeMap::new();
         for topic in at.partition.read(|rows| read::topics(rows)).await? {
             if topic.namespace == at.namespace && !topic.deleted {
@@ -60,8 +68,12 @@ impl Lead<v1::ListTopicsRequest> for TopicHandler {
     }
 }
 
-impl Lead<v1::UpdateTopicRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::UpdateTopicRequest) -> Result<v1::UpdateTopicResponse, Error> {
+impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::UpdateTopicRequest,
+    ) -> Result<v1::UpdateTopicResponse, Error> {
         let limits = message.limits.unwrap_or_default();
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
         let topic = self.change(at, &message.name, message.expected_version, change).await?;
@@ -69,8 +81,12 @@ impl Lead<v1::UpdateTopicRequest> for TopicHandler {
     }
 }
 
-impl Lead<v1::SetTopicTargetRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::SetTopicTargetRequest) -> Result<v1::SetTopicTargetResponse, Error> {
+impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::SetTopicTargetRequest,
+    ) -> Result<v1::SetTopicTargetResponse, Error> {
         let mut v = Violations::new();
         let target =
             wire::delay_of(&mut v, "target", &message.target.unwrap_or_default(), wire::Range(0, TARGET_MS_MAX));
@@ -87,7 +103,7 @@ impl TopicHandler {
         Ok(found.filter(|topic| !topic.deleted))
     }
 
-    async fn topic(&self, at: At<'_>, name: &str) -> Result<v1::Topic, Error> {
+    async fn topic(&self, at: LeaderContext<'_>, name: &str) -> Result<v1::Topic, Error> {
         let stored = self.stored(at.namespace, name).await?;
         self.shown(at.namespace, name, stored, &self.counts(at.namespace, name, &[], at.call).await)
     }
@@ -109,7 +125,7 @@ impl TopicHandler {
     /// Changes a topic in partition 0, and waits until every partition has applied the change.
     async fn change(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
@@ -121,12 +137,12 @@ impl TopicHandler {
     /// Changes a topic in partition 0.
     pub(super) async fn decide_change(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<Change, Error> {
-        let At { partition: meta, namespace, call } = at;
+        let LeaderContext { partition: meta, namespace, call } = at;
         check(namespace, name)?;
         // The lock does not replace the loop: the change of a cancelled call may still be in flight.
         let _turn = self.topic_change.lock().await;
@@ -176,7 +192,7 @@ impl TopicHandler {
 
     /// Rejects a topic for which partition 0 has no room, unless another partition has it or may have it. An operator
     /// must be able to pause or limit the topics of a full namespace.
-    async fn check_room(&self, at: At<'_>, name: &str) -> Result<(), Error> {
+    async fn check_room(&self, at: LeaderContext<'_>, name: &str) -> Result<(), Error> {
         let topics = at.partition.read_local(Topics::load)?;
         let Err(refusal) = check_new_topic(&topics, at.namespace, name) else { return Ok(()) };
         let totals = self.counts(at.namespace, name, &[], Call::within(SEARCH_WITHIN)).await;

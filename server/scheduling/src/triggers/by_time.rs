@@ -13,7 +13,7 @@ use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
 use proto::v1;
-use rpc::response_size::Room;
+use rpc::response_size::PageBudget;
 use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, ListQuery};
 use scheduler::time::Timestamp;
@@ -104,7 +104,7 @@ impl TriggerHandler {
     /// Returns a page. It ends early if few rows match, or if the call is running out of time.
     pub(super) async fn list_by_time(&self, selection: &Selection, start: Start, call: Call) -> Result<Listed, Error> {
         let partitions = self.node.partitions();
-        let (mut room, mut page, mut last) = (Room::of(start.size), Vec::new(), start.after);
+        let (mut room, mut page, mut last) = (PageBudget::new(start.size), Vec::new(), start.after);
         let ask = |number: usize, after, items: usize, bytes: usize, rows: usize| {
             let [items, bytes, rows] = [items, bytes, rows].map(|limit| limit as u64);
             let query = PartQuery { selection: selection.clone(), after, items, bytes, rows };
@@ -119,7 +119,7 @@ impl TriggerHandler {
             let heads = streams.iter().enumerate().filter_map(|(number, stream)| Some((stream.head()?, number)));
             let Some((key, number)) = heads.min() else { return Ok((page, String::new())) };
             match streams[number].items.pop_front() {
-                Some(item) if room.takes(&item.trigger) => {
+                Some(item) if room.try_add(&item.trigger) => {
                     page.push(item.trigger);
                     last = key;
                 }

@@ -5,8 +5,8 @@ use node::error::{Error, unexpected};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::response_size::Room;
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::response_size::PageBudget;
 use scheduler::command::Kind;
 use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, ListQuery};
@@ -18,10 +18,10 @@ use super::by_time::{ROWS_MAX, Selection};
 use super::list::{Listed, PageToken, dead_letter_filter, fill};
 use crate::convert;
 
-impl Lead<v1::RequeueDeadLetterRequest> for TriggerHandler {
-    async fn lead(
+impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
         match at.partition.decide(Kind::Requeue(convert::requeue(message)?)).await? {
@@ -34,8 +34,12 @@ impl Lead<v1::RequeueDeadLetterRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::DropDeadLetterRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::DropDeadLetterRequest) -> Result<v1::DropDeadLetterResponse, Error> {
+impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::DropDeadLetterRequest,
+    ) -> Result<v1::DropDeadLetterResponse, Error> {
         match at.partition.decide(Kind::Drop(convert::drop_letter(message)?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::DropDeadLetterResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
@@ -45,8 +49,8 @@ impl Lead<v1::DropDeadLetterRequest> for TriggerHandler {
     }
 }
 
-impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListDeadLettersRequest,
@@ -87,8 +91,8 @@ impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
     }
 }
 
-impl Anywhere<v1::SummarizeDeadLettersRequest> for TriggerHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::SummarizeDeadLettersRequest> for TriggerHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::SummarizeDeadLettersRequest,
@@ -127,7 +131,7 @@ impl TriggerHandler {
         }
         let query = ListQuery { limit: message.page_size as usize, ..selection.query() };
         let found = partition.read(|rows| read::list_by_time(rows, &query, page.after, ROWS_MAX)).await?;
-        let (mut triggers, mut room) = (Vec::new(), Room::of(query.limit));
+        let (mut triggers, mut room) = (Vec::new(), PageBudget::new(query.limit));
         let count = found.items.len();
         let items =
             found.items.into_iter().map(|view| (view.position, node::partition::triggers::trigger(partition, view)));

@@ -5,14 +5,18 @@ use node::admission::Intake;
 use node::error::Error;
 use node::wire;
 use proto::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
 use super::TriggerHandler;
 use crate::convert;
 
-impl Lead<v1::DebounceRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, mut message: v1::DebounceRequest) -> Result<v1::DebounceResponse, Error> {
+impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        mut message: v1::DebounceRequest,
+    ) -> Result<v1::DebounceResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
         let mut call = convert::debounce(message, self.node.zones())?;

@@ -7,7 +7,7 @@ use node::partition::Partition;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Abort, Kind, RetryNow};
 use scheduler::dispatcher::Verdict;
 use scheduler::lane::Generation;
@@ -17,8 +17,12 @@ use tokio::sync::oneshot;
 
 use super::TriggerHandler;
 
-impl Lead<v1::AbortRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::AbortRequest) -> Result<v1::AbortResponse, Error> {
+impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::AbortRequest,
+    ) -> Result<v1::AbortResponse, Error> {
         let request = check(at, &message.id, &message.request_id)?;
         let found = at.partition.find_local(|rows| read::get(rows, at.namespace, &message.id))?;
         let generation = found.map_or(Generation::from_number(0), |view| view.generation);
@@ -29,8 +33,12 @@ impl Lead<v1::AbortRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::RetryNowRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RetryNowRequest) -> Result<v1::RetryNowResponse, Error> {
+impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RetryNowRequest,
+    ) -> Result<v1::RetryNowResponse, Error> {
         let request = check(at, &message.id, &message.request_id)?;
         let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
         let command = RetryNow { namespace, id: message.id, expected_generation, request };
@@ -65,7 +73,7 @@ pub(crate) async fn abort(
 }
 
 /// Checks the fields that both calls have, and returns the request id.
-fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
+fn check(at: LeaderContext<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
     let mut v = Violations::new();
     v.not_reserved_namespace("namespace", at.namespace);
     v.id("id", id);

@@ -11,7 +11,7 @@ use node::partition::Replica;
 use node::validate::{Violations, shown_millis};
 use node::wire::{self, Range};
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 use scheduler::wheel::forecast::{Error as GridError, Forecast, Grid};
@@ -22,8 +22,13 @@ const MINUTE_MS: u64 = 60_000;
 /// The default span, where the step allows it.
 const STEPS: u64 = 60;
 
-impl Anywhere<v1::ForecastRequest> for TriggerHandler {
-    async fn anywhere(&self, _: &str, message: v1::ForecastRequest, call: Call) -> Result<v1::ForecastResponse, Error> {
+impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        message: v1::ForecastRequest,
+        call: Call,
+    ) -> Result<v1::ForecastResponse, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {
             v.topic("topic", &message.topic);

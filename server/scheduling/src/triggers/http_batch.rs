@@ -11,10 +11,10 @@ use node::wire::trace::TraceParent;
 use prost::Name;
 use proto::v1;
 use protojson::Error as JsonError;
-use rpc::Audited;
+use rpc::RequestAudit;
 use rpc::auth::caller::Caller;
 use rpc::http::exchange::{Deadline, REQUEST_ID};
-use rpc::http::json::{Answer, Json, Path, take_from_path};
+use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
 use rpc::http::{Api, Problem};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
@@ -44,13 +44,13 @@ pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
 )]
 async fn schedule(
     State(api): State<Api<TriggerHandler>>,
-    (caller, audit): (Caller, Audited),
+    (caller, audit): (Caller, RequestAudit),
     deadline: Deadline,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
     body: Json,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     use v1::batch_schedule_result::Result as Item;
     let given = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
     let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
@@ -89,13 +89,13 @@ async fn schedule(
 )]
 async fn cancel(
     State(api): State<Api<TriggerHandler>>,
-    (caller, audit): (Caller, Audited),
+    (caller, audit): (Caller, RequestAudit),
     deadline: Deadline,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
     body: Json,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     use v1::batch_cancel_result::Result as Item;
     let given = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
     let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
@@ -151,7 +151,7 @@ fn write_results<R: Name>(
     mut results: impl Iterator<Item = Result<R, Problem>>,
     uri: &Uri,
     headers: &HeaderMap,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     let request_id = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).unwrap_or_default();
     let mut out = br#"{"results":["#.to_vec();
     for (index, problem) in problems.into_iter().enumerate() {
@@ -169,13 +169,13 @@ fn write_results<R: Name>(
                 out.push(b'}');
             }
             Err(problem) => {
-                let entry = json!({ "problem": problem.about(uri.path(), request_id) });
+                let entry = json!({ "problem": problem.for_request(uri.path(), request_id) });
                 out.extend_from_slice(entry.to_string().as_bytes());
             }
         }
     }
     out.extend_from_slice(b"]}");
-    Ok(Answer(out))
+    Ok(JsonResponse(out))
 }
 
 /// Returns the name that a field has in the single call: `topic` for `items[3].topic`.

@@ -6,9 +6,9 @@ use input::time::with_plus;
 use node::call::Call;
 use node::validate::Violations;
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use rpc::http::exchange::Deadline;
-use rpc::http::json::{Answer, Path, Query};
+use rpc::http::json::{JsonResponse, Path, Query};
 use rpc::http::{Api, Problem};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -131,7 +131,7 @@ async fn list(
     deadline: Deadline,
     Path(namespace): Path<String>,
     Query(query): Query<ListParams>,
-) -> Result<Answer, Problem> {
+) -> Result<JsonResponse, Problem> {
     let filter = filter_of(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     let dead_letters = dead_letters_of((query.error_contains, query.error_group), (query.died_from, query.died_to))?;
@@ -146,10 +146,10 @@ async fn list(
     };
     let handler = api.handler.clone();
     let call = move |message: v1::ListRequest, call: Call| {
-        call.detach(async move { handler.anywhere(&namespace, message, call).await })
+        call.detach(async move { handler.handle_on_any_node(&namespace, message, call).await })
     };
     let page = api.call("List", deadline, message, call).await.map_err(|problem| problem.with_fields(of_query))?;
-    Answer::of(&page)
+    JsonResponse::of(&page)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use node::leadership::canary;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::Anywhere;
-use rpc::response_size::{LISTED_BYTES_MAX, Room};
+use rpc::calls::AnyNodeHandler;
+use rpc::response_size::{LISTED_BYTES_MAX, PageBudget};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
 
@@ -24,8 +24,13 @@ const ERROR_CHARS_MAX: usize = 1_024;
 /// Triggers, and the token of the next page.
 pub(super) type Listed = (Vec<v1::Trigger>, String);
 
-impl Anywhere<v1::ListRequest> for TriggerHandler {
-    async fn anywhere(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<v1::ListResponse, Error> {
+impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
+    async fn handle_on_any_node(
+        &self,
+        namespace: &str,
+        message: v1::ListRequest,
+        call: Call,
+    ) -> Result<v1::ListResponse, Error> {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
         let query = query_of(&mut v, namespace.to_owned(), filter.clone());
@@ -59,10 +64,10 @@ where
     F: Future<Output = Result<Listed, Error>>,
 {
     // The first part rejects an invalid size, together with any other invalid field.
-    let (mut room, mut page) = (Room::of(Violations::new().page_size("page_size", size)), Vec::new());
+    let (mut room, mut page) = (PageBudget::new(Violations::new().page_size("page_size", size)), Vec::new());
     loop {
         let (triggers, next) = part(room.items as u32, token.clone()).await?;
-        if !triggers.iter().all(|trigger| room.takes(trigger)) && !page.is_empty() {
+        if !triggers.iter().all(|trigger| room.try_add(trigger)) && !page.is_empty() {
             // The next page begins with this part.
             return Ok((page, token));
         }
@@ -95,7 +100,8 @@ impl TriggerHandler {
         let places: Vec<Cursor> =
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
         let (count, mut triggers) = (places.len(), Vec::new());
-        let last = Room::of(count).fill(&mut triggers, places.into_iter().zip(partition.shown(page.items).await));
+        let last =
+            PageBudget::new(count).fill(&mut triggers, places.into_iter().zip(partition.shown(page.items).await));
         let after = if triggers.len() < count { last } else { page.next };
         Ok((triggers, at.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }

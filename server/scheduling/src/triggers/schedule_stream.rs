@@ -12,7 +12,7 @@ use node::wire::status;
 use prost::Message;
 use proto::v1;
 use rpc::auth::caller::Caller;
-use rpc::calls::{Answers, Lead};
+use rpc::calls::{LeaderHandler, MessageStream};
 use tokio::sync::RwLock;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::StreamExt;
@@ -65,11 +65,11 @@ struct Arrivals<'a> {
 impl TriggerHandler {
     pub(crate) fn schedule_each(
         &self,
-        request: Request<Answers<v1::ScheduleStreamRequest>>,
-    ) -> Answers<v1::ScheduleStreamResponse> {
+        request: Request<MessageStream<v1::ScheduleStreamRequest>>,
+    ) -> MessageStream<v1::ScheduleStreamResponse> {
         let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::of(request.extensions());
-        let mut tally = rpc::Audited::of(request.extensions()).tally();
+        let mut tally = rpc::RequestAudit::of(request.extensions()).tally();
         let meter = request.extensions().get::<Meter>().cloned();
         let mut items = request.into_inner();
         let handler = self.clone();
@@ -184,7 +184,7 @@ impl TriggerHandler {
         }
         let (handler, in_flight) = (self.clone(), arrivals.calls.clone().try_read_owned());
         tokio::spawn(async move {
-            let answer = tokio::time::timeout(call.left(), handler.ask(message, call)).await;
+            let answer = tokio::time::timeout(call.left(), handler.call_leader(message, call)).await;
             drop(in_flight);
             slot.send_of_item(answer.unwrap_or_else(|_| Err(missing_answer())));
         });

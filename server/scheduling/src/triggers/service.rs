@@ -16,7 +16,7 @@ use proto::v1::batch_schedule_result::Result as BatchItem;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::scheduler_service_server::SchedulerService;
 use rpc::auth::caller::Caller;
-use rpc::calls::{self, Answers, At, Lead};
+use rpc::calls::{self, LeaderContext, LeaderHandler, MessageStream};
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Reply};
@@ -51,7 +51,10 @@ impl SchedulerService for TriggerHandler {
             .await
     }
 
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Answers<v1::WatchResponse>>, Status> {
+    async fn watch(
+        &self,
+        request: Request<v1::WatchRequest>,
+    ) -> Result<Response<MessageStream<v1::WatchResponse>>, Status> {
         Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
         Ok(Response::new(self.prepare_watch(request.into_inner())?.stream()))
     }
@@ -194,7 +197,7 @@ impl TriggerHandler {
     ) -> Result<v1::BatchCancelResponse, Error> {
         Violations::check(|v| v.batch("items", message.items.len()))?;
         // Polled in order, so that all are queued before any is answered.
-        let items = message.items.into_iter().map(|item| self.ask(item, call));
+        let items = message.items.into_iter().map(|item| self.call_leader(item, call));
         let results = join_all(items).await.into_iter().enumerate().map(|(place, result)| {
             use v1::batch_cancel_result::Result as Item;
             let item = match result {
@@ -212,8 +215,12 @@ impl TriggerHandler {
     }
 }
 
-impl Lead<v1::ScheduleRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
+impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        mut message: v1::ScheduleRequest,
+    ) -> Result<v1::ScheduleResponse, Error> {
         Denied::of(&self.node, at.call, std::slice::from_ref(&message))
             .await?
             .check(at.partition.number(), &message)?;
@@ -222,8 +229,12 @@ impl Lead<v1::ScheduleRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::CancelRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::CancelRequest) -> Result<v1::CancelResponse, Error> {
+impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::CancelRequest,
+    ) -> Result<v1::CancelResponse, Error> {
         match at.partition.decide(Kind::Cancel(convert::cancel(message, "")?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::CancelResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
@@ -233,8 +244,12 @@ impl Lead<v1::CancelRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::RescheduleRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RescheduleRequest) -> Result<v1::RescheduleResponse, Error> {
+impl LeaderHandler<v1::RescheduleRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RescheduleRequest,
+    ) -> Result<v1::RescheduleResponse, Error> {
         let command = convert::reschedule(message, self.node.zones())?;
         let local = command.local.clone();
         match at.partition.decide(Kind::Reschedule(command)).await? {
@@ -249,8 +264,12 @@ impl Lead<v1::RescheduleRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::RunNowRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RunNowRequest) -> Result<v1::RunNowResponse, Error> {
+impl LeaderHandler<v1::RunNowRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RunNowRequest,
+    ) -> Result<v1::RunNowResponse, Error> {
         match at.partition.decide(Kind::RunNow(convert::run_now(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RunNowResponse {
                 generation: receipt.generation.number(),
@@ -261,8 +280,12 @@ impl Lead<v1::RunNowRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::CloseChildrenRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::CloseChildrenRequest) -> Result<v1::CloseChildrenResponse, Error> {
+impl LeaderHandler<v1::CloseChildrenRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::CloseChildrenRequest,
+    ) -> Result<v1::CloseChildrenResponse, Error> {
         let command = convert::close_children(message)?;
         match at.partition.decide(Kind::CloseChildren(command)).await? {
             Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
@@ -271,8 +294,8 @@ impl Lead<v1::CloseChildrenRequest> for TriggerHandler {
     }
 }
 
-impl Lead<v1::GetRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
+impl LeaderHandler<v1::GetRequest> for TriggerHandler {
+    async fn handle_on_leader(&self, at: LeaderContext<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
         let found =
             at.partition.find(|rows| read::get_at(rows, at.namespace, &message.id, at.partition.present())).await?;

@@ -5,15 +5,19 @@ use node::error::{Error, unexpected};
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as Answer;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Change, Kind, LocalTime, Operation, Transact};
 use scheduler::reply::Reply;
 
 use super::{TriggerHandler, propose};
 use crate::convert;
 
-impl Lead<v1::TransactRequest> for TriggerHandler {
-    async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
+impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        mut message: v1::TransactRequest,
+    ) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let result = self.commit_transaction(at, convert::transact(message.clone(), self.node.zones())?).await;
         // The conflict may be with this same request, if its payloads were rounded when it was first sent.
@@ -28,7 +32,11 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
 }
 
 impl TriggerHandler {
-    async fn commit_transaction(&self, at: At<'_>, mut command: Transact) -> Result<v1::TransactResponse, Error> {
+    async fn commit_transaction(
+        &self,
+        at: LeaderContext<'_>,
+        mut command: Transact,
+    ) -> Result<v1::TransactResponse, Error> {
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
@@ -68,7 +76,7 @@ impl Pending {
         })
     }
 
-    fn result(self, at: At<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
+    fn result(self, at: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
         let partition = at.partition.number();
         let answer = match (self, reply) {
             (Pending::Schedule { id }, reply) => {

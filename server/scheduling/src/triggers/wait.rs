@@ -8,7 +8,7 @@ use node::partition::Partition;
 use node::validate::Violations;
 use node::wire::{self, Range};
 use proto::v1::{self, TriggerState};
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use tokio::time::Instant;
 
 use super::TriggerHandler;
@@ -16,10 +16,10 @@ use super::TriggerHandler;
 const WAIT_MS_DEFAULT: u64 = 5_000;
 const WAIT_MS_MAX: u64 = 60_000;
 
-impl Lead<v1::WaitRequest> for TriggerHandler {
+impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     /// Also limits the open waits, and ends them at a change of leader or a shutdown. The node that forwards a wait
     /// does this too, because a leader that hangs would not.
-    async fn ask(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
+    async fn call_leader(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
         let namespace = Violations::check(|v| v.namespace("namespace", message.namespace.clone()))?;
         let full = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
         let _open = self.waits.try_acquire().map_err(full)?;
@@ -29,7 +29,11 @@ impl Lead<v1::WaitRequest> for TriggerHandler {
                 return Ok(answer);
             }
             partition.catch_up_within(call.left() * 9 / 10).await?;
-            self.lead(At { partition: &partition.replica()?, namespace: &namespace, call }, message).await
+            self.handle_on_leader(
+                LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
+                message,
+            )
+            .await
         };
         tokio::select! {
             // The term must be read before the call is routed.
@@ -40,7 +44,11 @@ impl Lead<v1::WaitRequest> for TriggerHandler {
         }
     }
 
-    async fn lead(&self, at: At<'_>, message: v1::WaitRequest) -> Result<v1::WaitResponse, Error> {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::WaitRequest,
+    ) -> Result<v1::WaitResponse, Error> {
         let wait = Violations::check(|v| {
             v.id("id", &message.id);
             message.wait.map(|wait| wire::delay_of(v, "wait", &wait, Range(0, WAIT_MS_MAX)))
@@ -52,7 +60,7 @@ impl Lead<v1::WaitRequest> for TriggerHandler {
         let mut watcher = at.partition.feed().triggers().wait_for(at.namespace, &message.id);
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
-            let trigger = Lead::<v1::GetRequest>::lead(self, at, get).await?.trigger;
+            let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, at, get).await?.trigger;
             let is_pending = |it: &v1::Trigger| matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired);
             let ended = !trigger.as_ref().is_some_and(is_pending);
             if ended || Instant::now() >= until {

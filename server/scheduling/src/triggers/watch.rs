@@ -16,7 +16,7 @@ use node::replica::change_buffer::Hold;
 use node::validate::Violations;
 use parking_lot::Mutex;
 use proto::v1;
-use rpc::calls::Answers;
+use rpc::calls::MessageStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
@@ -110,7 +110,7 @@ impl PreparedWatch {
     }
 
     /// Starts the watch, and returns its events.
-    pub fn stream(self) -> Answers<v1::WatchResponse> {
+    pub fn stream(self) -> MessageStream<v1::WatchResponse> {
         let PreparedWatch { node, subject, partitions, places, resumed } = self;
         let (events, stream) = mpsc::channel(EVENTS_AHEAD);
         let progress = Mutex::new(Progress { places, holds: BTreeMap::new() });

@@ -24,7 +24,7 @@ use node::Node;
 use node::call::Call;
 use node::error::Error;
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
 
 pub(crate) use metrics::{refresh_metrics, write_metrics};
@@ -43,8 +43,8 @@ pub(crate) fn serve(node: &Node) {
     node.serve::<PartQuery>();
 }
 
-impl Anywhere<v1::GetVerdictRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         _: v1::GetVerdictRequest,

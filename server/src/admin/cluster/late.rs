@@ -7,7 +7,7 @@ use node::error::Error;
 use node::validate::Violations;
 use node::wire;
 use proto::admin::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 
 use super::AdminHandler;
 
@@ -18,8 +18,13 @@ const LATE_MAX: u32 = 10_000;
 const LATE_WITHIN: Duration = Duration::from_secs(2);
 
 /// Lists the late triggers of the given node, or of all nodes.
-impl Anywhere<v1::ListLateRequest> for AdminHandler {
-    async fn anywhere(&self, _: &str, message: v1::ListLateRequest, call: Call) -> Result<v1::ListLateResponse, Error> {
+impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        message: v1::ListLateRequest,
+        call: Call,
+    ) -> Result<v1::ListLateResponse, Error> {
         Violations::check(|v| {
             v.require(message.limit <= LATE_MAX, "limit", || {
                 format!("expected 1 to {LATE_MAX}, or 0 for {LATE_DEFAULT}, got {}", message.limit)

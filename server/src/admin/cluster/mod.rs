@@ -15,7 +15,7 @@ use node::validate::Violations;
 use node::{Node, wire};
 use proto::admin::v1;
 use proto::admin::v1::cluster_service_server::ClusterService;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use tonic::{Request, Response, Status};
 
 use super::AdminHandler;
@@ -99,8 +99,8 @@ impl ClusterService for AdminHandler {
     }
 }
 
-impl Anywhere<v1::AcceptClockRequest> for AdminHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::AcceptClockRequest,

@@ -12,7 +12,7 @@ use node::partition::Partition;
 use node::partition::backlog::{self, Backlog};
 use node::wire;
 use proto::admin::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::read::TopicCounts;
 use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::build_level;
@@ -39,8 +39,8 @@ const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
 /// The fields that the leader reports to other nodes.
 const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
 
-impl Anywhere<v1::StatusRequest> for AdminHandler {
-    async fn anywhere(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
+impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
+    async fn handle_on_any_node(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
         let me = self.node.raft().id();
         if call.is_forwarded() {
             // Another node needs the partitions that this one leads. It has its own survey.

@@ -21,7 +21,7 @@ use node::validate::Violations;
 use node::{Node, WeakNode, wire};
 use prost::Message;
 use proto::admin::v1::{ErasedData, ScrubRequest, ScrubResponse};
-use rpc::calls::{Anywhere, Served};
+use rpc::calls::{AnyNodeHandler, CallHandler};
 use scheduler::time::{Delay, Timestamp};
 
 use super::{AdminHandler, peak};
@@ -33,7 +33,7 @@ const ASK_EVERY: Duration = Duration::from_millis(250);
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.
-pub(crate) fn task(node: &Node, calls: &[Arc<Served>]) -> BoxFuture<'static, ()> {
+pub(crate) fn task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(Control::default());
     node.serve_node::<Query>((node.downgrade(), control.clone()));
     schedule::run(node.clone(), control, peak::serve(node, calls)).boxed()
@@ -145,8 +145,8 @@ pub(crate) async fn write_metric(page: &mut Page, node: &Node) {
     }
 }
 
-impl Anywhere<ScrubRequest> for AdminHandler {
-    async fn anywhere(&self, _: &str, message: ScrubRequest, call: Call) -> Result<ScrubResponse, Error> {
+impl AnyNodeHandler<ScrubRequest> for AdminHandler {
+    async fn handle_on_any_node(&self, _: &str, message: ScrubRequest, call: Call) -> Result<ScrubResponse, Error> {
         let mut v = Violations::new();
         let given = message.erased_until.map_or(Timestamp::MAX, |at| wire::moment_of(&mut v, "erased_until", &at));
         v.finish(())?;

@@ -10,7 +10,7 @@ use node::Node;
 use node::call::Call;
 use node::health::report::PATIENT;
 use node::replica::machine::Rows;
-use rpc::calls::Served;
+use rpc::calls::CallHandler;
 use scheduler::read::erasure;
 use scheduler::time::{Delay, Timestamp};
 use tokio::sync::{Notify, watch};
@@ -64,7 +64,7 @@ pub(super) fn within(node: &Node) -> Delay {
 }
 
 /// Scrubs this node whenever that is due, until dropped.
-pub(super) async fn run(node: Node, control: Arc<Control>, forecast: Arc<Served>) {
+pub(super) async fn run(node: Node, control: Arc<Control>, forecast: Arc<CallHandler>) {
     let task = Task { node, control, forecast };
     loop {
         task.control.pause().await;
@@ -78,7 +78,7 @@ pub(super) async fn run(node: Node, control: Arc<Control>, forecast: Arc<Served>
 struct Task {
     node: Node,
     control: Arc<Control>,
-    forecast: Arc<Served>,
+    forecast: Arc<CallHandler>,
 }
 
 impl Task {

@@ -27,7 +27,7 @@ use pages::{Failure, Language, Page, paths};
 use proto::calls::Request as Asked;
 use proto::gift::v1;
 use rpc::address;
-use rpc::calls::Lead;
+use rpc::calls::LeaderHandler;
 use rpc::http::Problem;
 use rpc::rate_limit::address::AddressLimit;
 use tonic::transport::server::TcpConnectInfo;
@@ -81,9 +81,9 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
     // A TCP connection always has a remote address.
     if let (Some(limit), Some(connection)) = (&pages.limit, connection) {
         let (headers, trusted) = (request.headers(), &pages.gifts.node.config().trusted_proxies);
-        let client = address::address(connection.ip(), headers, trusted);
+        let client = address::client_address(connection.ip(), headers, trusted);
         if let Err(wait) = limit.take(client, pages.began.elapsed()) {
-            let stranger = address::is_forwarded_by_a_stranger(connection.ip(), headers, trusted);
+            let stranger = address::is_forwarded_by_untrusted_peer(connection.ip(), headers, trusted);
             if stranger && !pages.warned.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     %client,
@@ -214,10 +214,10 @@ impl Pages {
     /// Makes the same call that gRPC and HTTP/JSON serve, with the usual timeout.
     async fn call<R: Asked>(&self, message: R) -> Result<R::Response, Problem>
     where
-        GiftHandler: Lead<R>,
+        GiftHandler: LeaderHandler<R>,
     {
         let call = Call::within(self.gifts.node.config().call_timeout);
-        let ask = async |message, call| self.gifts.ask(message, call).await;
+        let ask = async |message, call| self.gifts.call_leader(message, call).await;
         rpc::calls::answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
@@ -243,7 +243,7 @@ impl Refused {
     fn of(problem: &Problem) -> Refused {
         let is = |reason: Reason| problem.reason() == reason.text();
         if is(Reason::StaleLink) {
-            return if problem.about_what("what") == Some("nonce") { Refused::Stale } else { Refused::Elsewhere };
+            return if problem.metadata_value("what") == Some("nonce") { Refused::Stale } else { Refused::Elsewhere };
         }
         if is(Reason::WrongState) || is(Reason::TooLate) || is(Reason::OutcomeUnknown) {
             return Refused::Elsewhere;

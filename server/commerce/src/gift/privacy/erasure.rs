@@ -6,14 +6,14 @@ use node::call::Call;
 use node::error::Error;
 use node::validate::Violations;
 use proto::gift::v1;
-use rpc::calls::Anywhere;
-use rpc::pagination::{Page, next_page};
+use rpc::calls::AnyNodeHandler;
+use rpc::pagination::{PageStart, page_token_of};
 
 use super::person;
 use crate::gift::GiftHandler;
 
-impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::EraseGiftDataRequest,
@@ -21,7 +21,7 @@ impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
     ) -> Result<v1::EraseGiftDataResponse, Error> {
         person::read(&message, &self.directory)?;
         let partitions = self.node.partitions().len();
-        let mut at = Violations::check(|v| Page::read(v, "page_token", &message.page_token, partitions))?;
+        let mut at = Violations::check(|v| PageStart::read(v, "page_token", &message.page_token, partitions))?;
         let (mut total, reserve) = (v1::EraseGiftDataResponse::default(), call.left() / 2);
         loop {
             let step = v1::EraseGiftDataStepRequest {
@@ -30,25 +30,25 @@ impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
                 request: Some(message.clone()),
                 after: at.after,
             };
-            let done = self.anywhere(namespace, step, call).await?;
+            let done = self.handle_on_any_node(namespace, step, call).await?;
             total.erased += done.erased;
             total.pending += done.pending;
             at = match done.next {
-                Some(after) => Page { partition: at.partition, after },
-                None => Page { partition: at.partition + 1, after: String::new() },
+                Some(after) => PageStart { partition: at.partition, after },
+                None => PageStart { partition: at.partition + 1, after: String::new() },
             };
             if at.partition as usize == partitions {
                 return Ok(total);
             }
             if call.left() < reserve {
-                return Ok(v1::EraseGiftDataResponse { next_page_token: next_page(&at), ..total });
+                return Ok(v1::EraseGiftDataResponse { next_page_token: page_token_of(&at), ..total });
             }
         }
     }
 }
 
-impl Anywhere<v1::EraseGiftDataStepRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::EraseGiftDataStepRequest,

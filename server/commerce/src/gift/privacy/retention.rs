@@ -11,7 +11,7 @@ use node::call::Call;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use proto::gift::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
 use crate::gift::GiftHandler;
@@ -27,17 +27,21 @@ const BATCH_GIFTS: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
 const HOURS: Range<u64> = 2..23;
 
-impl Lead<v1::GetGiftRetentionRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, _: v1::GetGiftRetentionRequest) -> Result<v1::GetGiftRetentionResponse, Error> {
+impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        _: v1::GetGiftRetentionRequest,
+    ) -> Result<v1::GetGiftRetentionResponse, Error> {
         let keep_days = at.partition.find(|rows| gift::retention(rows, at.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
 
-impl Lead<v1::SetGiftRetentionRequest> for GiftHandler {
-    async fn lead(
+impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::SetGiftRetentionRequest,
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
         let command = PrivacyCommand { kind: Some(PrivacyKind::SetRetention(message.keep_days)) };
@@ -167,7 +171,7 @@ impl Pass<'_> {
     /// replica may lack an operator's latest change.
     async fn confirm_retention(&self) -> Result<(), Stop> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
-        let current = self.handler.ask(request, Call::within(CONFIRM_WITHIN)).await?;
+        let current = self.handler.call_leader(request, Call::within(CONFIRM_WITHIN)).await?;
         if current.keep_days == self.keep_days { Ok(()) } else { Err(Stop::Interrupted) }
     }
 

@@ -6,7 +6,7 @@ use node::error::{Error, not_found};
 use node::partition::Replica;
 use node::wire::moment;
 use proto::gift::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_5;
@@ -131,8 +131,12 @@ pub(crate) fn granted(namespace: &str, gift: Gift, turn: &Turn, link: String) ->
     }
 }
 
-impl Lead<v1::ReportMailRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ReportMailRequest) -> Result<v1::ReportMailResponse, Error> {
+impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ReportMailRequest,
+    ) -> Result<v1::ReportMailResponse, Error> {
         check_id(&message.gift_id)?;
         if message.nonce == 0 {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
@@ -153,8 +157,12 @@ impl Lead<v1::ReportMailRequest> for GiftHandler {
     }
 }
 
-impl Lead<v1::GetLinkRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetLinkRequest) -> Result<v1::GetLinkResponse, Error> {
+impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetLinkRequest,
+    ) -> Result<v1::GetLinkResponse, Error> {
         self.node.gift_vault()?;
         check_id(&message.gift_id)?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;

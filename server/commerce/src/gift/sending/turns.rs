@@ -11,7 +11,7 @@ use node::partition::Replica;
 use node::wire::status;
 use proto::gift::v1::batch_begin_send_result::Result as Item;
 use proto::gift::v1::{self, BeginSendRequest, BeginSendResponse};
-use rpc::calls::{Anywhere, At, Lead};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 
 use super::deliver::granted;
 use super::turn_request;
@@ -32,8 +32,12 @@ type Results = Vec<(usize, Result<BeginSendResponse, Error>)>;
 /// A gift, and its prepared link and code if the request is for its first turn.
 type Found = (Box<Gift>, Option<GiftSecrets>);
 
-impl Lead<BeginSendRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: BeginSendRequest) -> Result<BeginSendResponse, Error> {
+impl LeaderHandler<BeginSendRequest> for GiftHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: BeginSendRequest,
+    ) -> Result<BeginSendResponse, Error> {
         let (partition, namespace) = (at.partition.clone(), at.namespace.to_owned());
         let mut group = Group { partition, namespace, items: vec![(0, message)] };
         let mut gifts = read(&group);
@@ -47,8 +51,8 @@ impl Lead<BeginSendRequest> for GiftHandler {
 
 /// Gives each item the result of a single `BeginSend` call. Items run concurrently, so those of one partition are
 /// committed together.
-impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::BatchBeginSendRequest> for GiftHandler {
+    async fn handle_on_any_node(
         &self,
         _: &str,
         message: v1::BatchBeginSendRequest,

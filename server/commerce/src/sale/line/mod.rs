@@ -14,8 +14,8 @@ use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
 use node::partition::{Partition, Replica};
 use proto::sale::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::rate_limit::Limit;
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::rate_limit::RateLimit;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
@@ -40,13 +40,13 @@ pub(super) enum Asked {
 
 /// A rate limit per place. A limit per IP address would not work, because many phones share one address.
 pub(super) struct Polls {
-    limit: Limit,
+    limit: RateLimit,
     began: Instant,
 }
 
 impl Default for Polls {
     fn default() -> Polls {
-        Polls { limit: Limit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), began: Instant::now() }
+        Polls { limit: RateLimit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), began: Instant::now() }
     }
 }
 
@@ -79,7 +79,7 @@ impl SaleHandler {
     }
 
     /// Joins, enters or leaves the line. Returns the user's new standing, and `true` if the request changed nothing.
-    async fn move_in_line(&self, at: At<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
+    async fn move_in_line(&self, at: LeaderContext<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
         let partition = at.partition.number();
         let found =
             at.partition.find(|rows| sale::line_status(rows, at.namespace, &command.sale, &command.user)).await?;
@@ -97,7 +97,7 @@ impl SaleHandler {
 
     async fn enter_or_leave(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         what: Move,
         sale: String,
         token: &str,
@@ -222,8 +222,12 @@ impl SaleHandler {
     }
 }
 
-impl Lead<v1::JoinLineRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::JoinLineRequest) -> Result<v1::JoinLineResponse, Error> {
+impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::JoinLineRequest,
+    ) -> Result<v1::JoinLineResponse, Error> {
         let vault = self.node.gift_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
         let mut holder = self.holder(at.namespace, &sale, "", &user)?;
@@ -240,22 +244,30 @@ impl Lead<v1::JoinLineRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::EnterLineRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::EnterLineRequest) -> Result<v1::EnterLineResponse, Error> {
+impl LeaderHandler<v1::EnterLineRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::EnterLineRequest,
+    ) -> Result<v1::EnterLineResponse, Error> {
         let place = self.enter_or_leave(at, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::EnterLineResponse { place: Some(place) })
     }
 }
 
-impl Lead<v1::LeaveLineRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::LeaveLineRequest) -> Result<v1::LeaveLineResponse, Error> {
+impl LeaderHandler<v1::LeaveLineRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::LeaveLineRequest,
+    ) -> Result<v1::LeaveLineResponse, Error> {
         let place = self.enter_or_leave(at, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::LeaveLineResponse { place: Some(place) })
     }
 }
 
-impl Anywhere<v1::GetPlaceRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::GetPlaceRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::GetPlaceRequest,

@@ -25,7 +25,7 @@ pub(crate) fn claim(caller: &Caller, user_id: &mut String) -> Result<(), Error> 
     if matches!(caller, Caller::Public(_)) {
         PUBLIC.clone_into(user_id);
     }
-    caller.claim(user_id)
+    caller.bind_user_id(user_id)
 }
 
 impl SaleHandler {

@@ -4,12 +4,16 @@ use domain::sale::{self, ExtendVoucher, Kind, RefundOrder};
 use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::sale::{SaleHandler, settings};
 
-impl Lead<v1::RefundOrderRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::RefundOrderRequest) -> Result<v1::RefundOrderResponse, Error> {
+impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::RefundOrderRequest,
+    ) -> Result<v1::RefundOrderResponse, Error> {
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
         let mut v = check((&sale, &order), &message.reason, &message.operator)?;
         v.require(!message.request_id.is_empty(), "request_id", || {
@@ -21,8 +25,12 @@ impl Lead<v1::RefundOrderRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::ExtendVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ExtendVoucherRequest) -> Result<v1::ExtendVoucherResponse, Error> {
+impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ExtendVoucherRequest,
+    ) -> Result<v1::ExtendVoucherResponse, Error> {
         let v1::ExtendVoucherRequest { sale_id: sale, order_id: order, vouchers, .. } = message;
         let mut v = check((&sale, &order), &message.reason, &message.operator)?;
         v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());

@@ -6,13 +6,17 @@ use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::payment::v1::RefundObstacle as Obstacle;
 use proto::sale::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::payment::with_deadline;
 use crate::sale::{SaleHandler, convert};
 
-impl Lead<v1::CancelOrderRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::CancelOrderRequest) -> Result<v1::CancelOrderResponse, Error> {
+impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::CancelOrderRequest,
+    ) -> Result<v1::CancelOrderResponse, Error> {
         let mut v = Violations::new();
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()
@@ -22,8 +26,12 @@ impl Lead<v1::CancelOrderRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::QuoteCancelRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::QuoteCancelRequest) -> Result<v1::QuoteCancelResponse, Error> {
+impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::QuoteCancelRequest,
+    ) -> Result<v1::QuoteCancelResponse, Error> {
         let v1::QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, .. } = message;
         let asked = v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
         let command = command(Violations::new(), asked)?;

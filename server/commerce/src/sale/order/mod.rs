@@ -14,14 +14,18 @@ use node::security::vault::Vault;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::{Read, StoreError};
 
 use super::{SaleHandler, convert};
 
-impl Lead<v1::PlaceOrderRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
+impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PlaceOrderRequest,
+    ) -> Result<v1::PlaceOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
         let mut v = Violations::new();
         let order = PlaceOrder {
@@ -70,7 +74,12 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
 }
 
 impl SaleHandler {
-    async fn take_units(&self, at: At<'_>, order: &PlaceOrder, vault: &Vault) -> Result<CommandOutcome<Order>, Error> {
+    async fn take_units(
+        &self,
+        at: LeaderContext<'_>,
+        order: &PlaceOrder,
+        vault: &Vault,
+    ) -> Result<CommandOutcome<Order>, Error> {
         let look = |rows: &dyn Read| sale::evaluate(rows, at.namespace, at.partition.present(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
@@ -91,8 +100,12 @@ impl SaleHandler {
     }
 }
 
-impl Lead<v1::GetOrderRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetOrderRequest) -> Result<v1::GetOrderResponse, Error> {
+impl LeaderHandler<v1::GetOrderRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetOrderRequest,
+    ) -> Result<v1::GetOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let look = |rows: &dyn Read| sale::order(rows, at.namespace, &message.sale_id, &message.order_id);
@@ -103,8 +116,8 @@ impl Lead<v1::GetOrderRequest> for SaleHandler {
     }
 }
 
-impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListOrdersRequest,
@@ -160,11 +173,11 @@ pub(super) struct Orders {
     user: String,
 }
 
-impl List for Orders {
+impl PagedList for Orders {
     const NAME: &'static str = "orders.list";
     type Item = v1::Order;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let found = match self.user.as_str() {
             "" => sale::orders(from.rows, &self.namespace, &self.sale, after, most)?,
             user => sale::orders_of_user(from.rows, &self.namespace, user, after.parse().unwrap_or_default(), most)?,
@@ -190,11 +203,11 @@ pub(super) struct WithId {
     id: String,
 }
 
-impl List for WithId {
+impl PagedList for WithId {
     const NAME: &'static str = "orders.with_id";
     type Item = v1::Order;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let row = |of: sale::Sale| {
             let order = sale::order(from.rows, &self.namespace, &of.id, &self.id)?;
             Ok((of.id, order.map(|order| convert::order_without_codes(order, from.now, from.replica.level_here()))))
@@ -210,11 +223,11 @@ pub(super) struct Attention {
     namespace: String,
 }
 
-impl List for Attention {
+impl PagedList for Attention {
     const NAME: &'static str = "orders.attention";
     type Item = v1::Order;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let found = sale::orders_in_review(from.rows, &self.namespace, after, most)?.into_iter();
         Ok(found
             .map(|order| {
@@ -239,7 +252,7 @@ impl SaleHandler {
                     sale_id: sale_id.into(),
                     order_id: order_id.into(),
                 };
-                let answer = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout))).await?;
+                let answer = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout))).await?;
                 answer.order.unwrap_or_default().user_id
             }
         };

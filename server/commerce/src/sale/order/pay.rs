@@ -6,13 +6,17 @@ use domain::subject;
 use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::payment::{PROVIDER, settled};
 use crate::sale::{SaleHandler, convert};
 
-impl Lead<v1::PayOrderRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PayOrderRequest) -> Result<v1::PayOrderResponse, Error> {
+impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::PayOrderRequest,
+    ) -> Result<v1::PayOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let mut v = Violations::new();
@@ -59,7 +63,7 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
     }
 }
 
-fn read(at: At<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
+fn read(at: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
     let (order, payment) = at.partition.find_local(|rows| {
         let now = sale::order(rows, at.namespace, &order.sale, &order.id)?;
         Ok((now, payment::get(rows, at.namespace, &order.subject())?))

@@ -7,7 +7,7 @@ use domain::secret::Secret;
 use node::error::Error;
 use node::replica::routing;
 use node::security::vault::Vault;
-use rpc::calls::At;
+use rpc::calls::LeaderContext;
 
 use crate::collisions;
 use crate::sale::{SaleHandler, convert};
@@ -16,7 +16,7 @@ impl SaleHandler {
     /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes after a collision.
     pub(crate) async fn with_codes(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         vault: &Vault,
         order: (&str, &str),
         units: u32,
@@ -30,7 +30,7 @@ impl SaleHandler {
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
 fn draw(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
-    let code = rpc::codes::draw(CodeForm::Base32, routing::slot(namespace, sale));
+    let code = rpc::codes::generate(CodeForm::Base32, routing::slot(namespace, sale));
     let sealed = vault.seal(&convert::names_of_code(namespace, sale, order), &code);
     Secret { hash: hash(vault, namespace, &code), sealed }
 }

@@ -6,7 +6,7 @@ use domain::product::CodeForm;
 use domain::sale::ReturnVoucher;
 use node::error::{Error, not_found};
 use proto::sale::v1::{self, VoucherState};
-use rpc::calls::At;
+use rpc::calls::LeaderContext;
 
 use super::no_such_use;
 use crate::gift::code_hash;
@@ -17,11 +17,11 @@ impl SaleHandler {
     /// Applies a return for which no voucher was found to the gift that has this code.
     pub(super) async fn return_gift(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         code: &str,
         ReturnVoucher { request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
-        let code = rpc::codes::read(code)?;
+        let code = rpc::codes::parse_field(code)?;
         // No terminal counts this call, so it must not show a shop whether a guessed numeric code exists.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
         let unknown_code = Err(not_found(at.partition.number(), "voucher"));

@@ -7,18 +7,18 @@ use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination::{self, List, Rows, Source};
+use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
+use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::{Read, StoreError};
 
 use crate::sale::SaleHandler;
 use crate::sale::convert;
 use crate::times::maybe_at;
 
-impl Lead<v1::ListVoucherUsesRequest> for SaleHandler {
-    async fn lead(
+impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
+    async fn handle_on_leader(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         message: v1::ListVoucherUsesRequest,
     ) -> Result<v1::ListVoucherUsesResponse, Error> {
         let mut v = Violations::new();
@@ -45,8 +45,8 @@ fn shown_use((number, one): (u32, VoucherUse)) -> v1::VoucherUse {
     v1::VoucherUse { number, at: maybe_at(at), shop, amount_won, returned_at: maybe_at(returned), key_id }
 }
 
-impl Anywhere<v1::ListVouchersRequest> for SaleHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::ListVouchersRequest,
@@ -79,11 +79,11 @@ pub(crate) struct Usable {
     user: String,
 }
 
-impl List for Usable {
+impl PagedList for Usable {
     const NAME: &'static str = "vouchers.usable";
     type Item = OfOrder;
 
-    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<OfOrder>, StoreError> {
+    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<OfOrder>, StoreError> {
         let orders =
             sale::orders_of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
         orders.iter().map(|order| Ok((order.created_generation.to_string(), usable(from, self, order)?))).collect()
@@ -100,7 +100,11 @@ pub(crate) struct OfOrder {
 }
 
 /// Returns the vouchers of an order that the user holds and can use now, if it has any.
-fn usable(from: Source<'_>, Usable { namespace, user }: &Usable, order: &Order) -> Result<Option<OfOrder>, StoreError> {
+fn usable(
+    from: ListSource<'_>,
+    Usable { namespace, user }: &Usable,
+    order: &Order,
+) -> Result<Option<OfOrder>, StoreError> {
     let (rows, now, level) = (from.rows, from.now, from.replica.level_here());
     let is_usable = |place: &usize| {
         let voucher = &order.vouchers[*place];

@@ -12,7 +12,7 @@ use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
 use proto::sale::v1;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use self::codes::hash;
 use super::{SaleHandler, convert};
@@ -20,12 +20,17 @@ use super::{SaleHandler, convert};
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
     pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        let code = rpc::codes::read(code)?;
+        let code = rpc::codes::parse_field(code)?;
         Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
     /// Converts a voucher, together with its sale, item and order. `code` is the hash of the code that the caller gave.
-    fn shown_voucher(&self, at: At<'_>, answer: Answer, code: &Bytes) -> Result<v1::GetVoucherResponse, Error> {
+    fn shown_voucher(
+        &self,
+        at: LeaderContext<'_>,
+        answer: Answer,
+        code: &Bytes,
+    ) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
         let place = answer.voucher as usize;
         // A caller with a replaced code must not learn the new one.
@@ -44,7 +49,7 @@ impl SaleHandler {
 
     async fn change_voucher(
         &self,
-        at: At<'_>,
+        at: LeaderContext<'_>,
         kind: Kind,
         code: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
@@ -59,15 +64,19 @@ impl SaleHandler {
 }
 
 /// Returns the error for the return of an unknown use. Only one that was named by its id is remembered.
-fn no_such_use(at: At<'_>, is_remembered: bool) -> Error {
+fn no_such_use(at: LeaderContext<'_>, is_remembered: bool) -> Error {
     let outlook = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
     let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
     let refusal = Refusal::named("WRONG_STATE", format!("the voucher has no such use{outlook}"), details);
     Error::Domain { partition: at.partition.number(), refusal }
 }
 
-impl Lead<v1::GetVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::GetVoucherRequest) -> Result<v1::GetVoucherResponse, Error> {
+impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::GetVoucherRequest,
+    ) -> Result<v1::GetVoucherResponse, Error> {
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
@@ -80,8 +89,12 @@ impl Lead<v1::GetVoucherRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::UseVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::UseVoucherRequest) -> Result<v1::UseVoucherResponse, Error> {
+impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::UseVoucherRequest,
+    ) -> Result<v1::UseVoucherResponse, Error> {
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
@@ -116,8 +129,12 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
     }
 }
 
-impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ReturnVoucherRequest) -> Result<v1::ReturnVoucherResponse, Error> {
+impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ReturnVoucherRequest,
+    ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
         let shop_key = self.node.keys().shop_key(at.call.key_id())?;
         let number = message.use_number;

@@ -7,12 +7,16 @@ use node::partition::Replica;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::session_token::slot_of_id;
-use rpc::calls::{At, Lead};
+use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::sale::{SaleHandler, convert};
 
-impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ReissueVoucherRequest) -> Result<v1::ReissueVoucherResponse, Error> {
+impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
+    async fn handle_on_leader(
+        &self,
+        at: LeaderContext<'_>,
+        message: v1::ReissueVoucherRequest,
+    ) -> Result<v1::ReissueVoucherResponse, Error> {
         let vault = self.node.gift_vault()?;
         let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
         sale::check_id("sale_id", &sale).map_err(invalid)?;
@@ -39,7 +43,7 @@ impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
 impl SaleHandler {
     /// Rejects a new holder who could never read the code. Only the ids of `UserService` can be checked, and a buyer
     /// with such an id shows that the namespace uses them.
-    async fn check_holder(&self, at: At<'_>, command: &ReissueVoucher) -> Result<(), Error> {
+    async fn check_holder(&self, at: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
         let found = at.partition.find(|rows| sale::order(rows, at.namespace, &command.sale, &command.order)).await?;
         let buyer = found.ok_or_else(|| not_found(at.partition.number(), "order"))?.user;
         if command.user.is_empty() || command.user == buyer {

@@ -7,17 +7,18 @@ use input::number::grouped;
 use proto::v1::{Campaign, CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
-use crate::format::timestamp;
-use crate::view::{Answer, Block, Cell, Figure, Line, Link, Notice, Page, Section, Tone};
+use crate::format::from_proto_time;
+use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// The number of campaigns on a page. It is large, because only a list of one page can be sorted by age.
 const PAGE_SIZE: u32 = 200;
 
-pub async fn show(cx: &Cx) -> Answer {
-    if cx.rejected.is_some() {
+pub async fn show(cx: &Cx) -> ScreenResult {
+    if cx.form_error.is_some() {
         return Ok(list_page(cx, Vec::new()).into());
     }
-    let (name, topic) = (&input::text::line(cx.param("name")), input::text::plain(cx.param("topic")));
+    let name = &input::text::line(cx.param("name"));
+    let topic = input::text::plain(cx.param("topic"));
     let request = ListCampaignsRequest {
         name: name.clone(),
         topic,
@@ -25,16 +26,16 @@ pub async fn show(cx: &Cx) -> Answer {
         page_token: cx.param("page").into(),
         ..Default::default()
     };
-    let mut found = cx.call(request).await?;
-    let is_whole = found.next_page_token.is_empty() && !cx.has("page");
-    if let [only] = &found.campaigns[..]
-        && is_whole
+    let mut response = cx.call(request).await?;
+    let is_single_page = response.next_page_token.is_empty() && !cx.has_param("page");
+    if let [only] = &response.campaigns[..]
+        && is_single_page
         && !name.is_empty()
     {
-        return Ok(cx.live(one(cx, only, &found.topics)));
+        return Ok(cx.live_page(campaign_page(cx, only, &response.topics)));
     }
-    let order = if is_whole {
-        found.campaigns.sort_by_key(|campaign| Reverse(timestamp(campaign.created)));
+    let order = if is_single_page {
+        response.campaigns.sort_by_key(|campaign| Reverse(from_proto_time(campaign.created)));
         cx.t("최근에 등록한 순서입니다.", "Newest first.")
     } else {
         cx.t(
@@ -42,16 +43,16 @@ pub async fn show(cx: &Cx) -> Answer {
             "There are many campaigns, so they are ordered by topic and name.",
         )
     };
-    let next = cx.next_page(&found.next_page_token, &["name", "topic"]);
-    let change = change_link(cx, name, cx.param("topic")).filter(|_| !name.is_empty() && found.campaigns.is_empty());
-    let blocks = warning(cx, &found.campaigns, &found.topics).into_iter();
+    let next = cx.next_page_link(&response.next_page_token, &["name", "topic"]);
+    let change = change_link(cx, name, cx.param("topic")).filter(|_| !name.is_empty() && response.campaigns.is_empty());
+    let blocks = warning(cx, &response.campaigns, &response.topics).into_iter();
     let note = Block::Text(format!("{order} {}", retention_note(cx)));
-    let blocks = blocks.chain([table(cx, &found.campaigns), Block::links([next, change]), note]);
-    Ok(cx.live(list_page(cx, vec![Section::new("", blocks.collect()).live("campaigns")])))
+    let blocks = blocks.chain([table(cx, &response.campaigns), Block::links([next, change]), note]);
+    Ok(cx.live_page(list_page(cx, vec![Section::new("", blocks.collect()).refresh_id("campaigns")])))
 }
 
 /// Returns a sentence about the reason why a topic's work cannot be delivered, if there is one.
-pub fn obstacle(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> Option<String> {
+pub fn undeliverable_reason(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> Option<String> {
     match topics.iter().find(|known| known.name == topic) {
         Some(known) if known.paused => Some(tr!(
             cx,
@@ -70,7 +71,7 @@ pub fn obstacle(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> Option<String
 fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
     let fields = [cx.field("name", cx.t("캠페인 이름", "Campaign name")), cx.field("topic", cx.t("토픽", "Topic"))];
     let form = cx.filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).in_row();
-    let sections = [Section::new("", vec![Block::Form(form)]).live("filter")].into_iter().chain(results);
+    let sections = [Section::new("", vec![Block::Form(form)]).refresh_id("filter")].into_iter().chain(results);
     Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link(
         cx.t("새 캠페인 가져오기", "Import a campaign"),
         "import",
@@ -79,25 +80,6 @@ fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
 }
 
 fn table(cx: &Cx, campaigns: &[Campaign]) -> Block {
-    let row = |campaign: &Campaign| {
-        let Campaign { name, topic, .. } = campaign;
-        let count = |count, tone, link: Option<Link>| {
-            link.map_or_else(|| cx.count_cell(count, tone), |link| Cell::NumberLink(Link { tone, ..link }))
-        };
-        let (percent, done, total) = share_sent(campaign);
-        let page = cx.link(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normal(name));
-        [
-            page.map_or_else(|| Cell::Id(name.clone()), Cell::Link),
-            cx.id_cell(topic, "topic", &[("topic", topic)]),
-            state(cx, campaign),
-            if total == 0 { Cell::text("–") } else { Cell::Progress { text: format!("{percent}%"), done, total } },
-            cx.count_cell(campaign.completed, Tone::Plain),
-            count(campaign.failed, Tone::Bad, failed_link(cx, campaign)),
-            count(campaign.waiting, Tone::Plain, waiting_link(cx, campaign)),
-            cx.count_cell(campaign.cancelled, Tone::Plain),
-            Cell::Time(cx.time(campaign.created)),
-        ]
-    };
     let headers = [
         cx.t("캠페인", "Campaign"),
         cx.t("토픽", "Topic"),
@@ -109,19 +91,45 @@ fn table(cx: &Cx, campaigns: &[Campaign]) -> Block {
         cx.t("취소", "Cancelled"),
         cx.t("등록 시각", "Created"),
     ];
-    let empty = match cx.has("name") || cx.has("topic") {
+    let empty = match cx.has_param("name") || cx.has_param("topic") {
         true => {
             cx.t("일치하는 캠페인이 없습니다. 이름은 정확히 입력하세요.", "No campaign matches. Enter the whole name.")
         }
         false => cx.t("캠페인이 없습니다.", "There are no campaigns."),
     };
-    Block::table(cx.t("캠페인", "Campaigns"), headers, campaigns.iter().map(row), empty)
+    Block::table(
+        cx.t("캠페인", "Campaigns"),
+        headers,
+        campaigns.iter().map(|campaign| campaign_row(cx, campaign)),
+        empty,
+    )
 }
 
-fn one(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
+fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
+    let Campaign { name, topic, .. } = campaign;
+    let count = |count, tone, link: Option<Link>| {
+        link.map_or_else(|| cx.count_cell(count, tone), |link| Cell::NumberLink(Link { tone, ..link }))
+    };
+    let (percent, done, total) = share_sent(campaign);
+    let page = cx.link(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normalized(name));
+    [
+        page.map_or_else(|| Cell::Id(name.clone()), Cell::Link),
+        cx.topic_cell(topic),
+        state_badge(cx, campaign),
+        if total == 0 { Cell::text("–") } else { Cell::Progress { text: format!("{percent}%"), done, total } },
+        cx.count_cell(campaign.completed, Tone::Plain),
+        count(campaign.failed, Tone::Bad, failed_link(cx, campaign)),
+        count(campaign.waiting, Tone::Plain, waiting_link(cx, campaign)),
+        cx.count_cell(campaign.cancelled, Tone::Plain),
+        cx.time_cell(campaign.created),
+    ]
+}
+
+fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
     let Campaign { name, topic, .. } = campaign;
     let (percent, done, total) = share_sent(campaign);
-    let (sent, all) = (grouped(done), grouped(total));
+    let sent = grouped(done);
+    let all = grouped(total);
     let text = tr!(cx, "{all}건 중 {sent}건 발송 완료 ({percent}%)", "{sent} of {all} sent ({percent}%)");
     let dropped = match campaign.failed.saturating_sub(campaign.dead_lettered) {
         0 => String::new(),
@@ -137,15 +145,15 @@ fn one(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
         Figure::new(cx.t("취소", "Cancelled"), grouped(campaign.cancelled)),
     ]);
     let facts = Block::facts([
-        (cx.t("상태", "State"), state(cx, campaign)),
-        (cx.t("토픽", "Topic"), cx.id_cell(topic, "topic", &[("topic", topic)])),
-        (cx.t("등록 시각", "Created"), Cell::Time(cx.long_time(campaign.created))),
+        (cx.t("상태", "State"), state_badge(cx, campaign)),
+        (cx.t("토픽", "Topic"), cx.topic_cell(topic)),
+        (cx.t("등록 시각", "Created"), Cell::NoWrap(cx.format_long_time(campaign.created))),
     ]);
     let change = change_link(cx, name, topic).filter(|_| campaign.waiting > 0);
     let blocks = warning(cx, std::slice::from_ref(campaign), topics).into_iter();
     let blocks = blocks.chain((total > 0).then_some(Block::Progress { text, done, total }));
     let blocks = blocks.chain([figures, facts, Block::links([change])]).collect();
-    let section = Section::new(cx.t("진행 상황", "Progress"), blocks).note(retention_note(cx)).live("campaign");
+    let section = Section::new(cx.t("진행 상황", "Progress"), blocks).note(retention_note(cx)).refresh_id("campaign");
     Page::new(tr!(cx, "캠페인 {name}", "Campaign {name}"), vec![section]).actions([cx.link(
         cx.t("모든 캠페인", "All campaigns"),
         "campaigns",
@@ -155,12 +163,13 @@ fn one(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
 
 /// Returns a notice about the topics in which these campaigns wait and nothing is delivered.
 fn warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopic]) -> Option<Block> {
-    let waiting: BTreeSet<&str> = campaigns.iter().filter(|it| it.waiting > 0).map(|it| it.topic.as_str()).collect();
+    let waiting: BTreeSet<&str> =
+        campaigns.iter().filter(|campaign| campaign.waiting > 0).map(|campaign| campaign.topic.as_str()).collect();
     let line = |topic| {
         let link = cx.link(cx.t("토픽 보기", "Show topic"), "topic", &[("topic", topic)]);
-        Some(Line::new(obstacle(cx, topic, topics)?, link))
+        Some(NoticeLine::new(undeliverable_reason(cx, topic, topics)?, link))
     };
-    let lines: Vec<Line> = waiting.into_iter().filter_map(line).collect();
+    let lines: Vec<NoticeLine> = waiting.into_iter().filter_map(line).collect();
     let title = cx.t("대기 중인 작업을 발송할 수 없습니다", "Waiting work cannot be sent");
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, title, lines).into())
 }
@@ -171,7 +180,7 @@ fn share_sent(campaign: &Campaign) -> (u64, u64, u64) {
     (campaign.completed * 100 / total.max(1), campaign.completed, total)
 }
 
-fn state(cx: &Cx, campaign: &Campaign) -> Cell {
+fn state_badge(cx: &Cx, campaign: &Campaign) -> Cell {
     match (campaign.waiting, campaign.completed, campaign.failed) {
         (0, 0, 0) => cx.badge(Tone::Muted, "취소됨", "Cancelled"),
         (0, _, 0) => cx.badge(Tone::Good, "완료", "Finished"),
@@ -201,7 +210,7 @@ fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
 fn list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
     cx.link(grouped(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])
-        .filter(|_| is_normal(&campaign.name))
+        .filter(|_| is_normalized(&campaign.name))
 }
 
 fn change_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
@@ -210,6 +219,6 @@ fn change_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
 }
 
 /// Returns whether the console's filters keep this name as it is. Otherwise a link would lead to another campaign.
-fn is_normal(name: &str) -> bool {
+fn is_normalized(name: &str) -> bool {
     input::text::line(name) == name
 }

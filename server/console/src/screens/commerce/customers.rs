@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use proto::gift::v1::Gift;
 use proto::sale::v1::Order;
 
-use super::gift::masked;
-use super::search::{Found, find};
+use super::gift::masked_party;
+use super::search::{SearchResults, find};
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Field, Form, Notice, Page, Reply, Section, Tone};
+use crate::view::{Block, Cell, Field, Form, Notice, Page, Reply, ScreenResult, Section, Tone};
 
 pub fn show(cx: &Cx) -> Reply {
     page(cx, cx.param("search"), Vec::new())
@@ -22,43 +22,43 @@ fn page(cx: &Cx, text: &str, results: Vec<Section>) -> Reply {
     );
     let field = cx.field("search", cx.t("고객 찾기", "Find a customer")).required().hint(hint).example("010-1234-5678");
     let field = Field { value: text.to_owned(), ..field };
-    let form = Form { is_in_place: true, ..cx.form("customers", &[], cx.t("검색", "Search")).fields([field]) };
+    let form = Form { is_in_place: true, ..cx.post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
     let search = Section { is_narrow: true, ..Section::new("", vec![form.into()]) };
     Page::new(cx.t("고객", "Customers"), [search].into_iter().chain(results).collect()).into()
 }
 
-pub async fn search(cx: &Cx) -> Answer {
-    let text = input::text::plain(&cx.required("search")?);
-    let mut found = cx.audited("SearchCustomers", "", find(cx, &text, cx.param("page"))).await?;
-    found.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
-    found.gifts.dedup_by(|a, b| a.id == b.id);
-    found
+pub async fn search(cx: &Cx) -> ScreenResult {
+    let text = input::text::plain(&cx.required_text("search")?);
+    let mut results = cx.with_audit_entry("SearchCustomers", "", find(cx, &text, cx.param("page"))).await?;
+    results.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
+    results.gifts.dedup_by(|a, b| a.id == b.id);
+    results
         .orders
         .sort_by_key(|order| (Reverse(order.placed.map(|at| at.seconds)), order.sale_id.clone(), order.id.clone()));
-    found.orders.dedup_by(|a, b| a.sale_id == b.sale_id && a.id == b.id);
+    results.orders.dedup_by(|a, b| a.sale_id == b.sale_id && a.id == b.id);
     let no_orders = cx.t(
         "주문이 없습니다. 주문에는 전화번호나 이메일이 없으니 사용자 ID나 주문번호로 검색하세요.",
         "No order was found. Orders have no phone number or e-mail address: search by user id or order id.",
     );
     let mut sections = Vec::new();
-    let remarks = remarks(cx, &found);
+    let remarks = remarks(cx, &results);
     if !remarks.is_empty() {
-        sections.push(Section::new("", remarks).bare());
+        sections.push(Section::new("", remarks).without_frame());
     }
-    sections.push(Section::new(cx.t("선물", "Gifts"), vec![gifts(cx, &found.gifts)]));
+    sections.push(Section::new(cx.t("선물", "Gifts"), vec![gift_table(cx, &results.gifts)]));
     // A search that continues is about gifts only.
-    if !cx.has("page") {
-        sections.push(Section::new(cx.t("주문", "Orders"), vec![orders(cx, &found.orders, no_orders)]));
+    if !cx.has_param("page") {
+        sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
     }
     sections[0].is_result = true;
-    Ok(page(cx, if found.is_secret { "" } else { cx.param("search") }, sections))
+    Ok(page(cx, if results.is_secret { "" } else { cx.param("search") }, sections))
 }
 
 /// Returns what the person must know before relying on the results.
-fn remarks(cx: &Cx, found: &Found) -> Vec<Block> {
+fn remarks(cx: &Cx, results: &SearchResults) -> Vec<Block> {
     let notice = |title, text: &str| Block::from(Notice::new(Tone::Warning, title, [text.to_owned()]));
     let mut blocks = Vec::new();
-    if found.is_similar {
+    if results.is_similar {
         blocks.push(notice(
             cx.t("비슷한 ID로 찾았습니다", "Found under a similar id"),
             cx.t(
@@ -67,13 +67,13 @@ fn remarks(cx: &Cx, found: &Found) -> Vec<Block> {
             ),
         ));
     }
-    if found.is_mistyped_code && found.is_empty() {
+    if results.is_mistyped_code && results.is_empty() {
         blocks.push(notice(
             cx.t("코드라면 잘못 입력된 글자가 있습니다", "If this is a code, it has a typing error"),
             cx.t("고객에게 코드를 다시 읽어 달라고 요청하세요.", "Ask the customer to read it out again."),
         ));
     }
-    if found.is_partial {
+    if results.is_partial {
         blocks.push(notice(
             cx.t("일부만 검색했습니다", "The search is incomplete"),
             cx.t(
@@ -82,26 +82,14 @@ fn remarks(cx: &Cx, found: &Found) -> Vec<Block> {
             ),
         ));
     }
-    if !found.next.is_empty() {
-        let hidden = [("search", cx.param("search")), ("page", &found.next)];
-        blocks.push(cx.form("customers", &hidden, cx.t("이어서 검색", "Search further")).into());
+    if !results.next_token.is_empty() {
+        let hidden = [("search", cx.param("search")), ("page", &results.next_token)];
+        blocks.push(cx.post_form("customers", &hidden, cx.t("이어서 검색", "Search further")).into());
     }
     blocks
 }
 
-fn gifts(cx: &Cx, gifts: &[Gift]) -> Block {
-    let row = |it: &Gift| {
-        let product = Cell::text(it.product.as_ref().map_or("", |product| &product.name));
-        let (sender, recipient) = (Cell::Time(masked(&it.sender)), Cell::Time(masked(&it.recipient)));
-        [
-            cx.id_cell(&it.id, "gift", &[("id", &it.id)]),
-            cx.state(it.state()),
-            product,
-            sender,
-            recipient,
-            Cell::Time(cx.time(it.send_at)),
-        ]
-    };
+fn gift_table(cx: &Cx, gifts: &[Gift]) -> Block {
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -110,21 +98,29 @@ fn gifts(cx: &Cx, gifts: &[Gift]) -> Block {
         cx.t("받는 사람", "Recipient"),
         cx.t("발송 시각", "Send time"),
     ];
-    Block::table(cx.t("선물", "Gifts"), headers, gifts.iter().map(row), cx.t("선물이 없습니다.", "No gift was found."))
+    Block::table(
+        cx.t("선물", "Gifts"),
+        headers,
+        gifts.iter().map(|gift| gift_row(cx, gift)),
+        cx.t("선물이 없습니다.", "No gift was found."),
+    )
 }
 
-fn orders(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
-    let row = |it: &Order| {
-        let id = cx.id_cell(&format!("{}={}", it.sale_id, it.id), "order", &[("sale", &it.sale_id), ("id", &it.id)]);
-        [
-            id,
-            cx.state(it.state()),
-            Cell::Id(it.item_id.clone()),
-            Cell::Time(cx.time(it.placed)),
-            Cell::number(it.units),
-            Cell::Number(Tone::Plain, cx.won(it.price_won)),
-        ]
-    };
+fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 6] {
+    let product = Cell::text(gift.product.as_ref().map_or("", |product| &product.name));
+    let sender = Cell::NoWrap(masked_party(&gift.sender));
+    let recipient = Cell::NoWrap(masked_party(&gift.recipient));
+    [
+        cx.id_cell(&gift.id, "gift", &[("id", &gift.id)]),
+        cx.state_badge(gift.state()),
+        product,
+        sender,
+        recipient,
+        cx.time_cell(gift.send_at),
+    ]
+}
+
+fn order_table(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -133,5 +129,18 @@ fn orders(cx: &Cx, orders: &[Order], empty: &'static str) -> Block {
         cx.t("수량", "Units"),
         cx.t("금액", "Price"),
     ];
-    Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(row), empty)
+    Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(|order| order_row(cx, order)), empty)
+}
+
+fn order_row(cx: &Cx, order: &Order) -> [Cell; 6] {
+    let id =
+        cx.id_cell(&format!("{}={}", order.sale_id, order.id), "order", &[("sale", &order.sale_id), ("id", &order.id)]);
+    [
+        id,
+        cx.state_badge(order.state()),
+        Cell::Id(order.item_id.clone()),
+        cx.time_cell(order.placed),
+        Cell::number(order.units),
+        Cell::Number(Tone::Plain, cx.format_won(order.price_won)),
+    ]
 }

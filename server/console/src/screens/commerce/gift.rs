@@ -11,49 +11,49 @@ use rpc::auth::personal_data;
 
 use super::stale::changed_meanwhile;
 use super::timeline;
-use crate::calls::{if_found, reason};
+use crate::calls::{error_reason, if_found};
 use crate::context::Cx;
 use crate::failure::no_such;
-use crate::view::{Answer, Block, Cell, Form, Link, Page, Section, Tone};
-
-fn join(parts: impl IntoIterator<Item = String>) -> String {
-    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" · ")
-}
+use crate::format::join_details;
+use crate::view::{Block, Cell, Form, Link, Page, ScreenResult, Section, Tone};
 
 /// Returns a person's name and addresses, masked as the API masks them: `김*** · ***78`.
-pub fn masked(party: &Option<Party>) -> String {
+pub fn masked_party(party: &Option<Party>) -> String {
     party
         .as_ref()
         .map(personal_data::masked)
-        .map(|it| join([it.name, it.phone, it.kakao, it.email]))
+        .map(|person| join_details([person.name, person.phone, person.kakao, person.email]))
         .unwrap_or_default()
 }
 
-fn in_clear(party: &Option<Party>) -> String {
-    party.clone().map(|it| join([it.name, it.phone, it.kakao, it.email, it.id])).unwrap_or_default()
+fn revealed_party(party: &Option<Party>) -> String {
+    party
+        .clone()
+        .map(|person| join_details([person.name, person.phone, person.kakao, person.email, person.id]))
+        .unwrap_or_default()
 }
 
-fn request(cx: &Cx) -> GetGiftRequest {
+fn get_request(cx: &Cx) -> GetGiftRequest {
     GetGiftRequest { gift_id: cx.param("id").into(), ..Default::default() }
 }
 
 fn price(cx: &Cx, gift: &Gift) -> String {
-    cx.won(gift.product.as_ref().map_or(0, |product| product.price_won))
+    cx.format_won(gift.product.as_ref().map_or(0, |product| product.price_won))
 }
 
 fn facts(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
-    let person = if is_revealed { in_clear } else { masked };
+    let describe_party = if is_revealed { revealed_party } else { masked_party };
     let product = gift.product.clone().unwrap_or_default();
     Block::facts([
-        (cx.t("상태", "State"), cx.state(gift.state())),
-        (cx.t("문제", "Problem"), Cell::Text(cx.stored_text(&gift.trouble))),
-        (cx.t("상품", "Product"), Cell::Text(join([product.brand, product.name, price(cx, gift)]))),
-        (cx.t("보낸 사람", "Sender"), Cell::Text(person(&gift.sender))),
-        (cx.t("받는 사람", "Recipient"), Cell::Text(person(&gift.recipient))),
+        (cx.t("상태", "State"), cx.state_badge(gift.state())),
+        (cx.t("문제", "Problem"), Cell::Text(cx.translate_event(&gift.trouble))),
+        (cx.t("상품", "Product"), Cell::Text(join_details([product.brand, product.name, price(cx, gift)]))),
+        (cx.t("보낸 사람", "Sender"), Cell::Text(describe_party(&gift.sender))),
+        (cx.t("받는 사람", "Recipient"), Cell::Text(describe_party(&gift.recipient))),
         (cx.t("메시지", "Message"), Cell::text(if is_revealed { &gift.message } else { "" })),
-        (cx.t("발송 시각", "Send time"), Cell::Text(cx.long_time(gift.send_at))),
-        (cx.t("발송 채널", "Channel"), Cell::text(cx.channel(gift.channel()))),
-        (cx.t("유효 기한", "Expires"), Cell::Text(cx.time(gift.expires_at))),
+        (cx.t("발송 시각", "Send time"), Cell::Text(cx.format_long_time(gift.send_at))),
+        (cx.t("발송 채널", "Channel"), Cell::text(cx.channel_name(gift.channel()))),
+        (cx.t("유효 기한", "Expires"), Cell::Text(cx.format_time(gift.expires_at))),
         (cx.t("사용 매장", "Used at"), Cell::text(&gift.shop)),
     ])
 }
@@ -74,43 +74,47 @@ fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
         }
         _ => Vec::new(),
     };
-    let is_astray = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
-    if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || is_astray) && cx.has_right(Right::FullData) {
+    let has_undelivered_transfer = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
+    if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || has_undelivered_transfer)
+        && cx.has_right(Right::FullData)
+    {
         actions.push(("correct", tr!(cx, "번호 바로잡기", "Correct number")));
     }
     actions
 }
 
-pub async fn show(cx: &Cx) -> Answer {
-    Ok(cx.live(page(cx, cx.call(request(cx)).await?.gift.unwrap_or_default(), false).await?))
+pub async fn show(cx: &Cx) -> ScreenResult {
+    Ok(cx.live_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
 }
 
-pub async fn reveal(cx: &Cx) -> Answer {
+pub async fn reveal(cx: &Cx) -> ScreenResult {
     let read = async {
         cx.caller()?.check_right(Right::FullData, "reveal personal data")?;
-        cx.part(request(cx)).await
+        cx.call_unaudited(get_request(cx)).await
     };
-    let gift = cx.audited("RevealGift", &format!("gift_id={}", cx.param("id")), read).await?.gift;
+    let gift = cx.with_audit_entry("RevealGift", &format!("gift_id={}", cx.param("id")), read).await?.gift;
     Ok(page(cx, gift.unwrap_or_default(), true).await?.into())
 }
 
 async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     let id = gift.id.as_str();
     let (messages, payment) = tokio::join!(
-        cx.part(ListNotificationsRequest { gift_id: id.into(), ..Default::default() }),
-        cx.part(GetPaymentRequest { id: id.into(), ..Default::default() }),
+        cx.call_unaudited(ListNotificationsRequest { gift_id: id.into(), ..Default::default() }),
+        cx.call_unaudited(GetPaymentRequest { id: id.into(), ..Default::default() }),
     );
-    let (messages, payment) = (messages?.notifications, if_found(payment)?.and_then(|it| it.payment));
+    let messages = messages?.notifications;
+    let payment = if_found(payment)?.and_then(|response| response.payment);
     let mut blocks = vec![facts(cx, &gift, is_revealed)];
     if let (Some(payment), Some(Block::Facts(facts))) = (&payment, blocks.first_mut()) {
-        facts.insert(1, (cx.t("결제", "Payment").to_owned(), cx.state(payment)));
+        facts.insert(1, (cx.t("결제", "Payment").to_owned(), cx.state_badge(payment)));
     }
     if !is_revealed && cx.has_right(Right::FullData) {
-        let form = cx.form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
+        let form = cx.post_form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
         blocks.push(Form { tone: Tone::Plain, is_in_place: true, ..form }.into());
     }
-    let events = gift.events.iter().map(|it| (it.at, cx.state(it.state()), cx.stored_text(&it.what)));
-    let events = events.chain(messages.iter().map(|it| timeline::message(cx, it))).collect();
+    let events =
+        gift.events.iter().map(|event| (event.at, cx.state_badge(event.state()), cx.translate_event(&event.what)));
+    let events = events.chain(messages.iter().map(|message| timeline::notification_event(cx, message))).collect();
     let details = Section { is_result: is_revealed, ..Section::new(cx.t("상세", "Details"), blocks) };
     let link = |(action, button): (&str, String)| {
         let link = cx.link(button, "gift-change", &[("id", id), ("action", action)]);
@@ -123,14 +127,14 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     Ok(page.actions(actions(cx, &gift).into_iter().map(link).chain([settle])))
 }
 
-pub async fn change_form(cx: &Cx) -> Answer {
-    let gift = cx.call(request(cx)).await?.gift.unwrap_or_default();
+pub async fn change_form(cx: &Cx) -> ScreenResult {
+    let gift = cx.call(get_request(cx)).await?.gift.unwrap_or_default();
     let Some((action, button)) = actions(cx, &gift).into_iter().find(|(action, _)| *action == cx.param("action"))
     else {
         // The gift has changed since the link was shown.
         return Ok(page(cx, gift, false).await?.into());
     };
-    let form = cx.form(
+    let form = cx.post_form(
         "gift-change",
         &[("id", &gift.id), ("action", action), ("version", &gift.version.to_string())],
         &button,
@@ -176,37 +180,38 @@ pub async fn change_form(cx: &Cx) -> Answer {
 }
 
 /// Reads the field `phone`, and returns the number in E.164.
-pub fn phone(cx: &Cx) -> Result<String, Error> {
+pub fn required_phone(cx: &Cx) -> Result<String, Error> {
     let expected = cx.t(
         "010-1234-5678처럼 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
         "Enter a number such as 010-1234-5678. A foreign number begins with + and its country code.",
     );
-    let phone = input::contact::phone(&cx.required("phone")?).filter(|phone| (9..=16).contains(&phone.len()));
+    let phone = input::contact::phone(&cx.required_text("phone")?).filter(|phone| (9..=16).contains(&phone.len()));
     phone.ok_or_else(|| Error::invalid("phone", expected))
 }
 
-pub async fn change(cx: &Cx) -> Answer {
-    let (gift_id, expected_version) = (cx.required("id")?, cx.number("version")?);
+pub async fn change(cx: &Cx) -> ScreenResult {
+    let gift_id = cx.required_text("id")?;
+    let expected_version = cx.required_number("version")?;
     let refunded = cx.t("선물을 취소했습니다. 환불을 진행합니다.", "The gift is cancelled, and the refund has begun.");
     let notice = match cx.param("action") {
         "resend" => {
             let too_often = || {
-                Error::invalid(
+                cx.invalid_field(
                     "request",
-                    cx.t(
-                        "24시간 안에 이미 세 번 다시 보냈습니다.",
-                        "The link was already resent three times in 24 hours.",
-                    ),
+                    "24시간 안에 이미 세 번 다시 보냈습니다.",
+                    "The link was already resent three times in 24 hours.",
                 )
             };
             let sent = cx.call(ResendGiftRequest { gift_id, ..Default::default() }).await;
-            sent.map_err(|error| if reason(&error) == "LIMIT_REACHED" { too_often() } else { error })?;
+            sent.map_err(|error| if error_reason(&error) == "LIMIT_REACHED" { too_often() } else { error })?;
             cx.t("링크를 다시 보냅니다.", "The link is being sent again.")
         }
         "correct" => {
-            let (phone, reason) = (phone(cx)?, cx.reason()?);
-            // The call takes no version. A repeat finds the new number already.
-            let gift = cx.part(request(cx)).await?.gift.unwrap_or_default();
+            let phone = required_phone(cx)?;
+            let reason = cx.required_reason()?;
+            // The call has no expected version, so check it here. If the gift has the new number already, this form was
+            // only sent twice.
+            let gift = cx.call_unaudited(get_request(cx)).await?.gift.unwrap_or_default();
             if gift.version != expected_version && gift.recipient.is_none_or(|recipient| recipient.phone != phone) {
                 return Err(changed_meanwhile(cx));
             }
@@ -214,16 +219,16 @@ pub async fn change(cx: &Cx) -> Answer {
             cx.t("번호를 바로잡았습니다.", "The number is corrected.")
         }
         "refund" => cx
-            .call(RefundGiftRequest { gift_id, expected_version, reason: cx.reason()?, ..Default::default() })
+            .call(RefundGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
             .await
             .map(|_| refunded)?,
         "cancel" => cx
-            .call(CancelGiftRequest { gift_id, expected_version, reason: cx.reason()?, ..Default::default() })
+            .call(CancelGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
             .await
             .map(|_| refunded)?,
         _ => return Err(no_such("action")),
     };
-    Ok(cx.done(notice, "gift", &cx.kept(&["id"])))
+    Ok(cx.redirect_with_notice(notice, "gift", &cx.params_named(&["id"])))
 }
 
 #[cfg(test)]
@@ -234,7 +239,7 @@ mod tests {
     fn a_masked_person_cannot_be_contacted() {
         let (name, phone, email) = ("이종각".into(), "+821033334478".into(), "lee@example.com".into());
         let party = Party { id: "lee".into(), name, phone, email, push_token: "token".into(), ..Party::default() };
-        assert_eq!(masked(&Some(party)), "이*** · ***78 · l***@example.com");
-        assert_eq!(masked(&Some(Party::default())), "");
+        assert_eq!(masked_party(&Some(party)), "이*** · ***78 · l***@example.com");
+        assert_eq!(masked_party(&Some(Party::default())), "");
     }
 }

@@ -8,58 +8,89 @@ use proto::sale::v1::{
     VoucherState,
 };
 
-use super::stale::{changed_meanwhile, stamp};
+use super::stale::{changed_meanwhile, fingerprint};
 use super::timeline;
 use crate::calls::if_found;
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Input, Link, Notice, Page, Section, Tone};
+use crate::view::{Block, Cell, Input, Link, Notice, Page, ScreenResult, Section, Tone};
 
-const ORDER: &[&str] = &["sale", "id"];
+const ORDER_PARAMS: &[&str] = &["sale", "id"];
 
-fn request(cx: &Cx) -> GetOrderRequest {
+fn get_request(cx: &Cx) -> GetOrderRequest {
     GetOrderRequest { sale_id: cx.param("sale").into(), order_id: cx.param("id").into(), ..Default::default() }
 }
 
-async fn get(cx: &Cx) -> Result<Order, Error> {
-    Ok(cx.call(request(cx)).await?.order.unwrap_or_default())
+async fn get_order(cx: &Cx) -> Result<Order, Error> {
+    Ok(cx.call(get_request(cx)).await?.order.unwrap_or_default())
 }
 
-pub async fn show(cx: &Cx) -> Answer {
-    Ok(cx.live(page(cx).await?))
+pub async fn show(cx: &Cx) -> ScreenResult {
+    Ok(cx.live_page(page(cx).await?))
 }
 
 async fn page(cx: &Cx) -> Result<Page, Error> {
-    let it = get(cx).await?;
-    let id = format!("{}={}", it.sale_id, it.id);
-    let payment = match it.price_won {
+    let order = get_order(cx).await?;
+    let id = format!("{}={}", order.sale_id, order.id);
+    let payment = match order.price_won {
         0 => None,
-        _ => if_found(cx.part(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
-            .and_then(|it| it.payment),
+        _ => if_found(cx.call_unaudited(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
+            .and_then(|response| response.payment),
     };
     let facts = Block::facts([
-        (cx.t("상태", "State"), cx.state(it.state())),
-        (cx.t("결제", "Payment"), payment.as_ref().map_or(Cell::text(""), |payment| cx.state(payment))),
-        (cx.t("판매", "Sale"), cx.id_cell(&it.sale_id, "sale", &[("id", &it.sale_id)])),
-        (cx.t("상품", "Item"), Cell::Text(format!("{} × {}", it.item_id, it.units))),
-        (cx.t("사용자 ID", "User id"), Cell::Id(it.user_id.clone())),
-        (cx.t("주문 시각", "Placed"), Cell::Text(cx.long_time(it.placed))),
-        (cx.t("금액", "Price"), Cell::Text(cx.won(it.price_won))),
-        (cx.t("환불액", "Refunds"), Cell::Text(if it.refund_won == 0 { String::new() } else { cx.won(it.refund_won) })),
-        (cx.t("거절 사유", "Rejection"), Cell::text(&it.rejection)),
+        (cx.t("상태", "State"), cx.state_badge(order.state())),
+        (cx.t("결제", "Payment"), payment.as_ref().map_or(Cell::text(""), |payment| cx.state_badge(payment))),
+        (cx.t("판매", "Sale"), cx.id_cell(&order.sale_id, "sale", &[("id", &order.sale_id)])),
+        (cx.t("상품", "Item"), Cell::Text(format!("{} × {}", order.item_id, order.units))),
+        (cx.t("사용자 ID", "User id"), Cell::Id(order.user_id.clone())),
+        (cx.t("주문 시각", "Placed"), Cell::Text(cx.format_long_time(order.placed))),
+        (cx.t("금액", "Price"), Cell::Text(cx.format_won(order.price_won))),
+        (
+            cx.t("환불액", "Refunds"),
+            Cell::Text(if order.refund_won == 0 { String::new() } else { cx.format_won(order.refund_won) }),
+        ),
+        (cx.t("거절 사유", "Rejection"), Cell::text(&order.rejection)),
     ]);
+
+    let mut events: Vec<_> = order
+        .events
+        .iter()
+        .map(|event| (event.at, cx.state_badge(event.state()), cx.translate_event(&event.what)))
+        .collect();
+    if events.is_empty() {
+        events.push((order.placed, cx.state_badge(order.state()), String::new()));
+    }
+    let sections = vec![
+        Section::new(cx.t("상세", "Details"), vec![facts]),
+        voucher_section(cx, &order),
+        timeline::section(cx, events, payment.as_ref()),
+    ];
+    let is_open = matches!(order.state(), OrderState::Pending | OrderState::Completed);
+    let cancel = cx
+        .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.params_named(ORDER_PARAMS))
+        .map(Link::dangerous)
+        .filter(|_| is_open);
+    let reissue = cx
+        .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.params_named(ORDER_PARAMS))
+        .filter(|_| order.vouchers.iter().any(can_be_reissued));
+    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| order.attention);
+    Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]))
+}
+
+fn voucher_section(cx: &Cx, order: &Order) -> Section {
     let row = |(number, voucher): (u32, &Voucher)| {
-        let worth = if voucher.value_won > 0 { cx.won(voucher.balance_won) } else { voucher.seat.clone() };
-        let used = format!("{} {}", cx.time(voucher.used_at), voucher.shop).trim().to_owned();
+        let seat_or_balance =
+            if voucher.value_won > 0 { cx.format_won(voucher.balance_won) } else { voucher.seat.clone() };
+        let used = format!("{} {}", cx.format_time(voucher.used_at), voucher.shop).trim().to_owned();
         [
             Cell::text(number.to_string()),
-            cx.state(voucher.state()),
-            Cell::Time(worth),
+            cx.state_badge(voucher.state()),
+            Cell::NoWrap(seat_or_balance),
             match voucher.expires_at {
                 None => Cell::text(cx.t("새 일정 미정", "Awaits a new date")),
-                at => Cell::Time(cx.time(at)),
+                at => cx.time_cell(at),
             },
             Cell::Text(used),
-            Cell::Id(holder(&it, voucher).to_owned()),
+            Cell::Id(holder(order, voucher).to_owned()),
         ]
     };
     let headers = [
@@ -71,52 +102,34 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
         cx.t("소유자", "Holder"),
     ];
     let title = cx.t("이용권", "Vouchers");
-    let vouchers = Block::table(
+    let table = Block::table(
         title,
         headers,
-        (1..).zip(&it.vouchers).map(row),
+        (1..).zip(&order.vouchers).map(row),
         cx.t("발급된 것이 없습니다.", "None was issued."),
     );
-    let mut events: Vec<_> =
-        it.events.iter().map(|event| (event.at, cx.state(event.state()), cx.stored_text(&event.what))).collect();
-    if events.is_empty() {
-        events.push((it.placed, cx.state(it.state()), String::new()));
-    }
-    let sections = vec![
-        Section::new(cx.t("상세", "Details"), vec![facts]),
-        Section::new(title, vec![vouchers]),
-        timeline::section(cx, events, payment.as_ref()),
-    ];
-    let is_open = matches!(it.state(), OrderState::Pending | OrderState::Completed);
-    let cancel = cx
-        .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.kept(ORDER))
-        .map(Link::dangerous)
-        .filter(|_| is_open);
-    let reissue = cx
-        .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.kept(ORDER))
-        .filter(|_| it.vouchers.iter().any(can_be_reissued));
-    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| it.attention);
-    Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]))
+    Section::new(title, vec![table])
 }
 
 fn holder<'a>(order: &'a Order, voucher: &'a Voucher) -> &'a str {
     if voucher.holder_id.is_empty() { &order.user_id } else { &voucher.holder_id }
 }
 
-fn holders_stamp(order: &Order) -> String {
-    stamp(&order.vouchers.iter().map(|voucher| holder(order, voucher)).collect::<Vec<_>>().join(" "))
+fn holders_fingerprint(order: &Order) -> String {
+    fingerprint(&order.vouchers.iter().map(|voucher| holder(order, voucher)).collect::<Vec<_>>().join(" "))
 }
 
 fn can_be_reissued(voucher: &Voucher) -> bool {
     matches!(voucher.state(), VoucherState::Issued | VoucherState::Expired)
 }
 
-pub async fn reissue_form(cx: &Cx) -> Answer {
-    let order = get(cx).await?;
+pub async fn reissue_form(cx: &Cx) -> ScreenResult {
+    let order = get_order(cx).await?;
     let choice = |(number, voucher): (u32, &Voucher)| {
         (number.to_string(), format!("{number}. {} {}", voucher.seat, holder(&order, voucher)))
     };
-    let choices: Vec<_> = (1..).zip(&order.vouchers).filter(|(_, one)| can_be_reissued(one)).map(choice).collect();
+    let choices: Vec<_> =
+        (1..).zip(&order.vouchers).filter(|(_, candidate)| can_be_reissued(candidate)).map(choice).collect();
     if choices.is_empty() {
         // The order has changed since the link was shown.
         return Ok(page(cx).await?.into());
@@ -126,8 +139,12 @@ pub async fn reissue_form(cx: &Cx) -> Answer {
         .field("user_id", cx.t("새 소유자의 사용자 ID", "User id of the new holder"))
         .hint(cx.t("비워 두면 코드만 바뀝니다.", "Leave it empty to replace only the code."));
     let fields = [Some(voucher), cx.has_right(Right::FullData).then_some(user), Some(cx.reason_field())];
-    let was = holders_stamp(&order);
-    let form = cx.form("order-reissue", &[cx.kept(ORDER), vec![("was", &was)]].concat(), cx.t("재발급", "Reissue"));
+    let shown_holders = holders_fingerprint(&order);
+    let form = cx.post_form(
+        "order-reissue",
+        &[cx.params_named(ORDER_PARAMS), vec![("was", &shown_holders)]].concat(),
+        cx.t("재발급", "Reissue"),
+    );
     let text = cx.t(
         "지금의 코드는 더 쓸 수 없게 되고, 소유자만 새 코드를 볼 수 있습니다. 환불은 계속 결제한 사람이 받습니다.",
         "The present code stops working, and only the holder gets the new one. Refunds still go to the payer.",
@@ -137,12 +154,13 @@ pub async fn reissue_form(cx: &Cx) -> Answer {
         tr!(cx, "주문 {id} 재발급", "Reissue a voucher of order {id}"),
         vec![Block::Text(text.into())],
         form.fields(fields.into_iter().flatten()).dangerous(),
-        cx.url("order", &cx.kept(ORDER)),
+        cx.url("order", &cx.params_named(ORDER_PARAMS)),
     ))
 }
 
-pub async fn reissue(cx: &Cx) -> Answer {
-    let (voucher, user_id): (u32, _) = (cx.number("voucher")?, input::text::plain(cx.param("user_id")));
+pub async fn reissue(cx: &Cx) -> ScreenResult {
+    let voucher: u32 = cx.required_number("voucher")?;
+    let user_id = input::text::plain(cx.param("user_id"));
     if user_id.len() > 64 || !user_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let expected = cx
             .t("영문, 숫자, 기호로 공백 없이 64자까지 입력하세요.", "Enter up to 64 ASCII characters without spaces.");
@@ -150,33 +168,35 @@ pub async fn reissue(cx: &Cx) -> Answer {
     }
     if !user_id.is_empty() {
         // An old form must not take a voucher from the user to whom a colleague has passed it.
-        let order = cx.part(request(cx)).await?.order.unwrap_or_default();
-        let is_repeat = (1..).zip(&order.vouchers).any(|(at, one)| at == voucher && holder(&order, one) == user_id);
-        if !is_repeat && cx.param("was") != holders_stamp(&order) {
+        let order = cx.call_unaudited(get_request(cx)).await?.order.unwrap_or_default();
+        let is_resubmission = (1..)
+            .zip(&order.vouchers)
+            .any(|(number, candidate)| number == voucher && holder(&order, candidate) == user_id);
+        if !is_resubmission && cx.param("was") != holders_fingerprint(&order) {
             return Err(changed_meanwhile(cx));
         }
     }
     let request = ReissueVoucherRequest {
-        sale_id: cx.required("sale")?,
-        order_id: cx.required("id")?,
+        sale_id: cx.required_text("sale")?,
+        order_id: cx.required_text("id")?,
         voucher,
         user_id,
-        reason: cx.reason()?,
+        reason: cx.required_reason()?,
         ..Default::default()
     };
     cx.call(request).await?;
     let notice = cx.t("재발급했습니다. 소유자에게 새 코드가 있습니다.", "Reissued. The holder has a new code.");
-    Ok(cx.done(notice, "order", &cx.kept(ORDER)))
+    Ok(cx.redirect_with_notice(notice, "order", &cx.params_named(ORDER_PARAMS)))
 }
 
 /// Returns the chosen vouchers, counted from 1.
-fn chosen(cx: &Cx) -> Vec<u32> {
-    cx.all("unit").iter().filter_map(|number| number.parse().ok()).collect()
+fn chosen_vouchers(cx: &Cx) -> Vec<u32> {
+    cx.param_values("unit").iter().filter_map(|number| number.parse().ok()).collect()
 }
 
 /// Shows the choice of units, and after it the refund with the form that confirms it.
-pub async fn cancel_form(cx: &Cx) -> Answer {
-    let order = get(cx).await?;
+pub async fn cancel_form(cx: &Cx) -> ScreenResult {
+    let order = get_order(cx).await?;
     let unit = |(number, voucher): (u32, &Voucher)| {
         let label = format!("{number}. {} {}", voucher.seat, cx.state_name(voucher.state()));
         (voucher.state() != VoucherState::Revoked).then(|| cx.checkbox("unit", &number.to_string(), label))
@@ -188,7 +208,7 @@ pub async fn cancel_form(cx: &Cx) -> Answer {
     );
     let choice = cx.filter_form(
         "order-cancel",
-        &[cx.kept(ORDER), vec![("quote", "yes")]].concat(),
+        &[cx.params_named(ORDER_PARAMS), vec![("quote", "yes")]].concat(),
         cx.t("환불액 확인", "Preview refund"),
     );
     let in_full = cx.has_right(Right::RefundsBeyondTerms).then_some(in_full);
@@ -199,25 +219,27 @@ pub async fn cancel_form(cx: &Cx) -> Answer {
         is_narrow: true,
         ..Section::new(cx.t("취소할 항목", "Units to cancel"), vec![choice.into()]).note(note)
     }];
-    if cx.has("quote") {
+    if cx.has_param("quote") {
         sections.push(Section {
             is_narrow: true,
             is_result: true,
-            ..cx.section_or_error(cx.t("환불", "Refund"), quote(cx, &order).await)
+            ..cx.section_or_error(cx.t("환불", "Refund"), quote_blocks(cx, &order).await)
         });
     }
-    let (id, back) = (&order.id, cx.link(cx.t("돌아가기", "Back"), "order", &cx.kept(ORDER)));
+    let id = &order.id;
+    let back = cx.link(cx.t("돌아가기", "Back"), "order", &cx.params_named(ORDER_PARAMS));
     Ok(Page::new(tr!(cx, "주문 {id} 취소", "Cancel order {id}"), sections).actions([back]).into())
 }
 
-async fn quote(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
-    let (sale_id, order_id) = (order.sale_id.clone(), order.id.clone());
+async fn quote_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
+    let sale_id = order.sale_id.clone();
+    let order_id = order.id.clone();
     let quote = cx
-        .part(QuoteCancelRequest {
+        .call_unaudited(QuoteCancelRequest {
             sale_id,
             order_id,
-            vouchers: chosen(cx),
-            in_full: cx.has("in_full"),
+            vouchers: chosen_vouchers(cx),
+            in_full: cx.has_param("in_full"),
             ..Default::default()
         })
         .await?;
@@ -225,28 +247,29 @@ async fn quote(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
         return Ok(vec![Block::Text(cx.t("이미 취소되었습니다.", "This is already cancelled.").into())]);
     }
     let count = quote.vouchers.len() as u64;
-    let (units, refund, expected) =
-        (cx.counted(count, "개", "unit"), cx.won(quote.refund_won), quote.refund_won.to_string());
+    let units = cx.format_count(count, "개", "unit");
+    let refund = cx.format_won(quote.refund_won);
+    let expected = quote.refund_won.to_string();
     let button = match quote.refund_won {
         0 => tr!(cx, "환불 없이 {units} 취소", "Cancel {units} without a refund"),
         _ => tr!(cx, "{units} 취소하고 {refund} 환불", "Cancel {units} and refund {refund}"),
     };
-    let hidden = [cx.kept(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
-    let amount = |won| Cell::Number(Tone::Plain, cx.won(won));
+    let hidden = [cx.params_named(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
+    let amount = |won| Cell::Number(Tone::Plain, cx.format_won(won));
     let mut blocks = vec![
         Block::facts([
             (cx.t("환불액", "Refund"), amount(quote.refund_won)),
             (cx.t("수수료", "Fee"), amount(quote.fee_won)),
         ]),
-        cx.form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
+        cx.post_form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
     ];
-    if let Some(notice) = obstacle(cx, quote.refund_obstacle()) {
+    if let Some(notice) = refund_warning(cx, quote.refund_obstacle()) {
         blocks.insert(1, notice.into());
     }
     Ok(blocks)
 }
 
-fn obstacle(cx: &Cx, obstacle: RefundObstacle) -> Option<Notice> {
+fn refund_warning(cx: &Cx, obstacle: RefundObstacle) -> Option<Notice> {
     let title = match obstacle {
         RefundObstacle::Unspecified => return None,
         RefundObstacle::WholeOnly => {
@@ -263,22 +286,22 @@ fn obstacle(cx: &Cx, obstacle: RefundObstacle) -> Option<Notice> {
     Some(Notice::new(Tone::Warning, title, [consequence.to_owned()]))
 }
 
-pub async fn cancel(cx: &Cx) -> Answer {
-    let refund = cx.number("refund")?;
+pub async fn cancel(cx: &Cx) -> ScreenResult {
+    let refund = cx.required_number("refund")?;
     let request = CancelOrderRequest {
-        sale_id: cx.required("sale")?,
-        order_id: cx.required("id")?,
-        vouchers: chosen(cx),
-        in_full: cx.has("in_full"),
+        sale_id: cx.required_text("sale")?,
+        order_id: cx.required_text("id")?,
+        vouchers: chosen_vouchers(cx),
+        in_full: cx.has_param("in_full"),
         expected_refund_won: Some(refund),
-        reason: cx.reason()?,
+        reason: cx.required_reason()?,
         ..Default::default()
     };
     cx.call(request).await?;
-    let refund = cx.won(refund);
-    Ok(cx.done(
+    let refund = cx.format_won(refund);
+    Ok(cx.redirect_with_notice(
         tr!(cx, "취소했습니다. 환불액은 {refund}입니다.", "Cancelled. The refund is {refund}."),
         "order",
-        &cx.kept(ORDER),
+        &cx.params_named(ORDER_PARAMS),
     ))
 }

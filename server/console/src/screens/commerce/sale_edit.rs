@@ -1,20 +1,23 @@
 //! The form that changes a sale, or one of its items.
 //!
-//! Each field `NAME` comes with `was-NAME`, the stamp of the value that it first showed. Only a field that differs from
-//! its stamp is applied, and only while the sale still has that value.
+//! Each field `NAME` comes with `was-NAME`, the fingerprint of the value that it first showed. Only a field that
+//! differs from its fingerprint is applied, and only while the sale still has that value.
+//!
+//! For example, one person changes the title while a colleague raises the stock. Both changes are kept. If both edit
+//! the stock, the second sees the new value, and must submit again.
 
 use input::number::grouped;
 use node::error::Error;
 use proto::sale::v1::{PutSaleRequest, Sale, SaleState};
 
-use super::sale_forms::{check_closing, check_period, get};
-use super::sale_settings::{Setting, item_name};
-use super::stale::stamp;
-use crate::calls::reason;
+use super::sale_forms::{check_closing, check_period, get_sale};
+use super::sale_settings::{SaleSetting, item_name};
+use super::stale::fingerprint;
+use crate::calls::error_reason;
 use crate::context::Cx;
 use crate::failure::no_such;
-use crate::format::timestamp;
-use crate::view::{Answer, Block, Cell, Field, Form};
+use crate::format::from_proto_time;
+use crate::view::{Block, Cell, Field, Form, ScreenResult};
 
 /// The parameter with the state that the sale had when the form was shown.
 const WAS_STATE: &str = "was-state";
@@ -22,117 +25,128 @@ const WAS_STATE: &str = "was-state";
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Returns the index of the item that the parameter `item` names, if it is given.
-fn item(cx: &Cx, sale: &Sale) -> Result<Option<usize>, Error> {
+fn item_index(cx: &Cx, sale: &Sale) -> Result<Option<usize>, Error> {
     let find = || sale.items.iter().position(|item| item.id == cx.param("item")).ok_or_else(|| no_such("item"));
-    cx.has("item").then(find).transpose()
+    cx.has_param("item").then(find).transpose()
 }
 
-/// Returns the stamp that came with a field, if the person has edited it.
-fn edited<'a>(cx: &'a Cx, sale: &Sale, setting: Setting) -> Option<&'a str> {
+/// Returns the fingerprint that came with a field, if the person has edited it.
+fn fingerprint_if_edited<'a>(cx: &'a Cx, sale: &Sale, setting: SaleSetting) -> Option<&'a str> {
     let name = setting.name(sale);
-    let (typed, was) = (*cx.all(&name).first()?, cx.param(&format!("was-{name}")));
-    (!was.is_empty() && stamp(typed) != was).then_some(was)
+    let typed = *cx.param_values(&name).first()?;
+    let shown_fingerprint = cx.param(&format!("was-{name}"));
+    (!shown_fingerprint.is_empty() && fingerprint(typed) != shown_fingerprint).then_some(shown_fingerprint)
 }
 
 /// Returns the message for a field whose edit rests on something that has changed since.
-fn conflict(cx: &Cx, sale: &Sale, setting: Setting) -> Option<String> {
-    let was = edited(cx, sale, setting)?;
+fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String> {
+    let shown_fingerprint = fingerprint_if_edited(cx, sale, setting)?;
     if setting.affects_state() && cx.param(WAS_STATE) != sale.state().as_str_name() {
-        let (state, now) = (cx.state_name(sale.state()), setting.shown(cx, sale));
+        let state = cx.state_name(sale.state());
+        let current = setting.display_value(cx, sale);
         return Some(tr!(
             cx,
-            "그 사이에 판매 상태가 바뀌었습니다(현재 상태: {state}, 현재 값: {now}). 그래도 바꾸려면 다시 보내세요.",
-            "The sale's state has changed meanwhile to {state}, and this is now {now}. To change it, submit again."
+            "그 사이에 판매 상태가 바뀌었습니다(현재 상태: {state}, 현재 값: {current}). 그래도 바꾸려면 다시 보내세요.",
+            "The sale's state has changed meanwhile to {state}, and this is now {current}. To change it, submit again."
         ));
     }
-    let now = setting.shown(cx, sale);
-    (stamp(&setting.typed(cx, sale)) != was).then(|| {
+    let current = setting.display_value(cx, sale);
+    (fingerprint(&setting.input_value(cx, sale)) != shown_fingerprint).then(|| {
         tr!(
             cx,
-            "그 사이에 값이 바뀌었습니다(현재 값: {now}). 입력한 값으로 바꾸려면 다시 보내세요.",
-            "This has changed meanwhile to {now}. To replace that with your value, submit again."
+            "그 사이에 값이 바뀌었습니다(현재 값: {current}). 입력한 값으로 바꾸려면 다시 보내세요.",
+            "This has changed meanwhile to {current}. To replace that with your value, submit again."
         )
     })
 }
 
 /// Returns the form. Edited fields keep their input, and the others show the sale as it is now.
 pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
-    let item_id = item.map_or("", |at| &sale.items[at].id);
+    let item_id = item.map_or("", |index| &sale.items[index].id);
     let hidden = [("id", &*sale.id), ("item", item_id), (WAS_STATE, sale.state().as_str_name())];
-    let (mut form, mut rare) = (cx.form("sale-edit", &hidden, cx.t("다음", "Continue")), Vec::new());
-    for setting in Setting::all(sale, item) {
-        let (field, now) = (setting.field(cx, sale), setting.typed(cx, sale));
-        let (was, field) = match (edited(cx, sale, setting), conflict(cx, sale, setting)) {
-            (None, _) => (stamp(&now), Field { value: now, ..field }),
-            (Some(was), None) => (was.to_owned(), field),
-            // The person sees the conflict now, so the next submission decides it.
-            (Some(_), Some(error)) => (stamp(&now), Field { error, ..field }),
-        };
-        form.hidden.push((format!("was-{}", field.name), was));
+    let mut form = cx.post_form("sale-edit", &hidden, cx.t("다음", "Continue"));
+    let mut folded_fields = Vec::new();
+    for setting in SaleSetting::all(sale, item) {
+        let field = setting.field(cx, sale);
+        let current = setting.input_value(cx, sale);
+        let (shown_fingerprint, field) =
+            match (fingerprint_if_edited(cx, sale, setting), conflict_message(cx, sale, setting)) {
+                (None, _) => (fingerprint(&current), Field { value: current, ..field }),
+                (Some(shown_fingerprint), None) => (shown_fingerprint.to_owned(), field),
+                // The person sees the conflict now, so the next submission decides it.
+                (Some(_), Some(error)) => (fingerprint(&current), Field { error, ..field }),
+            };
+        form.hidden.push((format!("was-{}", field.name), shown_fingerprint));
         match setting {
-            Setting::Stock(_) | Setting::OpensAt | Setting::ClosesAt => form.fields.push(field),
-            _ if cx.screen == "sale" => rare.push(field),
+            SaleSetting::Stock(_) | SaleSetting::OpensAt | SaleSetting::ClosesAt => form.fields.push(field),
+            _ if cx.screen == "sale" => folded_fields.push(field),
             _ => form.fields.push(field),
         }
     }
-    Form { more: (!rare.is_empty()).then(|| (cx.t("그 밖의 설정", "More settings"), rare)), ..form }
+    Form {
+        more: (!folded_fields.is_empty()).then(|| (cx.t("그 밖의 설정", "More settings"), folded_fields)), ..form
+    }
 }
 
-pub async fn show(cx: &Cx) -> Answer {
-    let sale = get(cx).await?;
-    let (item, id) = (item(cx, &sale)?, &sale.id);
-    let mut blocks = vec![Block::facts([(cx.t("상태", "State"), cx.state(sale.state()))])];
-    if item.is_some_and(|at| !sale.items[at].show.is_empty()) {
+pub async fn show(cx: &Cx) -> ScreenResult {
+    let sale = get_sale(cx).await?;
+    let item = item_index(cx, &sale)?;
+    let id = &sale.id;
+    let mut blocks = vec![Block::facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))])];
+    if item.is_some_and(|index| !sale.items[index].show.is_empty()) {
         let text = cx.t("같은 공연의 모든 가격 등급에 적용됩니다.", "This applies to all price classes of the show.");
         blocks.push(Block::Text(text.into()));
     }
-    let name = item.map_or(id.as_str(), |at| item_name(&sale.items[at]));
+    let name = item.map_or(id.as_str(), |index| item_name(&sale.items[index]));
     let title = tr!(cx, "{name} 설정 변경", "Change the settings of {name}");
     Ok(cx.form_page(title, blocks, form(cx, &sale, item), cx.url("sale", &[("id", id)])))
 }
 
-pub async fn submit(cx: &Cx) -> Answer {
+pub async fn submit(cx: &Cx) -> ScreenResult {
     let mut attempt = 1;
     loop {
         match apply(cx).await {
-            Err(error) if attempt < ATTEMPTS_MAX && matches!(reason(&error), "VERSION_MISMATCH" | "WRONG_STATE") => {}
+            Err(error)
+                if attempt < ATTEMPTS_MAX && matches!(error_reason(&error), "VERSION_MISMATCH" | "WRONG_STATE") => {}
             answer => return answer,
         }
         attempt += 1;
     }
 }
 
-async fn apply(cx: &Cx) -> Answer {
-    let before = get(cx).await?;
-    let (after, changed) = merge(cx, &before)?;
+async fn apply(cx: &Cx) -> ScreenResult {
+    let before = get_sale(cx).await?;
+    let (after, changed) = merge_edits(cx, &before)?;
     let id = before.id.as_str();
     if changed.is_empty() {
         let notice = cx.t("판매가 이미 이 값으로 되어 있습니다.", "The sale has these values already.");
-        return Ok(cx.done(notice, "sale", &[("id", id)]));
+        return Ok(cx.redirect_with_notice(notice, "sale", &[("id", id)]));
     }
-    check(cx, &after, &changed)?;
-    if !cx.has("confirmed") {
-        let (title, button) = (cx.t("변경 내용 확인", "Check the changes"), tr!(cx, "{id} 변경", "Change {id}"));
-        return Ok(cx.confirmation(title, changes(cx, &before, &after, &changed), button));
+    check_changes(cx, &after, &changed)?;
+    if !cx.has_param("confirmed") {
+        let title = cx.t("변경 내용 확인", "Check the changes");
+        let button = tr!(cx, "{id} 변경", "Change {id}");
+        return Ok(cx.confirmation_page(title, change_list(cx, &before, &after, &changed), button));
     }
     let request = PutSaleRequest { sale: Some(after), expected_version: before.version, ..Default::default() };
     cx.call(request).await?;
-    Ok(cx.done(cx.t("판매를 변경했습니다.", "The sale is changed."), "sale", &[("id", id)]))
+    Ok(cx.redirect_with_notice(cx.t("판매를 변경했습니다.", "The sale is changed."), "sale", &[("id", id)]))
 }
 
 /// Returns the sale with the person's edits, and the settings that they change.
-fn merge(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<Setting>), Error> {
-    let (mut after, mut changed) = (before.clone(), Vec::new());
-    for setting in Setting::all(before, item(cx, before)?) {
-        let Some(was) = edited(cx, before, setting) else { continue };
+fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error> {
+    let mut after = before.clone();
+    let mut changed = Vec::new();
+    for setting in SaleSetting::all(before, item_index(cx, before)?) {
+        let Some(shown_fingerprint) = fingerprint_if_edited(cx, before, setting) else { continue };
         let mut next = after.clone();
         setting.read_into(cx, &mut next)?;
-        let value = setting.typed(cx, &next);
+        let value = setting.input_value(cx, &next);
         // The old value was only spelled differently, or the sale has the new one already, as after a repeat.
-        if stamp(&value) == was || value == setting.typed(cx, before) {
+        if fingerprint(&value) == shown_fingerprint || value == setting.input_value(cx, before) {
             continue;
         }
-        if let Some(message) = conflict(cx, before, setting) {
+        if let Some(message) = conflict_message(cx, before, setting) {
             return Err(Error::invalid(setting.name(before), message));
         }
         after = next;
@@ -141,10 +155,10 @@ fn merge(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<Setting>), Error> {
     Ok((after, changed))
 }
 
-fn check(cx: &Cx, sale: &Sale, changed: &[Setting]) -> Result<(), Error> {
+fn check_changes(cx: &Cx, sale: &Sale, changed: &[SaleSetting]) -> Result<(), Error> {
     for setting in changed {
-        let Setting::Stock(at) = *setting else { continue };
-        let item = &sale.items[at];
+        let SaleSetting::Stock(index) = *setting else { continue };
+        let item = &sale.items[index];
         if item.stock < item.sold + item.held {
             let taken = grouped((item.sold + item.held).into());
             let text =
@@ -157,12 +171,13 @@ fn check(cx: &Cx, sale: &Sale, changed: &[Setting]) -> Result<(), Error> {
 }
 
 /// Lists the changes, and the change of state that they cause.
-fn changes(cx: &Cx, before: &Sale, after: &Sale, changed: &[Setting]) -> Block {
-    let row = |setting: &Setting| {
-        let new = setting.time(after).map_or_else(|| setting.shown(cx, after), |at| cx.long_time(Some(at)));
-        (setting.label(cx, before), Cell::Text(format!("{} → {new}", setting.shown(cx, before))))
+fn change_list(cx: &Cx, before: &Sale, after: &Sale, changed: &[SaleSetting]) -> Block {
+    let row = |setting: &SaleSetting| {
+        let new =
+            setting.time(after).map_or_else(|| setting.display_value(cx, after), |at| cx.format_long_time(Some(at)));
+        (setting.label(cx, before), Cell::Text(format!("{} → {new}", setting.display_value(cx, before))))
     };
-    let has_passed = |at| timestamp(at).is_some_and(|at| at <= cx.now());
+    let has_passed = |at| from_proto_time(at).is_some_and(|at| at <= cx.now());
     let was_sold_out = before.state() == SaleState::Closed && !has_passed(before.closes_at);
     let stays_sold_out = was_sold_out && after.close_when_sold_out && after.opens_at == before.opens_at;
     let state = match has_passed(after.opens_at) {

@@ -8,81 +8,144 @@ use proto::sale::v1::{Availability, Item, ListOrdersRequest, ListSalesRequest, S
 use tables::{csv_file, orders};
 
 use super::sale_edit;
-use super::sale_forms::get;
-use super::sale_settings::{Setting, item_name};
+use super::sale_forms::get_sale;
+use super::sale_settings::{SaleSetting, item_name};
 use crate::calls::retry;
 use crate::context::Cx;
-use crate::format::millis;
-use crate::view::{Answer, Block, Cell, Figure, Link, PAGE_SIZE, Page, Reply, Section, Tone};
+use crate::format::duration_ms;
+use crate::view::{Block, Cell, Figure, Link, PAGE_SIZE, Page, Reply, ScreenResult, Section, Tone};
 
 /// The export is built in memory, so that a failure cannot leave a file that looks complete.
 const EXPORT_BYTES_MAX: usize = 64 << 20;
 
-pub async fn list(cx: &Cx) -> Answer {
+pub async fn list(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSalesRequest { page_size, page_token, ..Default::default() };
-    let (mut sales, next) =
-        cx.list((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| (page.sales, page.next_page_token)).await?;
+    let (mut sales, next_token) = cx
+        .read_list((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| (page.sales, page.next_page_token))
+        .await?;
     sales
         .sort_by_key(|sale| (sale.state() == SaleState::Closed, std::cmp::Reverse(sale.opens_at.map(|at| at.seconds))));
-    let row = |it: &Sale| {
-        let id = cx.id_cell(&it.id, "sale", &[("id", &it.id)]);
-        [
-            id,
-            Cell::text(&it.title),
-            obstacle(it).map_or_else(|| cx.state(it.state()), |obstacle| cx.state(obstacle)),
-            Cell::Time(cx.time(it.opens_at)),
-            Cell::Time(cx.time(it.closes_at)),
-        ]
-    };
     let headers = ["ID", cx.t("제목", "Title"), cx.t("상태", "State"), cx.t("시작", "Opens"), cx.t("종료", "Closes")];
     let title = cx.t("판매", "Sales");
-    let table =
-        Block::table(title, headers, sales.iter().map(row), cx.t("아직 판매가 없습니다.", "There are no sales yet."));
+    let table = Block::table(
+        title,
+        headers,
+        sales.iter().map(|sale| sale_row(cx, sale)),
+        cx.t("아직 판매가 없습니다.", "There are no sales yet."),
+    );
     let create = cx.link(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
-    let section = Section::new("", vec![table, Block::links([cx.next_page(&next, &[])])]).live("sales");
-    Ok(cx.live(Page::new(title, vec![section]).actions([create])))
+    let section =
+        Section::new("", vec![table, Block::links([cx.next_page_link(&next_token, &[])])]).refresh_id("sales");
+    Ok(cx.live_page(Page::new(title, vec![section]).actions([create])))
+}
+
+fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
+    let id = cx.id_cell(&sale.id, "sale", &[("id", &sale.id)]);
+    [
+        id,
+        Cell::text(&sale.title),
+        unavailability(sale).map_or_else(|| cx.state_badge(sale.state()), |obstacle| cx.state_badge(obstacle)),
+        cx.time_cell(sale.opens_at),
+        cx.time_cell(sale.closes_at),
+    ]
 }
 
 /// Returns the reason why nothing of an open sale can be ordered.
-fn obstacle(sale: &Sale) -> Option<Availability> {
-    Some(sale.availability()).filter(|it| sale.state() == SaleState::Open && *it > Availability::OnSale)
+fn unavailability(sale: &Sale) -> Option<Availability> {
+    Some(sale.availability())
+        .filter(|availability| sale.state() == SaleState::Open && *availability > Availability::OnSale)
 }
 
-pub async fn show(cx: &Cx) -> Answer {
-    let sale = get(cx).await?;
-    let id = [("id", sale.id.as_str())];
+pub async fn show(cx: &Cx) -> ScreenResult {
+    let sale = get_sale(cx).await?;
+    let id_param = [("id", sale.id.as_str())];
     let results = || sale.items.iter().filter_map(|item| item.results.as_ref());
     // The URL of the next refresh carries this count and its time, from which that refresh computes the rate.
-    let (orders, now_ms) = (results().map(|it| it.requests).sum::<u64>(), cx.now().as_millisecond());
+    let orders = results().map(|result| result.requests).sum::<u64>();
+    let now_ms = cx.now().as_millisecond();
     let earlier = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
     let rate = earlier.and_then(|(before, at)| {
         (orders.checked_sub(before)? * 1_000).checked_div((now_ms as u32).wrapping_sub(at).into())
     });
-    let refresh = cx.url("sale", &[id[0], ("orders", &orders.to_string()), ("at", &(now_ms as u32).to_string())]);
+    let refresh_url =
+        cx.url("sale", &[id_param[0], ("orders", &orders.to_string()), ("at", &(now_ms as u32).to_string())]);
 
-    let sum = |of: fn(&Item) -> u32| grouped(sale.items.iter().map(|item| u64::from(of(item))).sum());
-    let (used, total) = (sum(|it| it.used), grouped(orders));
+    let export = cx.link(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id_param);
+    let mut sections = vec![
+        Section::new("", vec![sale_figures(cx, &sale, orders, rate, export.clone())])
+            .without_frame()
+            .refresh_id("figures"),
+    ];
+    if let Some(line) = &sale.line {
+        let figures = Block::figures([
+            Figure::new(cx.t("대기 중", "Waiting"), grouped(line.waiting.into())),
+            Figure::new(cx.t("입장 가능", "May enter"), grouped(line.offered.into())),
+            Figure::new(cx.t("입장 중", "Inside"), grouped(line.active.into()))
+                .remark(format!("/ {}", grouped(line.active_max.into()))),
+            Figure::new(cx.t("누적 입장", "Entered so far"), grouped(line.entered)),
+        ]);
+        sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![figures]).without_frame().refresh_id("line"));
+    }
+    let note = cx.t(
+        "ID를 누르면 설명과 공연 시간을 바꿀 수 있습니다.",
+        "Click an id to change the description or running time.",
+    );
+    let note = if cx.may_open("sale-edit") { note } else { "" };
+    sections.push(Section::new(cx.t("상품", "Items"), vec![item_table(cx, &sale)]).note(note).refresh_id("items"));
+    sections.push(
+        Section::new(cx.t("거절된 주문", "Rejected orders"), vec![rejection_table(cx, &sale)]).refresh_id("rejections"),
+    );
+    sections.push(
+        Section::new(cx.t("현재 설정", "Current settings"), vec![setting_facts(cx, &sale)]).refresh_id("settings"),
+    );
+    if cx.may_open("sale-edit") {
+        let form = sale_edit::form(cx, &sale, None).in_row();
+        sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
+    }
+    let state_link = |text, to| cx.link(text, "sale-state", &[id_param[0], ("to", to)]);
+    let page = Page::new(
+        if sale.title.is_empty() { sale.id.clone() } else { format!("{} ({})", sale.title, sale.id) },
+        sections,
+    )
+    .actions([
+        export,
+        state_link(cx.t("지금 시작", "Open now"), "open")
+            .map(Link::primary)
+            .filter(|_| sale.state() != SaleState::Open),
+        state_link(cx.t("지금 종료", "Close now"), "closed")
+            .map(Link::dangerous)
+            .filter(|_| sale.state() != SaleState::Closed),
+    ]);
+    Ok(Page { refresh_url, ..page }.into())
+}
+
+/// Returns the state and the counts of a sale. `rate` is in orders per second, and is unknown before the first refresh.
+fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Option<Link>) -> Block {
+    let sum = |counter: fn(&Item) -> u32| grouped(sale.items.iter().map(|item| u64::from(counter(item))).sum());
+    let used = sum(|item| item.used);
+    let total = grouped(orders);
     let countdown = match sale.state() {
-        SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.distance(sale.opens_at)),
-        SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.distance(sale.closes_at)),
+        SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.relative_time(sale.opens_at)),
+        SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.relative_time(sale.closes_at)),
         // It may have closed before its planned time.
         _ if sale.close_when_sold_out => String::new(),
-        _ => cx.distance(sale.closes_at),
+        _ => cx.relative_time(sale.closes_at),
     };
-    let state = obstacle(&sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
+    let state = unavailability(sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
     let mut figures = vec![Figure::new(cx.t("상태", "State"), state).remark(countdown)];
     // The price classes of a show share their seats, so their free units cannot be added up.
     if sale.items.iter().all(|item| item.show.is_empty()) {
         figures.push(
-            Figure::new(cx.t("남은 수량", "Free"), sum(|it| it.free)).remark(format!("/ {}", sum(|it| it.stock))),
+            Figure::new(cx.t("남은 수량", "Free"), sum(|item| item.free))
+                .remark(format!("/ {}", sum(|item| item.stock))),
         );
     }
-    let export = cx.link(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id);
+
     figures.extend([
-        Figure::new(cx.t("결제 대기", "Held"), sum(|it| it.held)).link(export.clone()),
-        Figure::new(cx.t("판매됨", "Sold"), sum(|it| it.sold))
+        Figure::new(cx.t("결제 대기", "Held"), sum(|item| item.held)).link(export.clone()),
+        Figure::new(cx.t("판매됨", "Sold"), sum(|item| item.sold))
             .remark(tr!(cx, "사용 {used}", "{used} used"))
-            .link(export.clone()),
+            .link(export),
         Figure::new(cx.t("초당 주문", "Orders a second"), rate.map_or("…".into(), grouped)).remark(tr!(
             cx,
             "누적 {total}",
@@ -92,78 +155,44 @@ pub async fn show(cx: &Cx) -> Answer {
     if sale.unknown_payments > 0 {
         let figure = Figure::new(cx.t("결제 여부 불명", "Payment unknown"), grouped(sale.unknown_payments.into()));
         let queries = cx.link("", "triggers", &[("topic", "payment.query")]);
-        figures.push(figure.remark(cx.distance(sale.unknown_since)).link(queries));
+        figures.push(figure.remark(cx.relative_time(sale.unknown_since)).link(queries));
     }
-    let mut sections = vec![Section::new("", vec![Block::figures(figures)]).bare().live("figures")];
-    if let Some(line) = &sale.line {
-        let figures = Block::figures([
-            Figure::new(cx.t("대기 중", "Waiting"), grouped(line.waiting.into())),
-            Figure::new(cx.t("입장 가능", "May enter"), grouped(line.offered.into())),
-            Figure::new(cx.t("입장 중", "Inside"), grouped(line.active.into()))
-                .remark(format!("/ {}", grouped(line.active_max.into()))),
-            Figure::new(cx.t("누적 입장", "Entered so far"), grouped(line.entered)),
-        ]);
-        sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![figures]).bare().live("line"));
-    }
-    let note = cx.t(
-        "ID를 누르면 설명과 공연 시간을 바꿀 수 있습니다.",
-        "Click an id to change the description or running time.",
-    );
-    let note = if cx.may("sale-edit") { note } else { "" };
-    sections.push(Section::new(cx.t("상품", "Items"), vec![items(cx, &sale)]).note(note).live("items"));
-    sections.push(Section::new(cx.t("거절된 주문", "Rejected orders"), vec![rejections(cx, &sale)]).live("rejections"));
-    sections.push(Section::new(cx.t("현재 설정", "Current settings"), vec![settings(cx, &sale)]).live("settings"));
-    if cx.may("sale-edit") {
-        let form = sale_edit::form(cx, &sale, None).in_row();
-        sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
-    }
-    let state = |text, to| cx.link(text, "sale-state", &[id[0], ("to", to)]);
-    let page = Page::new(
-        if sale.title.is_empty() { sale.id.clone() } else { format!("{} ({})", sale.title, sale.id) },
-        sections,
-    )
-    .actions([
-        export,
-        state(cx.t("지금 시작", "Open now"), "open").map(Link::primary).filter(|_| sale.state() != SaleState::Open),
-        state(cx.t("지금 종료", "Close now"), "closed")
-            .map(Link::dangerous)
-            .filter(|_| sale.state() != SaleState::Closed),
-    ]);
-    Ok(Page { refresh, ..page }.into())
+    Block::figures(figures)
 }
 
-fn settings(cx: &Cx, sale: &Sale) -> Block {
-    let is_listed = |setting: &Setting| !matches!(setting, Setting::Stock(_) | Setting::Title);
-    let own = Setting::all(sale, None).into_iter().filter(is_listed);
-    let mut facts: Vec<_> = own.map(|it| (it.label(cx, sale), Cell::Text(it.shown(cx, sale)))).collect();
+fn setting_facts(cx: &Cx, sale: &Sale) -> Block {
+    let is_listed = |setting: &SaleSetting| !matches!(setting, SaleSetting::Stock(_) | SaleSetting::Title);
+    let listed = SaleSetting::all(sale, None).into_iter().filter(is_listed);
+    let mut facts: Vec<_> =
+        listed.map(|setting| (setting.label(cx, sale), Cell::Text(setting.display_value(cx, sale)))).collect();
     if !sale.rejection_topic.is_empty() {
-        let topic = cx.id_cell(&sale.rejection_topic, "topic", &[("topic", &sale.rejection_topic)]);
+        let topic = cx.topic_cell(&sale.rejection_topic);
         facts.push((cx.t("거절된 주문을 받는 토픽", "Topic for rejected orders").to_owned(), topic));
     }
     for item in &sale.items {
         let name = item_name(item);
-        let length = item.duration.map(|length| cx.length(millis(Some(length)))).unwrap_or_default();
+        let length = item.duration.map(|length| cx.format_duration(duration_ms(Some(length)))).unwrap_or_default();
         facts.push((tr!(cx, "설명: {name}", "Description: {name}"), Cell::text(&item.description)));
         facts.push((tr!(cx, "공연 시간: {name}", "Running time: {name}"), Cell::Text(length)));
     }
     Block::facts(facts)
 }
 
-fn items(cx: &Cx, sale: &Sale) -> Block {
-    let row = |it: &Item| {
+fn item_table(cx: &Cx, sale: &Sale) -> Block {
+    let row = |item: &Item| {
         let price = Cell::Number(
             Tone::Plain,
-            if it.price_won == 0 { cx.t("무료", "no charge").into() } else { cx.won(it.price_won) },
+            if item.price_won == 0 { cx.t("무료", "no charge").into() } else { cx.format_won(item.price_won) },
         );
         [
-            cx.id_cell(&it.id, "sale-edit", &[("id", &sale.id), ("item", &it.id)]),
-            Cell::text(&it.name),
-            cx.state(it.availability()),
+            cx.id_cell(&item.id, "sale-edit", &[("id", &sale.id), ("item", &item.id)]),
+            Cell::text(&item.name),
+            cx.state_badge(item.availability()),
             price,
-            Cell::number(it.stock),
-            Cell::number(it.free),
-            Cell::number(it.held),
-            Cell::number(it.sold),
+            Cell::number(item.stock),
+            Cell::number(item.free),
+            Cell::number(item.held),
+            Cell::number(item.sold),
         ]
     };
     let headers = [
@@ -179,15 +208,16 @@ fn items(cx: &Cx, sale: &Sale) -> Block {
     Block::table(cx.t("상품", "Items"), headers, sale.items.iter().map(row), "")
 }
 
-fn rejections(cx: &Cx, sale: &Sale) -> Block {
+fn rejection_table(cx: &Cx, sale: &Sale) -> Block {
     let mut reasons = BTreeMap::<&str, u64>::new();
-    for (reason, count) in sale.items.iter().filter_map(|item| item.results.as_ref()).flat_map(|it| &it.refused) {
+    for (reason, count) in sale.items.iter().filter_map(|item| item.results.as_ref()).flat_map(|result| &result.refused)
+    {
         *reasons.entry(reason).or_default() += count;
     }
     let name = |reason| match reason {
         "SOLD_OUT" => cx.state_name(Availability::SoldOut),
         "LIMIT_REACHED" => cx.t("1인당 수량 초과", "Over the limit per user"),
-        reason => cx.reason_text(reason),
+        reason => cx.error_title(reason),
     };
     let rows = reasons.into_iter().map(|(reason, count)| [Cell::text(name(reason)), Cell::number(count)]);
     let headers = [cx.t("사유", "Reason"), cx.t("주문", "Orders")];
@@ -199,9 +229,9 @@ fn rejections(cx: &Cx, sale: &Sale) -> Block {
     )
 }
 
-pub async fn export(cx: &Cx) -> Answer {
+pub async fn export(cx: &Cx) -> ScreenResult {
     // A mistyped id must be an error, not an empty file.
-    let sale_id = get(cx).await?.id;
+    let sale_id = get_sale(cx).await?.id;
     let failed = |error: std::io::Error| Error::Internal(error.to_string());
     let mut content =
         [csv_file::START, &csv_file::lines([orders::HEADER.map(str::to_owned)]).map_err(failed)?].concat();
@@ -212,15 +242,15 @@ pub async fn export(cx: &Cx) -> Answer {
         if page.next_page_token.is_empty() {
             return Ok(Reply::Csv { name: format!("{sale_id}-orders.csv"), content: content.into() });
         } else if content.len() > EXPORT_BYTES_MAX {
-            let most = EXPORT_BYTES_MAX >> 20;
+            let mib_max = EXPORT_BYTES_MAX >> 20;
             let why = tr!(
                 cx,
-                "파일이 {most} MiB를 넘어 내려받을 수 없습니다. 운영자에게 주문 내보내기를 요청하세요.",
-                "The file would exceed {most} MiB. Ask an operator to export the orders."
+                "파일이 {mib_max} MiB를 넘어 내려받을 수 없습니다. 운영자에게 주문 내보내기를 요청하세요.",
+                "The file would exceed {mib_max} MiB. Ask an operator to export the orders."
             );
             return Err(Error::Forbidden { why });
         }
         request.page_token = page.next_page_token;
-        page = retry(|| cx.part(request.clone())).await?;
+        page = retry(|| cx.call_unaudited(request.clone())).await?;
     }
 }

@@ -9,24 +9,24 @@ use proto::calls::Request;
 use proto::gift::v1::{FindGiftsRequest, GetGiftRequest, Gift, SearchGiftsRequest};
 use proto::sale::v1::{GetOrderRequest, GetVoucherRequest, ListOrdersRequest, ListVouchersRequest, Order};
 
-use crate::calls::reason;
+use crate::calls::error_reason;
 use crate::context::Cx;
 
 /// The most gifts or orders that one meaning of the text lists.
-const FOUND_MAX: usize = 200;
+const RESULTS_MAX: usize = 200;
 /// The time after which a search starts no further page of a list.
-const SEARCH_FOR: Duration = Duration::from_millis(600);
+const SEARCH_TIME_MAX: Duration = Duration::from_millis(600);
 /// The length of the token at the end of a link.
 const TOKEN_CHARS: usize = 24;
 
 #[derive(Default)]
-pub struct Found {
+pub struct SearchResults {
     pub gifts: Vec<Gift>,
     pub orders: Vec<Order>,
     /// A list had further pages, or the time ran out.
     pub is_partial: bool,
     /// The page token with which the search for a phone number or an e-mail address continues.
-    pub next: String,
+    pub next_token: String,
     /// Some results are those of an id in another spelling.
     pub is_similar: bool,
     /// The text is a code or a link, which the page must not repeat.
@@ -35,12 +35,12 @@ pub struct Found {
     pub is_mistyped_code: bool,
 }
 
-impl Found {
+impl SearchResults {
     pub fn is_empty(&self) -> bool {
         self.gifts.is_empty() && self.orders.is_empty()
     }
 
-    fn add(&mut self, other: Found) {
+    fn add(&mut self, other: SearchResults) {
         self.gifts.extend(other.gifts);
         self.orders.extend(other.orders);
         self.is_partial |= other.is_partial;
@@ -48,58 +48,58 @@ impl Found {
 }
 
 /// Searches for a text. With a `page` token, it only continues the search for an address.
-pub async fn find(cx: &Cx, text: &str, page: &str) -> Result<Found, Error> {
-    let mut search = Search::new(cx, Instant::now() + SEARCH_FOR);
+pub async fn find(cx: &Cx, text: &str, page: &str) -> Result<SearchResults, Error> {
+    let mut search = Search::new(cx, Instant::now() + SEARCH_TIME_MAX);
     if page.is_empty() {
         search.by_secret(text).await?;
-        if !search.found.is_empty() {
-            return Ok(Found { is_secret: true, ..search.found });
+        if !search.results.is_empty() {
+            return Ok(SearchResults { is_secret: true, ..search.results });
         }
         search.by_id(text).await?;
     }
     // Another spelling may be another customer's id, so it is only the second choice.
-    if page.is_empty() && search.found.is_empty() {
-        let until = search.until;
+    if page.is_empty() && search.results.is_empty() {
+        let deadline = search.deadline;
         let similar = spellings(text).into_iter().map(|id| async move {
-            let mut other = Search::new(cx, until);
-            other.by_id(&id).await.map(|()| other.found)
+            let mut other = Search::new(cx, deadline);
+            other.by_id(&id).await.map(|()| other.results)
         });
-        try_join_all(similar).await?.into_iter().for_each(|found| search.found.add(found));
-        search.found.is_similar = !search.found.is_empty();
+        try_join_all(similar).await?.into_iter().for_each(|results| search.results.add(results));
+        search.results.is_similar = !search.results.is_empty();
     }
     search.by_address(text, page).await?;
-    Ok(search.found)
+    Ok(search.results)
 }
 
 struct Search<'a> {
     cx: &'a Cx,
-    until: Instant,
-    found: Found,
+    deadline: Instant,
+    results: SearchResults,
 }
 
 impl<'a> Search<'a> {
-    fn new(cx: &'a Cx, until: Instant) -> Search<'a> {
-        Search { cx, until, found: Found::default() }
+    fn new(cx: &'a Cx, deadline: Instant) -> Search<'a> {
+        Search { cx, deadline, results: SearchResults::default() }
     }
 
     /// Tries the text as the code of a gift or a voucher, and as a link.
     async fn by_secret(&mut self, text: &str) -> Result<(), Error> {
-        let links = links(text);
+        let links = link_tokens(text);
         let code = text.trim_start_matches(|c: char| !c.is_ascii_alphanumeric()).replace(['.', ','], "");
         let parsed = rpc::codes::parse(&code);
         let is_code = parsed.is_ok();
-        self.found.is_mistyped_code = parsed == Err(CodeError::Check);
-        self.found.is_secret = is_code || text.contains('/') && !links.is_empty();
+        self.results.is_mistyped_code = parsed == Err(CodeError::Check);
+        self.results.is_secret = is_code || text.contains('/') && !links.is_empty();
         let mut requests =
             Vec::from_iter(links.into_iter().map(|link| FindGiftsRequest { link, ..Default::default() }));
         if is_code {
             requests.push(FindGiftsRequest { code: code.clone(), ..Default::default() });
-            let voucher = self.ask(GetVoucherRequest { code, ..Default::default() }).await?;
-            self.order(&voucher.sale_id, &voucher.order_id).await?;
+            let voucher = self.call_or_empty(GetVoucherRequest { code, ..Default::default() }).await?;
+            self.add_order(&voucher.sale_id, &voucher.order_id).await?;
         }
         for request in requests {
-            let gifts = self.ask(request).await?.gifts;
-            self.found.gifts.extend(gifts);
+            let gifts = self.call_or_empty(request).await?.gifts;
+            self.results.gifts.extend(gifts);
         }
         Ok(())
     }
@@ -114,9 +114,9 @@ impl<'a> Search<'a> {
             None => return Ok(()),
         };
         let request = |page_token, page_size| FindGiftsRequest { page_token, page_size, ..request.clone() };
-        let (gifts, next) = self.list(page, request, |page| (page.gifts, page.next_page_token)).await?;
-        self.found.gifts.extend(gifts);
-        self.found.next = next;
+        let (gifts, next_token) = self.list(page, request, |page| (page.gifts, page.next_page_token)).await?;
+        self.results.gifts.extend(gifts);
+        self.results.next_token = next_token;
         Ok(())
     }
 
@@ -127,9 +127,9 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         if let Some((sale, order)) = id.split_once('=') {
-            self.order(sale, order).await?;
+            self.add_order(sale, order).await?;
         }
-        let gift = self.ask(GetGiftRequest { gift_id: id.into(), ..Default::default() }).await?.gift;
+        let gift = self.call_or_empty(GetGiftRequest { gift_id: id.into(), ..Default::default() }).await?.gift;
         let request = |page_token, page_size| SearchGiftsRequest {
             sender_id: id.into(),
             page_size,
@@ -137,14 +137,14 @@ impl<'a> Search<'a> {
             ..Default::default()
         };
         let (sent, _) = self.list("", request, |page| (page.gifts, page.next_page_token)).await?;
-        self.found.gifts.extend(gift.into_iter().chain(sent));
+        self.results.gifts.extend(gift.into_iter().chain(sent));
         for filter in [
             ListOrdersRequest { order_id: id.into(), ..Default::default() },
             ListOrdersRequest { user_id: id.into(), ..Default::default() },
         ] {
             let request = |page_token, page_size| ListOrdersRequest { page_token, page_size, ..filter.clone() };
             let (orders, _) = self.list("", request, |page| (page.orders, page.next_page_token)).await?;
-            self.found.orders.extend(orders);
+            self.results.orders.extend(orders);
         }
         // The user may hold vouchers of other users' orders.
         let request = |page_token, page_size| ListVouchersRequest {
@@ -153,22 +153,22 @@ impl<'a> Search<'a> {
             page_token,
             ..Default::default()
         };
-        let (held, _) = self.list("", request, |page| (page.vouchers, page.next_page_token)).await?;
-        for voucher in held {
-            self.order(&voucher.sale_id, &voucher.order_id).await?;
-            if Instant::now() > self.until + SEARCH_FOR {
-                self.found.is_partial = true;
+        let (vouchers, _) = self.list("", request, |page| (page.vouchers, page.next_page_token)).await?;
+        for voucher in vouchers {
+            self.add_order(&voucher.sale_id, &voucher.order_id).await?;
+            if Instant::now() > self.deadline + SEARCH_TIME_MAX {
+                self.results.is_partial = true;
                 break;
             }
         }
         Ok(())
     }
 
-    async fn order(&mut self, sale: &str, id: &str) -> Result<(), Error> {
-        if !id.is_empty() && !self.found.orders.iter().any(|order| order.sale_id == sale && order.id == id) {
+    async fn add_order(&mut self, sale: &str, id: &str) -> Result<(), Error> {
+        if !id.is_empty() && !self.results.orders.iter().any(|order| order.sale_id == sale && order.id == id) {
             let request = GetOrderRequest { sale_id: sale.into(), order_id: id.into(), ..Default::default() };
-            let order = self.ask(request).await?.order;
-            self.found.orders.extend(order);
+            let order = self.call_or_empty(request).await?.order;
+            self.results.orders.extend(order);
         }
         Ok(())
     }
@@ -178,28 +178,29 @@ impl<'a> Search<'a> {
         &mut self,
         token: &str,
         request: impl Fn(String, u32) -> R,
-        page: impl Fn(R::Response) -> (Vec<T>, String),
+        split_response: impl Fn(R::Response) -> (Vec<T>, String),
     ) -> Result<(Vec<T>, String), Error> {
-        let (mut items, mut token) = (Vec::new(), token.to_owned());
+        let mut items = Vec::new();
+        let mut token = token.to_owned();
         loop {
-            let response = self.ask(request(token, (FOUND_MAX - items.len()) as u32)).await?;
-            let (more, next) = page(response);
+            let response = self.call_or_empty(request(token, (RESULTS_MAX - items.len()) as u32)).await?;
+            let (more, next_token) = split_response(response);
             items.extend(more);
-            if next.is_empty() || items.len() >= FOUND_MAX || Instant::now() > self.until {
-                self.found.is_partial |= !next.is_empty();
-                return Ok((items, next));
+            if next_token.is_empty() || items.len() >= RESULTS_MAX || Instant::now() > self.deadline {
+                self.results.is_partial |= !next_token.is_empty();
+                return Ok((items, next_token));
             }
-            token = next;
+            token = next_token;
         }
     }
 
     /// Makes a call. A text that cannot have this meaning is like one that is not found.
-    async fn ask<R: Request>(&self, request: R) -> Result<R::Response, Error> {
-        let error = match self.cx.part(request).await {
+    async fn call_or_empty<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        let error = match self.cx.call_unaudited(request).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
-        match reason(&error) {
+        match error_reason(&error) {
             // A cluster without the gift key has no codes and no links.
             "NOT_FOUND" | "INVALID_FIELD" | "NOT_CONFIGURED" => Ok(Default::default()),
             _ => Err(error),
@@ -208,7 +209,7 @@ impl<'a> Search<'a> {
 }
 
 /// Returns the parts of a text that may be a link: one within a pasted message, or all of it without its spaces.
-fn links(text: &str) -> Vec<String> {
+fn link_tokens(text: &str) -> Vec<String> {
     let in_message = text.split(' ').filter(|word| word.contains('/')).map(input::link::token);
     let candidates = in_message.chain([input::link::token(&text.replace(' ', ""))]);
     let mut links: Vec<_> = candidates.filter(|token| token.len() >= TOKEN_CHARS).take(3).collect();
@@ -220,10 +221,11 @@ fn links(text: &str) -> Vec<String> {
 fn spellings(text: &str) -> Vec<String> {
     let bare = text.trim_matches(|c: char| !c.is_ascii_alphanumeric());
     let words: Vec<_> = bare.split([' ', '-']).filter(|word| !word.is_empty()).collect();
-    let (joined, dashed) = (words.concat(), words.join("-").replace("-=", "=").replace("=-", "="));
+    let joined = words.concat();
+    let dashed = words.join("-").replace("-=", "=").replace("=-", "=");
     let uuid = uuid::Uuid::try_parse(&joined).ok().map(|uuid| uuid.to_string());
     let forms = [bare.replace(' ', ""), hyphenated(&dashed), dashed, joined].into_iter().chain(uuid);
-    let mut all: Vec<_> = forms.flat_map(|id| cases(&id)).collect();
+    let mut all: Vec<_> = forms.flat_map(|id| case_variants(&id)).collect();
     all.sort();
     all.dedup();
     all.retain(|id| id != text);
@@ -232,7 +234,7 @@ fn spellings(text: &str) -> Vec<String> {
 
 /// Puts a hyphen between a word and the number that follows it, in the last part of an id.
 fn hyphenated(id: &str) -> String {
-    let start = id.find('=').map_or(0, |at| at + 1);
+    let start = id.find('=').map_or(0, |index| index + 1);
     let word = id[start..].bytes().take_while(u8::is_ascii_alphabetic).count();
     match id.split_at(start + word) {
         (head, tail) if word > 0 && tail.starts_with(|c: char| c.is_ascii_digit()) => format!("{head}-{tail}"),
@@ -241,7 +243,7 @@ fn hyphenated(id: &str) -> String {
 }
 
 /// Returns an id as it is, and in each case. The sale and the order of a receipt may differ in case.
-fn cases(id: &str) -> Vec<String> {
+fn case_variants(id: &str) -> Vec<String> {
     let mut all = vec![id.to_ascii_lowercase(), id.to_ascii_uppercase(), id.to_owned()];
     if let Some((sale, order)) = id.split_once('=') {
         all.push(format!("{}={}", sale.to_ascii_lowercase(), order.to_ascii_uppercase()));

@@ -6,8 +6,8 @@ use crate::context::Cx;
 use crate::memo;
 
 /// Returns a short fingerprint of a text that a form shows. It ignores the line endings that browsers change.
-pub fn stamp(text: &str) -> String {
-    hex::encode(&memo::key([input::text::lines(text).as_bytes()])[..8])
+pub fn fingerprint(text: &str) -> String {
+    hex::encode(&memo::hash_parts([input::text::lines(text).as_bytes()])[..8])
 }
 
 /// Returns the error for a form whose record has changed. The form is then shown again, with the record as it is now.

@@ -4,29 +4,29 @@ use proto::notification::v1::{News, Notification, NotificationState};
 use proto::payment::v1::Payment;
 
 use crate::context::Cx;
-use crate::format::{Moment, timestamp};
+use crate::format::{OptionalTime, from_proto_time, join_details};
 use crate::view::{Block, Cell, Section, Tone};
 
 /// A time, what happened, and its details.
-pub type Event = (Moment, Cell, String);
+pub type TimelineEvent = (OptionalTime, Cell, String);
 
-pub fn section(cx: &Cx, mut events: Vec<Event>, payment: Option<&Payment>) -> Section {
-    if let Some(it) = payment {
-        let details = format!("{} {}", cx.won(it.captured_won), method(cx, it));
+pub fn section(cx: &Cx, mut events: Vec<TimelineEvent>, payment: Option<&Payment>) -> Section {
+    if let Some(payment) = payment {
+        let details = format!("{} {}", cx.format_won(payment.captured_won), payment_method(cx, payment));
         // Among events of the same time, the payment precedes all that it has caused.
-        events.insert(events.len().min(1), (it.captured_at, cx.badge(Tone::Good, "결제", "Payment"), details));
-        events.push((it.refunded_at, cx.badge(Tone::Good, "환불", "Refund"), cx.won(it.refunded_won)));
+        events.insert(events.len().min(1), (payment.captured_at, cx.badge(Tone::Good, "결제", "Payment"), details));
+        events.push((payment.refunded_at, cx.badge(Tone::Good, "환불", "Refund"), cx.format_won(payment.refunded_won)));
     }
     events.retain(|(at, ..)| at.is_some());
-    events.sort_by_key(|(at, ..)| timestamp(*at));
-    let rows = events.into_iter().map(|(at, what, details)| [Cell::Time(cx.time(at)), what, Cell::Text(details)]);
-    let (title, headers) =
-        (cx.t("이력", "Timeline"), [cx.t("시각", "Time"), cx.t("구분", "Event"), cx.t("내용", "Details")]);
+    events.sort_by_key(|(at, ..)| from_proto_time(*at));
+    let rows = events.into_iter().map(|(at, badge, details)| [cx.time_cell(at), badge, Cell::Text(details)]);
+    let title = cx.t("이력", "Timeline");
+    let headers = [cx.t("시각", "Time"), cx.t("구분", "Event"), cx.t("내용", "Details")];
     Section::new(title, vec![Block::table(title, headers, rows, cx.t("이력이 없습니다.", "There are no events."))])
 }
 
 /// Returns the payment method. Toss Payments names it in Korean.
-fn method<'a>(cx: &Cx, payment: &'a Payment) -> &'a str {
+fn payment_method<'a>(cx: &Cx, payment: &'a Payment) -> &'a str {
     match payment.method.as_str() {
         _ if payment.provider == "wallet" => cx.t("지갑", "wallet"),
         "카드" => cx.t("카드", "card"),
@@ -38,14 +38,14 @@ fn method<'a>(cx: &Cx, payment: &'a Payment) -> &'a str {
     }
 }
 
-pub fn message(cx: &Cx, it: &Notification) -> Event {
-    let badge = match it.state() {
+pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent {
+    let badge = match notification.state() {
         NotificationState::Told => cx.badge(Tone::Good, "알림 발송", "Message sent"),
         NotificationState::Moot => cx.badge(Tone::Muted, "알림 생략", "Message dropped"),
         NotificationState::Dead => cx.badge(Tone::Bad, "알림 실패", "Message failed"),
         _ => cx.badge(Tone::Warning, "알림 대기", "Message waiting"),
     };
-    let about = match it.news() {
+    let subject = match notification.news() {
         News::Reserved => cx.t("예약 안내", "Reservation"),
         News::Sent => cx.t("발송 안내", "Gift sent"),
         News::Received => cx.t("수락 안내", "Gift accepted"),
@@ -57,9 +57,15 @@ pub fn message(cx: &Cx, it: &Notification) -> Event {
         News::Declined => cx.t("결제 거절 안내", "Payment declined"),
         News::Attention | News::TerminalLocked | News::Unspecified => cx.t("운영자 알림", "Alert for operators"),
     };
-    let way = it.ways.iter().find(|way| way.channel == it.channel).or(it.ways.first());
-    let error = cx.stored_text(&it.last_error);
-    let parts =
-        [about, &it.to, way.map_or("", |way| cx.channel(way.channel())), way.map_or("", |way| &way.address), &error];
-    (it.ended.or(it.created), badge, parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" · "))
+    let route =
+        notification.ways.iter().find(|route| route.channel == notification.channel).or(notification.ways.first());
+    let error = cx.translate_event(&notification.last_error);
+    let parts = [
+        subject,
+        &notification.to,
+        route.map_or("", |route| cx.channel_name(route.channel())),
+        route.map_or("", |route| &route.address),
+        &error,
+    ];
+    (notification.ended.or(notification.created), badge, join_details(parts))
 }

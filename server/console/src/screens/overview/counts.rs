@@ -4,11 +4,11 @@ use input::number::grouped;
 use jiff::SignedDuration;
 
 use crate::context::Cx;
-use crate::format::moment;
+use crate::format::to_proto_time;
 use crate::view::{Cell, Figure, Link, Tone};
 
 #[derive(Clone, Copy)]
-pub enum Count {
+pub enum CountKind {
     Scheduled,
     Blocked,
     Waiting,
@@ -16,28 +16,28 @@ pub enum Count {
     DeadLetters,
 }
 
-impl Count {
+impl CountKind {
     pub fn name(self, cx: &Cx) -> &'static str {
         match self {
-            Count::Scheduled => cx.t("예약", "Scheduled"),
-            Count::Blocked => cx.t("차단", "Blocked"),
-            Count::Waiting => cx.t("대기", "Waiting"),
-            Count::Retrying => cx.t("재시도", "Retrying"),
-            Count::DeadLetters => cx.t("데드 레터", "Dead letters"),
+            CountKind::Scheduled => cx.t("예약", "Scheduled"),
+            CountKind::Blocked => cx.t("차단", "Blocked"),
+            CountKind::Waiting => cx.t("대기", "Waiting"),
+            CountKind::Retrying => cx.t("재시도", "Retrying"),
+            CountKind::DeadLetters => cx.t("데드 레터", "Dead letters"),
         }
     }
 
     /// Returns the link to the list. An empty `topic` means the whole namespace.
     pub fn link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
         // Due work is in several states, because a pause or a rate limit keeps it scheduled.
-        let due = cx.typed_time(moment(cx.now() + SignedDuration::from_secs(1)));
+        let due = cx.time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
         let (screen, filter) = match self {
-            Count::Scheduled => ("triggers", ("state", "SCHEDULED")),
-            Count::Blocked => ("triggers", ("blocked", "yes")),
-            Count::Waiting => ("triggers", ("to", &*due)),
+            CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),
+            CountKind::Blocked => ("triggers", ("blocked", "yes")),
+            CountKind::Waiting => ("triggers", ("to", &*due)),
             // A trigger stays fired between its attempts.
-            Count::Retrying => ("triggers", ("state", "FIRED")),
-            Count::DeadLetters => ("dead-letters", ("", "")),
+            CountKind::Retrying => ("triggers", ("state", "FIRED")),
+            CountKind::DeadLetters => ("dead-letters", ("", "")),
         };
         cx.link(grouped(count), screen, &[("topic", topic), filter])
     }
@@ -48,9 +48,9 @@ impl Count {
 
     pub fn cell(self, cx: &Cx, topic: &str, count: u64) -> Cell {
         let tone = match self {
-            Count::Scheduled | Count::Blocked => Tone::Plain,
-            Count::Waiting | Count::Retrying => Tone::Warning,
-            Count::DeadLetters => Tone::Bad,
+            CountKind::Scheduled | CountKind::Blocked => Tone::Plain,
+            CountKind::Waiting | CountKind::Retrying => Tone::Warning,
+            CountKind::DeadLetters => Tone::Bad,
         };
         cell(cx, count, tone, self.link(cx, topic, count))
     }

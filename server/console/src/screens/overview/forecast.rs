@@ -1,4 +1,6 @@
 //! The charts of what is due.
+//!
+//! A **cell** of a forecast counts the triggers that are due in one minute or one second.
 
 use input::number::grouped;
 use jiff::{SignedDuration, Timestamp};
@@ -7,7 +9,7 @@ use proto::v1::{ForecastCell, ForecastRequest, ForecastResponse};
 use super::counts;
 use super::timeline::Timeline;
 use crate::context::Cx;
-use crate::format::{moment, timestamp};
+use crate::format::{from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Tone};
 
 /// The most steps that a forecast has.
@@ -17,12 +19,12 @@ const ROWS_MAX: usize = 30;
 
 /// The width of a chart's bars: a minute for 24 hours, or a second for 24 minutes.
 #[derive(Clone, Copy)]
-pub enum Step {
+pub enum Resolution {
     Minute = 60,
     Second = 1,
 }
 
-impl Step {
+impl Resolution {
     pub fn request(self) -> ForecastRequest {
         let length = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
         ForecastRequest { topic: String::new(), step: length(self as i64), span: length(self as i64 * STEPS) }
@@ -33,25 +35,30 @@ impl Step {
     }
 
     fn format(self) -> &'static str {
-        if matches!(self, Step::Minute) { "%R" } else { "%T" }
+        if matches!(self, Resolution::Minute) { "%R" } else { "%T" }
     }
 
     /// Returns the link to the triggers of a cell, in the page's namespace.
     pub fn link(self, cx: &Cx, cell: &ForecastCell) -> Option<Link> {
-        let end = timestamp(cell.start)? + SignedDuration::from_secs(self as i64);
-        cx.link("", "triggers", &[("from", &cx.typed_time(cell.start)), ("to", &cx.typed_time(moment(end)))])
+        let end = from_proto_time(cell.start)? + SignedDuration::from_secs(self as i64);
+        cx.link(
+            "",
+            "triggers",
+            &[("from", &cx.time_for_input(cell.start)), ("to", &cx.time_for_input(to_proto_time(end)))],
+        )
     }
 }
 
 /// Returns a chart, and the table of its busiest cells.
-pub fn blocks(cx: &Cx, forecast: &ForecastResponse, step: Step) -> Vec<Block> {
+pub fn blocks(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> Vec<Block> {
     let mut busiest: Vec<&ForecastCell> = forecast.cells.iter().collect();
     busiest.sort_by_key(|cell| std::cmp::Reverse(cell.count));
     busiest.truncate(ROWS_MAX);
     let row = |cell: &&ForecastCell| {
-        let topics: Vec<String> = cell.topics.iter().map(|it| format!("{} {}", it.topic, grouped(it.count))).collect();
-        let count = counts::cell(cx, cell.count, Tone::Plain, step.link(cx, cell));
-        [Cell::Time(cx.time(cell.start)), count, Cell::text(topics.join(" · "))]
+        let topics: Vec<String> =
+            cell.topics.iter().map(|share| format!("{} {}", share.topic, grouped(share.count))).collect();
+        let count = counts::cell(cx, cell.count, Tone::Plain, resolution.link(cx, cell));
+        [cx.time_cell(cell.start), count, Cell::text(topics.join(" · "))]
     };
     let headers = [cx.t("시각", "Time"), cx.t("트리거", "Triggers"), cx.t("토픽별", "By topic")];
     let label = cx.t("가장 바쁜 시각", "The busiest times");
@@ -60,11 +67,11 @@ pub fn blocks(cx: &Cx, forecast: &ForecastResponse, step: Step) -> Vec<Block> {
     if busiest.is_empty() {
         return vec![table];
     }
-    let unit = match step {
-        Step::Minute => cx.t("분당 예정된 트리거", "Triggers due per minute"),
-        Step::Second => cx.t("초당 예정된 트리거", "Triggers due per second"),
+    let unit = match resolution {
+        Resolution::Minute => cx.t("분당 예정된 트리거", "Triggers due per minute"),
+        Resolution::Second => cx.t("초당 예정된 트리거", "Triggers due per second"),
     };
-    let counts = forecast.cells.iter().filter_map(|cell| Some((timestamp(cell.start)?, cell.count))).collect();
-    let timeline = Timeline { start: cx.now(), span_s: step as i64 * STEPS, format: step.format() };
+    let counts = forecast.cells.iter().filter_map(|cell| Some((from_proto_time(cell.start)?, cell.count))).collect();
+    let timeline = Timeline { start: cx.now(), span_s: resolution as i64 * STEPS, format: resolution.format() };
     vec![timeline.chart(cx, unit, Tone::Plain, counts), Block::Details(label, vec![table])]
 }

@@ -1,4 +1,6 @@
 //! Tonight: the verdict, what is due, the state of each topic, and what was late.
+//!
+//! The **verdict** predicts whether the work of the next 24 hours will start on time.
 
 use std::collections::BTreeMap;
 
@@ -11,119 +13,141 @@ use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
 use proto::v1::{ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog};
 
-use super::counts::{self, Count};
-use super::forecast::{self, Step};
+use super::counts::{self, CountKind};
+use super::forecast::{self, Resolution};
 use super::{topic, verdict};
 use crate::context::Cx;
-use crate::format::{millis, moment, timestamp};
-use crate::view::{Answer, Block, Cell, Figure, Link, Page, Section, Tone};
+use crate::format::{duration_ms, from_proto_time, join_details, to_proto_time};
+use crate::view::{Block, Cell, Figure, Link, Page, ScreenResult, Section, Tone};
 
 const LATE_SHOWN: u32 = 10;
 
-pub async fn show(cx: &Cx) -> Answer {
-    let whole = cx.sees_cluster();
+pub async fn show(cx: &Cx) -> ScreenResult {
+    let sees_all = cx.sees_all_namespaces();
     let verdict = async {
-        let status = OptionFuture::from(whole.then(|| cx.shared(StatusRequest {}))).await;
+        let status = OptionFuture::from(sees_all.then(|| cx.call_shared(StatusRequest {}))).await;
         verdict::sections(cx, status.as_ref()).await
     };
-    let ([verdict, peaks], day, seconds, late, backlog, topics) = tokio::join!(
+    let ([verdict, peaks], by_minute, by_second, late, backlog, topics) = tokio::join!(
         verdict,
-        OptionFuture::from(whole.then(|| cx.shared(Step::Minute.request()))),
-        OptionFuture::from(whole.then(|| cx.shared(Step::Second.request()))),
-        OptionFuture::from(whole.then(|| cx.shared(ListLateRequest { node: 0, limit: LATE_SHOWN }))),
-        cx.shared(ListBacklogRequest { namespace: if whole { "*" } else { "" }.into(), ..Default::default() }),
-        cx.shared(ListTopicsRequest::default()),
+        OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Minute.request()))),
+        OptionFuture::from(sees_all.then(|| cx.call_shared(Resolution::Second.request()))),
+        OptionFuture::from(sees_all.then(|| cx.call_shared(ListLateRequest { node: 0, limit: LATE_SHOWN }))),
+        cx.call_shared(ListBacklogRequest { namespace: if sees_all { "*" } else { "" }.into(), ..Default::default() }),
+        cx.call_shared(ListTopicsRequest::default()),
     );
     // Sums without a partition would be too low.
     let backlog = backlog.and_then(|backlog| match backlog.unconfirmed.first() {
         Some(partition) => Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() }),
         None => Ok(backlog),
     });
-    let figures = backlog.clone().and_then(|backlog| Ok(vec![figures(cx, day.clone().transpose()?, &backlog)]));
+    let figures = backlog.clone().and_then(|backlog| Ok(vec![figures(cx, by_minute.clone().transpose()?, &backlog)]));
     let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?)]));
     let mut sections = vec![
         verdict,
-        cx.section_or_error("", figures).bare().live("figures"),
+        cx.section_or_error("", figures).without_frame().refresh_id("figures"),
         peaks,
-        cx.section_or_error(cx.t("토픽", "Topics"), table).live("topics"),
+        cx.section_or_error(cx.t("토픽", "Topics"), table).refresh_id("topics"),
     ];
-    if let Some((day, seconds)) = day.zip(seconds) {
-        let (zone, namespace) = (cx.zone_name(), &cx.namespace);
+    if let Some((by_minute, by_second)) = by_minute.zip(by_second) {
+        let zone = cx.zone_name();
+        let namespace = &cx.namespace;
         let note = tr!(
             cx,
             "모든 네임스페이스, {zone} 기준. 링크는 네임스페이스 {namespace}의 목록을 엽니다.",
             "All namespaces, in {zone}. Links open the lists of the namespace {namespace}."
         );
-        for (place, id, title, step, forecast) in [
-            (2, "day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Step::Minute, day),
-            (5, "seconds", cx.t("앞으로 24분, 초 단위", "The next 24 minutes, by second"), Step::Second, seconds),
+        for (index, id, title, step, forecast) in [
+            (2, "day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Resolution::Minute, by_minute),
+            (
+                5,
+                "seconds",
+                cx.t("앞으로 24분, 초 단위", "The next 24 minutes, by second"),
+                Resolution::Second,
+                by_second,
+            ),
         ] {
             let blocks = forecast.map(|forecast| forecast::blocks(cx, &forecast, step));
-            sections.insert(place, cx.section_or_error(title, blocks).note(&note).live(id));
+            sections.insert(index, cx.section_or_error(title, blocks).note(&note).refresh_id(id));
         }
     }
     if let Some(late) = late {
         let table = late.map(|late| vec![late_table(cx, &late.triggers)]);
-        sections.push(cx.section_or_error(cx.t("최근 지연", "Recently late"), table).live("late"));
+        sections.push(cx.section_or_error(cx.t("최근 지연", "Recently late"), table).refresh_id("late"));
     }
     let page = Page::new(cx.t("오늘 밤", "Tonight"), sections).actions([
         cx.link(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[]),
         cx.link(cx.t("네임스페이스 중지", "Pause namespace"), "pause", &[]).map(Link::dangerous),
-        cx.link(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")]).map(Link::dangerous).filter(|_| whole),
+        cx.link(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")]).map(Link::dangerous).filter(|_| sees_all),
     ]);
-    Ok(cx.live(page))
+    Ok(cx.live_page(page))
 }
 
 /// The forecast covers all namespaces. The other figures are those of the page's namespace, like their lists.
 fn figures(cx: &Cx, day: Option<ForecastResponse>, backlog: &ListBacklogResponse) -> Block {
-    let (own, foreign): (Vec<_>, Vec<_>) = backlog.topics.iter().partition(|it| it.namespace == cx.namespace);
-    let remark = |parts: [String; 2]| parts.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" · ");
+    let (this_namespace, other_namespaces): (Vec<_>, Vec<_>) =
+        backlog.topics.iter().partition(|entry| entry.namespace == cx.namespace);
+
     let mut figures = Vec::new();
     if let Some(day) = day {
-        let namespace = &cx.namespace;
-        let scope = match foreign.is_empty() {
-            true => String::new(),
-            false => {
-                tr!(cx, "모든 네임스페이스 합계, 목록은 {namespace}만", "all namespaces; the list shows {namespace}")
-            }
-        };
-        let [from, to] = [0, 24].map(|hours| cx.typed_time(moment(cx.now() + SignedDuration::from_hours(hours))));
-        let (due, later) = (grouped(day.cells.iter().map(|cell| cell.count).sum()), grouped(day.beyond));
-        let busiest = day.cells.iter().rev().max_by_key(|cell| cell.count);
-        let at = busiest.and_then(|cell| {
-            let start = timestamp(cell.start)?;
-            Some(format!("{}, {}", Step::Minute.label(cx, start), cx.distance(moment(start.max(cx.now())))))
-        });
-        figures.extend([
-            Figure::new(cx.t("24시간 내 예정", "Due in 24 hours"), due)
-                .remark(remark([tr!(cx, "그 이후 {later}", "{later} later"), scope.clone()]))
-                .link(cx.link("", "triggers", &[("from", &from), ("to", &to)])),
-            Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), grouped(busiest.map_or(0, |cell| cell.count)))
-                .remark(remark([at.unwrap_or_default(), scope]))
-                .link(busiest.and_then(|cell| Step::Minute.link(cx, cell))),
-        ]);
+        figures.extend(forecast_figures(cx, &day, &other_namespaces));
     }
-    let figure = |count: Count, of: fn(&TopicBacklog) -> u64, note: String| {
-        let [own, elsewhere] = [&own, &foreign].map(|topics| topics.iter().copied().map(of).sum::<u64>());
-        let elsewhere = (elsewhere > 0).then(|| grouped(elsewhere));
-        let elsewhere = elsewhere.map(|count| tr!(cx, "다른 네임스페이스에 {count}", "{count} in other namespaces"));
-        count.figure(cx, "", own).remark(remark([note, elsewhere.unwrap_or_default()]))
+    let figure = |count: CountKind, counter: fn(&TopicBacklog) -> u64, note: String| {
+        let [this_namespace, others] =
+            [&this_namespace, &other_namespaces].map(|topics| topics.iter().copied().map(counter).sum::<u64>());
+        let others = (others > 0).then(|| grouped(others));
+        let others = others.map(|count| tr!(cx, "다른 네임스페이스에 {count}", "{count} in other namespaces"));
+        count.figure(cx, "", this_namespace).remark(join_details([note, others.unwrap_or_default()]))
     };
-    let running = grouped(own.iter().map(|it| it.outstanding).sum());
+    let running = grouped(this_namespace.iter().map(|entry| entry.outstanding).sum());
     figures.extend([
-        figure(Count::Waiting, |it| it.waiting, tr!(cx, "실행 중 {running}", "{running} running")),
-        figure(Count::Retrying, |it| it.retrying, String::new()),
-        figure(Count::DeadLetters, |it| it.dead_lettered, String::new()),
+        figure(CountKind::Waiting, |entry| entry.waiting, tr!(cx, "실행 중 {running}", "{running} running")),
+        figure(CountKind::Retrying, |entry| entry.retrying, String::new()),
+        figure(CountKind::DeadLetters, |entry| entry.dead_lettered, String::new()),
     ]);
     Block::figures(figures)
 }
 
+fn forecast_figures(cx: &Cx, day: &ForecastResponse, other_namespaces: &[&TopicBacklog]) -> [Figure; 2] {
+    let namespace = &cx.namespace;
+    let scope = match other_namespaces.is_empty() {
+        true => String::new(),
+        false => {
+            tr!(cx, "모든 네임스페이스 합계, 목록은 {namespace}만", "all namespaces; the list shows {namespace}")
+        }
+    };
+    let [from, to] =
+        [0, 24].map(|hours| cx.time_for_input(to_proto_time(cx.now() + SignedDuration::from_hours(hours))));
+    let due = grouped(day.cells.iter().map(|cell| cell.count).sum());
+    let later = grouped(day.beyond);
+    let busiest = day.cells.iter().rev().max_by_key(|cell| cell.count);
+    let at = busiest.and_then(|cell| {
+        let start = from_proto_time(cell.start)?;
+        Some(format!(
+            "{}, {}",
+            Resolution::Minute.label(cx, start),
+            cx.relative_time(to_proto_time(start.max(cx.now())))
+        ))
+    });
+    [
+        Figure::new(cx.t("24시간 내 예정", "Due in 24 hours"), due)
+            .remark(join_details([tr!(cx, "그 이후 {later}", "{later} later"), scope.clone()]))
+            .link(cx.link("", "triggers", &[("from", &from), ("to", &to)])),
+        Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), grouped(busiest.map_or(0, |cell| cell.count)))
+            .remark(join_details([at.unwrap_or_default(), scope]))
+            .link(busiest.and_then(|cell| Resolution::Minute.link(cx, cell))),
+    ]
+}
+
 fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Block {
-    let backlogs: BTreeMap<_, _> = backlog.topics.iter().map(|it| ((&it.namespace, &it.topic), it)).collect();
+    let backlogs: BTreeMap<_, _> =
+        backlog.topics.iter().map(|entry| ((&entry.namespace, &entry.topic), entry)).collect();
     let row = |topic: &Topic| {
-        let (name, unknown) = (topic.name.as_str(), TopicBacklog::default());
+        let name = topic.name.as_str();
+        let unknown = TopicBacklog::default();
         let backlog = backlogs.get(&(&topic.namespace, &topic.name)).copied().unwrap_or(&unknown);
-        let (counts, params) = (topic.counts.unwrap_or_default(), [("topic", name)]);
+        let counts = topic.counts.unwrap_or_default();
+        let params = [("topic", name)];
         let rate = topic.limits.as_ref().map(|limits| limits.rate_per_second()).filter(|rate| *rate > 0);
         let toggle = match topic.paused {
             true => cx.link(cx.t("재개", "Resume"), "resume", &params),
@@ -132,12 +156,12 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         let executors = cx.link("", "topic", &params).map(|link| Link { href: link.href + "#executors", ..link });
         [
             cx.id_cell(name, "topic", &params),
-            topic::state(cx, topic, backlog),
-            Count::Scheduled.cell(cx, name, counts.scheduled),
-            Count::Blocked.cell(cx, name, counts.blocked),
-            Count::Waiting.cell(cx, name, backlog.waiting),
-            Count::Retrying.cell(cx, name, backlog.retrying),
-            Count::DeadLetters.cell(cx, name, backlog.dead_lettered),
+            topic::state_badge(cx, topic, backlog),
+            CountKind::Scheduled.cell(cx, name, counts.scheduled),
+            CountKind::Blocked.cell(cx, name, counts.blocked),
+            CountKind::Waiting.cell(cx, name, backlog.waiting),
+            CountKind::Retrying.cell(cx, name, backlog.retrying),
+            CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
             counts::cell(cx, backlog.executors.into(), Tone::Plain, executors),
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
             Cell::text(input::text::cut(&backlog.last_error, 120)),
@@ -147,11 +171,11 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
     let headers = [
         cx.t("토픽", "Topic"),
         cx.t("상태", "State"),
-        Count::Scheduled.name(cx),
-        Count::Blocked.name(cx),
-        Count::Waiting.name(cx),
-        Count::Retrying.name(cx),
-        Count::DeadLetters.name(cx),
+        CountKind::Scheduled.name(cx),
+        CountKind::Blocked.name(cx),
+        CountKind::Waiting.name(cx),
+        CountKind::Retrying.name(cx),
+        CountKind::DeadLetters.name(cx),
         cx.t("실행기", "Executors"),
         cx.t("초당 제한", "Rate limit"),
         cx.t("최근 오류", "Last error"),
@@ -164,39 +188,12 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
     Block::table(
         cx.t("토픽", "Topics"),
         headers,
-        topics.iter().filter(|it| !it.name.starts_with(RESERVED)).map(row),
+        topics.iter().filter(|topic| !topic.name.starts_with(RESERVED)).map(row),
         empty,
     )
 }
 
 fn late_table(cx: &Cx, triggers: &[LateTrigger]) -> Block {
-    let row = |late: &LateTrigger| {
-        let cause = match late.cause() {
-            _ if late.detail == "paused" => cx.t("일시 중지", "Pause"),
-            _ if late.detail == "rate" => cx.t("속도 제한", "Rate limit"),
-            _ if late.detail == "concurrency" => cx.t("동시 실행 제한", "Concurrency limit"),
-            _ if late.detail == "no executor" => cx.t("실행기 없음", "No executor"),
-            _ if late.detail == "slow" => cx.t("느린 실행", "Slow work"),
-            _ if late.detail == "retried" => cx.t("재시도", "Retry"),
-            _ if late.detail == "lease expired" => cx.t("리스 만료", "Expired lease"),
-            LateCause::NoLeader => cx.t("리더 없음", "No leader"),
-            LateCause::Consensus => cx.t("복제 지연", "Slow replication"),
-            LateCause::DispatchQueue | LateCause::Unspecified => cx.t("전달 대기열", "Dispatch queue"),
-            LateCause::RateLimit => cx.t("중지 또는 제한", "Pause or limit"),
-            LateCause::NoCredit => cx.t("여유 있는 실행기 없음", "No free executor"),
-            LateCause::Executor => cx.t("느린 실행 또는 재시도", "Slow or retried work"),
-        };
-        [
-            cx.id_cell(&late.id, "trigger", &[("ns", &late.namespace), ("id", &late.id)]),
-            match late.topic.starts_with(RESERVED) {
-                true => Cell::Id(late.topic.clone()),
-                false => cx.id_cell(&late.topic, "topic", &[("ns", &late.namespace), ("topic", &late.topic)]),
-            },
-            Cell::Time(cx.time(late.due)),
-            Cell::Time(cx.length(millis(late.late))),
-            Cell::text(cause),
-        ]
-    };
     let headers = [
         cx.t("트리거", "Trigger"),
         cx.t("토픽", "Topic"),
@@ -207,16 +204,44 @@ fn late_table(cx: &Cx, triggers: &[LateTrigger]) -> Block {
     Block::table(
         cx.t("지연된 트리거", "Late triggers"),
         headers,
-        triggers.iter().map(row),
+        triggers.iter().map(|late| late_row(cx, late)),
         cx.t("지연된 트리거가 없습니다.", "No trigger was late."),
     )
 }
 
+fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
+    let cause = match late.cause() {
+        _ if late.detail == "paused" => cx.t("일시 중지", "Pause"),
+        _ if late.detail == "rate" => cx.t("속도 제한", "Rate limit"),
+        _ if late.detail == "concurrency" => cx.t("동시 실행 제한", "Concurrency limit"),
+        _ if late.detail == "no executor" => cx.t("실행기 없음", "No executor"),
+        _ if late.detail == "slow" => cx.t("느린 실행", "Slow work"),
+        _ if late.detail == "retried" => cx.t("재시도", "Retry"),
+        _ if late.detail == "lease expired" => cx.t("리스 만료", "Expired lease"),
+        LateCause::NoLeader => cx.t("리더 없음", "No leader"),
+        LateCause::Consensus => cx.t("복제 지연", "Slow replication"),
+        LateCause::DispatchQueue | LateCause::Unspecified => cx.t("전달 대기열", "Dispatch queue"),
+        LateCause::RateLimit => cx.t("중지 또는 제한", "Pause or limit"),
+        LateCause::NoCredit => cx.t("여유 있는 실행기 없음", "No free executor"),
+        LateCause::Executor => cx.t("느린 실행 또는 재시도", "Slow or retried work"),
+    };
+    [
+        cx.id_cell(&late.id, "trigger", &[("ns", &late.namespace), ("id", &late.id)]),
+        match late.topic.starts_with(RESERVED) {
+            true => Cell::Id(late.topic.clone()),
+            false => cx.id_cell(&late.topic, "topic", &[("ns", &late.namespace), ("topic", &late.topic)]),
+        },
+        cx.time_cell(late.due),
+        Cell::NoWrap(cx.format_duration(duration_ms(late.late))),
+        Cell::text(cause),
+    ]
+}
+
 /// Counts the gifts of today and tomorrow. It reads each of them, so it is not refreshed.
-pub async fn gifts(cx: &Cx) -> Answer {
+pub async fn gifts(cx: &Cx) -> ScreenResult {
     let today = cx.now().to_zoned(cx.zone.clone()).date();
     let start = |days: i64| {
-        moment(today.saturating_add(jiff::Span::new().days(days)).to_zoned(cx.zone.clone()).ok()?.timestamp())
+        to_proto_time(today.saturating_add(jiff::Span::new().days(days)).to_zoned(cx.zone.clone()).ok()?.timestamp())
     };
     let mut sections = Vec::new();
     for (day, title) in [(0, cx.t("오늘", "Today")), (1, cx.t("내일", "Tomorrow"))] {
@@ -224,7 +249,7 @@ pub async fn gifts(cx: &Cx) -> Answer {
             SummarizeGiftsRequest { send_from: start(day), send_to: start(day + 1), ..Default::default() };
         let mut sums = [0; 7];
         loop {
-            let page = cx.part(request.clone()).await?;
+            let page = cx.call_unaudited(request.clone()).await?;
             let counts =
                 [page.due, page.waiting, page.sent, page.unknown, page.failed, page.cancelled, page.pending_payment];
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
@@ -233,11 +258,11 @@ pub async fn gifts(cx: &Cx) -> Answer {
                 break;
             }
         }
-        let [from, to] = [day, day + 1].map(|day| cx.typed_time(start(day)));
-        let sends = || cx.link("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
+        let [from, to] = [day, day + 1].map(|day| cx.time_for_input(start(day)));
+        let sends_link = || cx.link("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
         let kinds = [
-            (cx.t("발송 예정", "To be sent"), sends()),
-            (cx.t("발송 대기", "Waiting"), sends()),
+            (cx.t("발송 예정", "To be sent"), sends_link()),
+            (cx.t("발송 대기", "Waiting"), sends_link()),
             (cx.t("발송됨", "Sent"), None),
             (cx.t("발송 여부 불명", "Send unknown"), cx.link("", "attention", &[])),
             (cx.t("실패", "Failed"), None),
@@ -245,8 +270,10 @@ pub async fn gifts(cx: &Cx) -> Answer {
             (cx.t("결제 대기", "Payment pending"), None),
         ];
         let figures = kinds.into_iter().zip(sums).map(|((name, link), sum)| Figure::new(name, grouped(sum)).link(link));
-        let (from, to) = (cx.time(start(day)), cx.time(start(day + 1)));
-        sections.push(Section::new(title, vec![Block::figures(figures)]).note(format!("{from} – {to}")).bare());
+        let from = cx.format_time(start(day));
+        let to = cx.format_time(start(day + 1));
+        sections
+            .push(Section::new(title, vec![Block::figures(figures)]).note(format!("{from} – {to}")).without_frame());
     }
     Ok(Page::new(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), sections).into())
 }

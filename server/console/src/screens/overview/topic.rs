@@ -9,52 +9,58 @@ use proto::v1::{
     Topic, TopicBacklog, TopicExecutor,
 };
 
-use super::counts::Count;
+use super::counts::CountKind;
 use super::timeline::Timeline;
 use super::verdict;
-use crate::calls::reason;
+use crate::calls::error_reason;
 use crate::context::Cx;
-use crate::format::{millis, moment, timestamp};
-use crate::view::{Answer, Block, Cell, Figure, Line, Link, Notice, Page, Section, Tone};
+use crate::format::{duration_ms, from_proto_time, to_proto_time};
+use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// The charts show the shortest of these spans that covers the figures.
 const SPANS_S: [i64; 3] = [3_600, 3 * 3_600, 6 * 3_600];
 /// The period of one row in the table below the charts.
 const ROW_S: i64 = 900;
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
     let (findings, topic, backlog, activity) = tokio::join!(
-        verdict::of_topic(cx, name),
-        cx.shared(GetTopicRequest { name: name.into(), ..Default::default() }),
-        cx.shared(ListBacklogRequest { topic: name.into(), ..Default::default() }),
-        cx.shared(GetTopicActivityRequest { name: name.into(), ..Default::default() }),
+        verdict::topic_findings(cx, name),
+        cx.call_shared(GetTopicRequest { name: name.into(), ..Default::default() }),
+        cx.call_shared(ListBacklogRequest { topic: name.into(), ..Default::default() }),
+        cx.call_shared(GetTopicActivityRequest { name: name.into(), ..Default::default() }),
     );
     let topic = match topic {
-        Err(error) if matches!(reason(&error), "NOT_FOUND" | "INVALID_FIELD") => {
-            return Ok(cx.live(unknown(cx, name, findings, activity.ok())));
+        Err(error) if matches!(error_reason(&error), "NOT_FOUND" | "INVALID_FIELD") => {
+            return Ok(cx.live_page(unknown_topic_page(cx, name, findings, activity.ok())));
         }
         answer => answer.map(|answer| answer.topic.unwrap_or_default()),
     };
     let is_partial = backlog.as_ref().is_ok_and(|backlog| !backlog.unconfirmed.is_empty())
         || activity.as_ref().is_ok_and(|activity| activity.partial);
     let backlog = backlog.map(|backlog| backlog.topics.into_iter().next().unwrap_or_default());
-    let now = topic.clone().and_then(|topic| Ok(now(cx, &topic, &backlog?, findings, is_partial)));
-    let part = |id, title: &str, blocks: &dyn Fn(&GetTopicActivityResponse) -> Vec<Block>| {
-        cx.section_or_error(title, activity.as_ref().map(blocks).map_err(Clone::clone)).live(id)
+    let status = topic.clone().and_then(|topic| Ok(status_blocks(cx, &topic, &backlog?, findings, is_partial)));
+    let activity_section = |id, title: &str, blocks: &dyn Fn(&GetTopicActivityResponse) -> Vec<Block>| {
+        cx.section_or_error(title, activity.as_ref().map(blocks).map_err(Clone::clone)).refresh_id(id)
     };
-    let since = activity.as_ref().map(|activity| cx.time(activity.since)).map(|at| tr!(cx, "{at} 이후", "Since {at}"));
+    let since =
+        activity.as_ref().map(|activity| cx.format_time(activity.since)).map(|at| tr!(cx, "{at} 이후", "Since {at}"));
     let since = since.unwrap_or_default();
-    let settings = topic.as_ref().map(|topic| vec![settings(cx, topic)]).map_err(Clone::clone);
+    let settings = topic.as_ref().map(|topic| vec![setting_facts(cx, topic)]).map_err(Clone::clone);
     let sections = vec![
-        cx.section_or_error("", now).bare().live("now"),
-        part("errors", cx.t("오류", "Errors"), &|activity| errors(cx, activity)).note(&since),
-        part("work", cx.t("처리 현황", "Recent work"), &|activity| work(cx, name, activity)).note(&since),
-        part("executors", cx.t("실행기", "Executors"), &|activity| vec![executors(cx, &activity.executors)]),
-        cx.section_or_error(cx.t("설정", "Settings"), settings).live("settings"),
+        cx.section_or_error("", status).without_frame().refresh_id("now"),
+        activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity)).note(&since),
+        activity_section("work", cx.t("처리 현황", "Recent work"), &|activity| {
+            recent_work_blocks(cx, name, activity)
+        })
+        .note(&since),
+        activity_section("executors", cx.t("실행기", "Executors"), &|activity| {
+            vec![executor_table(cx, &activity.executors)]
+        }),
+        cx.section_or_error(cx.t("설정", "Settings"), settings).refresh_id("settings"),
     ];
     let params = [("topic", name), ("back", "topic")];
-    Ok(cx.live(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
+    Ok(cx.live_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
         cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
         cx.link(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
         match topic.is_ok_and(|topic| topic.paused) {
@@ -65,39 +71,44 @@ pub async fn show(cx: &Cx) -> Answer {
 }
 
 /// The page of a topic that does not exist. A series or a sale may have work for it, and so `findings`.
-fn unknown(cx: &Cx, name: &str, findings: Vec<Line>, activity: Option<GetTopicActivityResponse>) -> Page {
+fn unknown_topic_page(
+    cx: &Cx,
+    name: &str,
+    findings: Vec<NoticeLine>,
+    activity: Option<GetTopicActivityResponse>,
+) -> Page {
     let namespace = &cx.namespace;
     let text = tr!(
         cx,
         "네임스페이스 {namespace}에는 ‘{name}’ 토픽이 없습니다. 토픽은 첫 트리거를 예약할 때 생깁니다.",
         "The namespace {namespace} has no topic “{name}”. The first trigger creates its topic.",
     );
-    let line = Line::new(text, cx.link(cx.t("모든 토픽 보기", "Show all topics"), "tonight", &[]));
+    let line = NoticeLine::new(text, cx.link(cx.t("모든 토픽 보기", "Show all topics"), "tonight", &[]));
     let (title, notice) = match findings.is_empty() {
         true => (
             cx.t("없는 토픽", "Unknown topic").to_owned(),
             Notice::new(Tone::Warning, cx.t("이름을 확인해 주세요", "Check the name"), [line]),
         ),
-        false => (tr!(cx, "토픽 {name}", "Topic {name}"), attention(cx, findings)),
+        false => (tr!(cx, "토픽 {name}", "Topic {name}"), attention_notice(cx, findings)),
     };
-    let mut sections = vec![Section::new("", vec![notice.into()]).bare().live("now")];
+    let mut sections = vec![Section::new("", vec![notice.into()]).without_frame().refresh_id("now")];
     if let Some(activity) = activity.filter(|activity| !activity.executors.is_empty()) {
-        let table = executors(cx, &activity.executors);
-        sections.push(Section::new(cx.t("실행기", "Executors"), vec![table]).live("executors"));
+        let table = executor_table(cx, &activity.executors);
+        sections.push(Section::new(cx.t("실행기", "Executors"), vec![table]).refresh_id("executors"));
     }
     Page::new(title, sections)
 }
 
-fn attention(cx: &Cx, lines: Vec<Line>) -> Notice {
+fn attention_notice(cx: &Cx, lines: Vec<NoticeLine>) -> Notice {
     Notice::new(Tone::Warning, cx.t("확인이 필요합니다", "Needs attention"), lines)
 }
 
 /// Returns the badge for the state of a topic.
-pub fn state(cx: &Cx, topic: &Topic, backlog: &TopicBacklog) -> Cell {
+pub fn state_badge(cx: &Cx, topic: &Topic, backlog: &TopicBacklog) -> Cell {
     match &topic.pause {
         Some(_) => cx.badge(Tone::Warning, "일시 중지", "Paused"),
         None if lacks_executor(topic, backlog) => cx.badge(Tone::Bad, "실행기 없음", "No executor"),
-        None if millis(backlog.past_target) > 0 => cx.badge(Tone::Bad, "지연", "Late"),
+        None if duration_ms(backlog.past_target) > 0 => cx.badge(Tone::Bad, "지연", "Late"),
         None if backlog.executors > 0 => cx.badge(Tone::Good, "가동 중", "Active"),
         None => cx.badge(Tone::Muted, "유휴", "Idle"),
     }
@@ -108,7 +119,13 @@ fn lacks_executor(topic: &Topic, backlog: &TopicBacklog) -> bool {
     backlog.executors == 0 && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
 }
 
-fn now(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, mut lines: Vec<Line>, is_partial: bool) -> Vec<Block> {
+fn status_blocks(
+    cx: &Cx,
+    topic: &Topic,
+    backlog: &TopicBacklog,
+    mut lines: Vec<NoticeLine>,
+    is_partial: bool,
+) -> Vec<Block> {
     let name = &topic.name;
     let counts = topic.counts.unwrap_or_default();
     if is_partial {
@@ -120,32 +137,32 @@ fn now(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, mut lines: Vec<Line>, is_
     }
     let pause = topic.pause.as_ref().map(|pause| cx.pause_text(pause, name)).unwrap_or_default();
     let mut blocks = vec![Block::facts([
-        (cx.t("상태", "State"), state(cx, topic, backlog)),
+        (cx.t("상태", "State"), state_badge(cx, topic, backlog)),
         (cx.t("일시 중지", "Pause"), Cell::Text(pause)),
     ])];
     if !lines.is_empty() {
-        blocks.push(attention(cx, lines).into());
+        blocks.push(attention_notice(cx, lines).into());
     }
     let running = grouped(backlog.outstanding);
     blocks.push(Block::figures([
-        Count::Scheduled.figure(cx, name, counts.scheduled),
-        Count::Blocked.figure(cx, name, counts.blocked),
-        Count::Waiting.figure(cx, name, backlog.waiting).remark(tr!(cx, "실행 중 {running}", "{running} running")),
-        Count::Retrying.figure(cx, name, backlog.retrying),
-        Count::DeadLetters.figure(cx, name, backlog.dead_lettered),
+        CountKind::Scheduled.figure(cx, name, counts.scheduled),
+        CountKind::Blocked.figure(cx, name, counts.blocked),
+        CountKind::Waiting.figure(cx, name, backlog.waiting).remark(tr!(cx, "실행 중 {running}", "{running} running")),
+        CountKind::Retrying.figure(cx, name, backlog.retrying),
+        CountKind::DeadLetters.figure(cx, name, backlog.dead_lettered),
     ]));
     blocks
 }
 
-fn errors(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
+fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
     let row = |group: &ErrorGroup| {
         let params = [("topic", &*group.topic), ("group", &*group.error)];
         let dead_letters = cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
         let cells = [
             Cell::text(&group.error),
             Cell::number(group.count),
-            Cell::Time(cx.time(group.first)),
-            Cell::Time(cx.time(group.last)),
+            cx.time_cell(group.first),
+            cx.time_cell(group.last),
             cx.id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
             Cell::actions(&group.error, [dead_letters]),
         ];
@@ -159,7 +176,8 @@ fn errors(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
         cx.t("최근 트리거", "Latest trigger"),
         cx.t("목록", "List"),
     ];
-    let (label, empty) = (cx.t("오류", "Errors"), cx.t("실패한 시도가 없습니다.", "No attempt has failed."));
+    let label = cx.t("오류", "Errors");
+    let empty = cx.t("실패한 시도가 없습니다.", "No attempt has failed.");
     let mut blocks = vec![Block::table(label, headers, activity.errors.iter().map(row), empty)];
     let failed: u64 = activity.steps.iter().map(|step| step.failed).sum();
     let others = failed.saturating_sub(activity.errors.iter().map(|group| group.count).sum());
@@ -174,38 +192,35 @@ fn errors(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
     blocks
 }
 
-fn work(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> {
-    let steps: Vec<_> = activity.steps.iter().filter_map(|step| Some((timestamp(step.start)?, step))).collect();
-    let (Some((first, _)), Some(end)) = (steps.first(), timestamp(activity.as_of)) else {
+fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> {
+    let steps: Vec<_> = activity.steps.iter().filter_map(|step| Some((from_proto_time(step.start)?, step))).collect();
+    let (Some((first, _)), Some(end)) = (steps.first(), from_proto_time(activity.as_of)) else {
         return vec![Block::Text(cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.").into())];
     };
     let covered_s = end.duration_since(*first).as_secs();
     let span_s = SPANS_S.into_iter().find(|span_s| covered_s <= *span_s).unwrap_or(covered_s);
     let timeline = Timeline { start: end - SignedDuration::from_secs(span_s), span_s, format: "%R" };
-    let chart = |unit, tone, of: fn(&ActivityStep) -> u64| {
-        timeline.chart(cx, unit, tone, steps.iter().map(|(at, step)| (*at, of(step))).collect())
+    let chart = |unit, tone, counter: fn(&ActivityStep) -> u64| {
+        timeline.chart(cx, unit, tone, steps.iter().map(|(at, step)| (*at, counter(step))).collect())
     };
-    let (mut rows, mut total) = (BTreeMap::<i64, ActivityStep>::new(), ActivityStep::default());
+    let mut rows = BTreeMap::<i64, ActivityStep>::new();
+    let mut total = ActivityStep::default();
     for (at, step) in &steps {
-        let start = moment(*at - SignedDuration::from_secs(at.as_second() % ROW_S));
+        let start = to_proto_time(*at - SignedDuration::from_secs(at.as_second() % ROW_S));
         for sum in [rows.entry(at.as_second() / ROW_S).or_default(), &mut total] {
-            let (completed, failed) = (sum.completed + step.completed, sum.failed + step.failed);
+            let completed = sum.completed + step.completed;
+            let failed = sum.failed + step.failed;
             *sum = ActivityStep { start, completed, failed, waiting: sum.waiting.max(step.waiting) };
         }
     }
     let row = |sum: &ActivityStep| {
-        [
-            Cell::Time(cx.time(sum.start)),
-            Cell::number(sum.completed),
-            Cell::number(sum.failed),
-            Cell::number(sum.waiting),
-        ]
+        [cx.time_cell(sum.start), Cell::number(sum.completed), Cell::number(sum.failed), Cell::number(sum.waiting)]
     };
     let names = [cx.t("완료", "Completed"), cx.t("실패한 시도", "Failed attempts"), cx.t("최대 대기", "Most waiting")];
-    let (label, headers) =
-        (cx.t("15분 단위 수치", "By quarter hour"), [cx.t("시각", "Time"), names[0], names[1], names[2]]);
+    let label = cx.t("15분 단위 수치", "By quarter hour");
+    let headers = [cx.t("시각", "Time"), names[0], names[1], names[2]];
     // Lists select by due time, so this one leaves out work that was due before the figures begin.
-    let since = cx.typed_time(activity.since);
+    let since = cx.time_for_input(activity.since);
     let completed = cx.link("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
     let errors = Link::new("", "#errors".into());
     vec![
@@ -220,8 +235,8 @@ fn work(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> 
     ]
 }
 
-fn executors(cx: &Cx, executors: &[TopicExecutor]) -> Block {
-    let partitions = cx.console.gateway.node.partitions().len();
+fn executor_table(cx: &Cx, executors: &[TopicExecutor]) -> Block {
+    let partitions = cx.node().partitions().len();
     let row = |executor: &TopicExecutor| {
         [
             Cell::Id(executor.name.clone()),
@@ -245,25 +260,35 @@ fn executors(cx: &Cx, executors: &[TopicExecutor]) -> Block {
     Block::table(cx.t("실행기", "Executors"), headers, executors.iter().map(row), empty)
 }
 
-fn settings(cx: &Cx, topic: &Topic) -> Block {
+fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
     let limits = topic.limits.unwrap_or_default();
     let retry = limits.retry.unwrap_or_default();
     let limit =
         |value: u64, text: String| Cell::Text(if value == 0 { cx.t("무제한", "No limit").into() } else { text });
-    let length = |length| cx.length(millis(length));
-    let (rate, concurrency) = (u64::from(limits.rate_per_second()), u64::from(limits.max_concurrency()));
-    let (per_second, first, most) = (grouped(rate), length(retry.initial_backoff), length(retry.max_backoff));
+    let duration = |duration| cx.format_duration(duration_ms(duration));
+    let rate = u64::from(limits.rate_per_second());
+    let concurrency = u64::from(limits.max_concurrency());
+    let per_second = grouped(rate);
+    let initial_backoff = duration(retry.initial_backoff);
+    let max_backoff = duration(retry.max_backoff);
     Block::facts([
         (cx.t("속도 제한", "Rate limit"), limit(rate, tr!(cx, "초당 {per_second}개", "{per_second} a second"))),
         (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, grouped(concurrency))),
-        (cx.t("허용 지연(목표)", "Lateness target"), Cell::Text(length(topic.target))),
+        (cx.t("허용 지연(목표)", "Lateness target"), Cell::Text(duration(topic.target))),
         (cx.t("최대 시도 횟수", "Maximum attempts"), Cell::Text(grouped(retry.max_attempts.into()))),
         (
             cx.t("재시도 간격", "Delay before a retry"),
-            Cell::Text(tr!(cx, "처음 {first}, 최대 {most}", "{first} at first, at most {most}")),
+            Cell::Text(tr!(
+                cx,
+                "처음 {initial_backoff}, 최대 {max_backoff}",
+                "{initial_backoff} at first, at most {max_backoff}"
+            )),
         ),
-        (cx.t("리스", "Lease"), Cell::Text(length(limits.lease))),
-        (cx.t("최대 실행 시간", "Maximum run time"), limit(millis(limits.max_run_time), length(limits.max_run_time))),
-        (cx.t("보존 기간", "Retention"), Cell::Text(length(limits.retention))),
+        (cx.t("리스", "Lease"), Cell::Text(duration(limits.lease))),
+        (
+            cx.t("최대 실행 시간", "Maximum run time"),
+            limit(duration_ms(limits.max_run_time), duration(limits.max_run_time)),
+        ),
+        (cx.t("보존 기간", "Retention"), Cell::Text(duration(limits.retention))),
     ])
 }

@@ -1,36 +1,40 @@
 //! Shows the verdict on the next 24 hours: each finding with its remedy, and the peaks.
+//!
+//! A **finding** is a reason why work will or may be late. A certain one is a **problem**, and an uncertain one a
+//! **doubt**.
 
 use input::number::grouped;
 use node::error::Error;
 use proto::admin::v1::StatusResponse;
-use proto::v1::{Finding, FindingKind as Kind, GetVerdictRequest, Peak};
+use proto::v1::{Finding, FindingKind, GetVerdictRequest, Peak};
 
 use crate::context::Cx;
-use crate::format::{Moment, millis, moment, timestamp};
-use crate::view::{Block, Cell, Line, Link, Notice, Section, Tone};
+use crate::format::{OptionalTime, duration_ms, from_proto_time, to_proto_time};
+use crate::view::{Block, Cell, Link, Notice, NoticeLine, Section, Tone};
 
 /// The most problems, and the most doubts, that are listed.
 const SHOWN_MAX: usize = 20;
 
 /// Returns the verdict and its peaks. `status` is absent if the key is limited to namespaces.
 pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
-    let namespace = if cx.sees_cluster() { "*" } else { "" }.into();
-    let verdict = cx.shared(GetVerdictRequest { namespace }).await;
+    let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
+    let verdict = cx.call_shared(GetVerdictRequest { namespace }).await;
     let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
-    let mut problems: Vec<Line> = alarms.map(|alarm| Line::new(alarm.clone(), cluster_link(cx))).collect();
-    let unknown = |error: &Error| {
-        let why = cx.failure(error).title;
-        Line::new(tr!(cx, "확인할 수 없습니다: {why}.", "The check has failed. {why}."), cluster_link(cx))
+    let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
+    let failed_check = |error: &Error| {
+        let why = cx.error_notice(error).title;
+        NoticeLine::new(tr!(cx, "확인할 수 없습니다: {why}.", "The check has failed. {why}."), cluster_link(cx))
     };
     let error = verdict.as_ref().err().or(status.and_then(|status| status.as_ref().err()));
-    let mut doubts = Vec::from_iter(error.map(unknown));
+    let mut doubts = Vec::from_iter(error.map(failed_check));
     let verdict = verdict.unwrap_or_default();
-    let counted =
-        |lines: &[Line], findings: &[Finding], noun| cx.counted((lines.len() + findings.len()) as u64, "건", noun);
-    let (problem_count, doubt_count) =
-        (counted(&problems, &verdict.problems, "problem"), counted(&doubts, &verdict.doubts, "doubt"));
-    problems.extend(lines(cx, &verdict.problems, true));
-    doubts.extend(lines(cx, &verdict.doubts, false));
+    let counted = |lines: &[NoticeLine], findings: &[Finding], noun| {
+        cx.format_count((lines.len() + findings.len()) as u64, "건", noun)
+    };
+    let problem_count = counted(&problems, &verdict.problems, "problem");
+    let doubt_count = counted(&doubts, &verdict.doubts, "doubt");
+    problems.extend(finding_lines(cx, &verdict.problems, true));
+    doubts.extend(finding_lines(cx, &verdict.doubts, false));
 
     let mut notices = Vec::new();
     let doubt_title = match problems.is_empty() {
@@ -60,79 +64,69 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
     }
     if !verdict.unjudged.is_empty() {
         let title = cx.t("판정 제외", "Not judged");
-        notices.push(Notice::new(Tone::Plain, title, lines(cx, &verdict.unjudged, false)).into());
+        notices.push(Notice::new(Tone::Plain, title, finding_lines(cx, &verdict.unjudged, false)).into());
     }
     let peaks = Section::new(cx.t("피크", "Peaks"), vec![peak_table(cx, &verdict.peaks, verdict.as_of.is_some())]);
-    [Section::new("", notices).bare().live("verdict"), peaks.live("peaks")]
+    [Section::new("", notices).without_frame().refresh_id("verdict"), peaks.refresh_id("peaks")]
 }
 
 /// Returns the problems and doubts of one topic, for its own page. It has none if the verdict is unavailable.
-pub async fn of_topic(cx: &Cx, topic: &str) -> Vec<Line> {
-    let verdict = cx.shared(GetVerdictRequest::default()).await.unwrap_or_default();
-    let findings = verdict.problems.iter().map(|it| (it, true)).chain(verdict.doubts.iter().map(|it| (it, false)));
-    let own = |(finding, is_sure): (&Finding, bool)| {
-        let mut line = line(cx, finding, is_sure);
+pub async fn topic_findings(cx: &Cx, topic: &str) -> Vec<NoticeLine> {
+    let verdict = cx.call_shared(GetVerdictRequest::default()).await.unwrap_or_default();
+    let findings = verdict
+        .problems
+        .iter()
+        .map(|finding| (finding, true))
+        .chain(verdict.doubts.iter().map(|finding| (finding, false)));
+    let without_self_link = |(finding, is_certain): (&Finding, bool)| {
+        let mut line = finding_line(cx, finding, is_certain);
         line.link.take_if(|link| link.href.starts_with("topic?"));
         line
     };
-    findings.filter(|(finding, _)| !topic.is_empty() && finding.topic == topic).map(own).collect()
+    findings.filter(|(finding, _)| !topic.is_empty() && finding.topic == topic).map(without_self_link).collect()
 }
 
 fn cluster_link(cx: &Cx) -> Option<Link> {
     cx.link(cx.t("클러스터 보기", "Show cluster"), "cluster", &[])
 }
 
-fn lines(cx: &Cx, findings: &[Finding], is_sure: bool) -> Vec<Line> {
+fn finding_lines(cx: &Cx, findings: &[Finding], is_certain: bool) -> Vec<NoticeLine> {
     let more = findings.len().saturating_sub(SHOWN_MAX);
     let rest = (more > 0).then(|| tr!(cx, "그 밖에 {more}건이 더 있습니다.", "There are {more} more.").into());
-    findings.iter().take(SHOWN_MAX).map(|finding| line(cx, finding, is_sure)).chain(rest).collect()
+    findings.iter().take(SHOWN_MAX).map(|finding| finding_line(cx, finding, is_certain)).chain(rest).collect()
 }
 
-fn name(cx: &Cx, namespace: &str, topic: &str) -> String {
+fn qualified_topic(cx: &Cx, namespace: &str, topic: &str) -> String {
     if namespace == cx.namespace { topic.to_owned() } else { format!("{namespace}/{topic}") }
 }
 
-fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
+fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
     let Finding { namespace, topic, count, error, .. } = finding;
-    let (name, work, at) = (name(cx, namespace, topic), cx.triggers(*count), cx.time(finding.at));
-    let (by, target) = (cx.length(millis(finding.late_by)), cx.length(millis(finding.target)));
+    let name = qualified_topic(cx, namespace, topic);
+    let work = cx.format_trigger_count(*count);
+    let late_by = cx.format_duration(duration_ms(finding.late_by));
+    let target = cx.format_duration(duration_ms(finding.target));
     let limit = match finding.limit {
         limit if limit >= 10.0 => grouped(limit.round() as u64),
         limit => ((limit * 100.0).round() / 100.0).to_string(),
     };
-    let late = match (is_sure, finding.late_by) {
-        (true, _) => tr!(
-            cx,
-            "{at}부터 {work}가 목표({target})를 넘깁니다. 마지막 작업은 {by} 이상 늦습니다.",
-            "{work} from {at} will miss the target of {target}. The last will be at least {by} late."
-        ),
-        (false, Some(_)) => tr!(
-            cx,
-            "{at}부터 {work}가 목표({target})를 넘길 수 있습니다. 최대 {by} 늦을 수 있습니다.",
-            "{work} from {at} may miss the target of {target}, and be up to {by} late."
-        ),
-        (false, None) => tr!(
-            cx,
-            "{at}부터 {work}가 목표({target})를 넘길 수 있습니다.",
-            "{work} from {at} may miss the target of {target}."
-        ),
-    };
+    let late = lateness_text(cx, finding, is_certain);
     let params = [("ns", namespace.as_str()), ("topic", topic), ("blocked", "yes")];
     let topic_link = || cx.link(cx.t("토픽 보기", "Show topic"), "topic", &params[..2]);
     let (text, link) = match finding.kind() {
-        Kind::Paused => (
+        FindingKind::Paused => (
             tr!(cx, "{name}: {work}가 예정되어 있지만 일시 중지 상태입니다.", "{name} expects {work}, and is paused."),
             cx.resume_link(&finding.pause.clone().unwrap_or_default(), namespace, topic),
         ),
-        Kind::NoExecutor if is_sure => {
+        FindingKind::NoExecutor if is_certain => {
             let text = tr!(
                 cx,
                 "{name}: {work}가 예정되어 있지만 실행기가 없습니다.",
                 "{name} expects {work}, and has no executor."
             );
-            return Line { link: topic_link(), ..cx.start_executor(&text, namespace, topic) };
+            return NoticeLine { link: topic_link(), ..cx.start_executor_advice(&text, namespace, topic) };
         }
-        Kind::NoExecutor => (
+        FindingKind::NoExecutor => (
             tr!(
                 cx,
                 "{name}: {work}에 실행기가 필요할 수 있지만 지금은 연결되어 있지 않습니다.",
@@ -140,7 +134,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::RateLimit => (
+        FindingKind::RateLimit => (
             tr!(
                 cx,
                 "{name}: 초당 {limit}개의 속도 제한 때문에 {late}",
@@ -148,7 +142,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             cx.link(cx.t("속도 변경", "Change rate"), "rate", &params[..2]).or_else(topic_link),
         ),
-        Kind::ConcurrencyLimit => (
+        FindingKind::ConcurrencyLimit => (
             tr!(
                 cx,
                 "{name}: 동시 실행이 {limit}개로 제한되어 {late}",
@@ -156,7 +150,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::SlowExecutors => (
+        FindingKind::SlowExecutors => (
             tr!(
                 cx,
                 "{name}: 실행기의 최근 속도가 초당 {limit}개여서 {late}",
@@ -164,7 +158,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::UnknownSpeed => (
+        FindingKind::UnknownSpeed => (
             tr!(
                 cx,
                 "{name}: 실행기가 충분히 빠른지 아직 확인되지 않아 {late}",
@@ -172,15 +166,15 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::Late => (
+        FindingKind::Late => (
             tr!(
                 cx,
-                "{name}: {work}가 대기 중이고, 가장 오래된 작업은 {by} 동안 기다렸습니다. 목표는 {target}입니다.",
-                "{name} has {work} waiting, the oldest for {by}. Its target is {target}."
+                "{name}: {work}가 대기 중이고, 가장 오래된 작업은 {late_by} 동안 기다렸습니다. 목표는 {target}입니다.",
+                "{name} has {work} waiting, the oldest for {late_by}. Its target is {target}."
             ),
             topic_link(),
         ),
-        Kind::Failing => (
+        FindingKind::Failing => (
             tr!(
                 cx,
                 "{name}: 최근 시도가 {count}번 실패했습니다. {error}",
@@ -188,7 +182,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::DeadLetter => (
+        FindingKind::DeadLetter => (
             tr!(
                 cx,
                 "{name}: 데드 레터 {count}개가 다른 작업을 막고 있습니다.",
@@ -196,10 +190,14 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params[..2]),
         ),
-        Kind::Blocked => (
-            match is_sure {
+        FindingKind::Blocked => (
+            match is_certain {
                 true => {
-                    tr!(cx, "{name}: {work} 차단, 최대 {by} 지연.", "{name} has {work} blocked, the oldest for {by}.")
+                    tr!(
+                        cx,
+                        "{name}: {work} 차단, 최대 {late_by} 지연.",
+                        "{name} has {work} blocked, the oldest for {late_by}."
+                    )
                 }
                 false => {
                     tr!(cx, "{name}: {work} 차단, 시작 시각 미정.", "{name} has {work} blocked, with an unknown start.")
@@ -207,7 +205,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             },
             cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params),
         ),
-        Kind::Unavailable | Kind::Unspecified if topic.is_empty() => (
+        FindingKind::Unavailable | FindingKind::Unspecified if topic.is_empty() => (
             cx.t(
                 "응답하지 않는 노드가 있어 일부 작업을 확인할 수 없습니다.",
                 "Some work cannot be checked, because a node does not respond.",
@@ -215,7 +213,7 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             .to_owned(),
             cluster_link(cx),
         ),
-        Kind::Unavailable | Kind::Unspecified => (
+        FindingKind::Unavailable | FindingKind::Unspecified => (
             tr!(
                 cx,
                 "{name}: 일부 시리즈의 실행 시각을 계산할 수 없습니다.",
@@ -224,38 +222,35 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             cx.link(cx.t("시리즈 보기", "Show series"), "series", &params[..1]),
         ),
     };
-    Line::new(text, link)
+    NoticeLine::new(text, link)
+}
+
+/// Returns the clause that states how much work will miss its target, and by how long.
+fn lateness_text(cx: &Cx, finding: &Finding, is_certain: bool) -> String {
+    let work = cx.format_trigger_count(finding.count);
+    let at = cx.format_time(finding.at);
+    let late_by = cx.format_duration(duration_ms(finding.late_by));
+    let target = cx.format_duration(duration_ms(finding.target));
+    match (is_certain, finding.late_by) {
+        (true, _) => tr!(
+            cx,
+            "{at}부터 {work}가 목표({target})를 넘깁니다. 마지막 작업은 {late_by} 이상 늦습니다.",
+            "{work} from {at} will miss the target of {target}. The last will be at least {late_by} late."
+        ),
+        (false, Some(_)) => tr!(
+            cx,
+            "{at}부터 {work}가 목표({target})를 넘길 수 있습니다. 최대 {late_by} 늦을 수 있습니다.",
+            "{work} from {at} may miss the target of {target}, and be up to {late_by} late."
+        ),
+        (false, None) => tr!(
+            cx,
+            "{at}부터 {work}가 목표({target})를 넘길 수 있습니다.",
+            "{work} from {at} may miss the target of {target}."
+        ),
+    }
 }
 
 fn peak_table(cx: &Cx, peaks: &[Peak], is_known: bool) -> Block {
-    let row = |peak: &Peak| {
-        let (from, not_before) = (cx.typed_time(peak.start), cx.time(rounded_up(peak.not_before)));
-        let params = [("ns", peak.namespace.as_str()), ("topic", &peak.topic), ("from", &from)];
-        let finish = match (timestamp(peak.start), timestamp(peak.finish)) {
-            (Some(start), Some(finish)) => {
-                let seconds = finish.duration_since(start).as_secs_f64().ceil().max(1.0) as u64;
-                format!("{} ({})", cx.time(rounded_up(peak.finish)), cx.length(seconds * 1_000))
-            }
-            _ if peak.not_before.is_some() => tr!(cx, "빨라도 {not_before}", "Not before {not_before}"),
-            _ => cx.t("알 수 없음", "Unknown").to_owned(),
-        };
-        let bound = match peak.bound() {
-            Kind::Paused => cx.t("일시 중지", "Paused"),
-            Kind::NoExecutor => cx.t("연결된 실행기 없음", "It has no executor"),
-            Kind::RateLimit => cx.t("속도 제한", "Rate limit"),
-            Kind::ConcurrencyLimit => cx.t("동시 실행 제한", "Concurrency limit"),
-            Kind::SlowExecutors => cx.t("실행기의 최근 속도", "Recent speed"),
-            Kind::UnknownSpeed => cx.t("속도가 아직 확인되지 않음", "Speed not shown yet"),
-            _ => cx.t("일부 작업을 확인할 수 없음", "Some work is unknown"),
-        };
-        [
-            cx.id_cell(&name(cx, &peak.namespace, &peak.topic), "topic", &params[..2]),
-            Cell::Time(cx.time(peak.start)),
-            cx.link(grouped(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
-            Cell::Time(finish),
-            Cell::text(bound),
-        ]
-    };
     let headers = [
         cx.t("토픽", "Topic"),
         cx.t("시작", "Start"),
@@ -267,12 +262,42 @@ fn peak_table(cx: &Cx, peaks: &[Peak], is_known: bool) -> Block {
         true => cx.t("앞으로 24시간 동안 피크가 없습니다.", "There is no peak in the next 24 hours."),
         false => cx.t("피크를 확인할 수 없습니다.", "The peaks are unknown."),
     };
-    Block::table(cx.t("피크", "Peaks"), headers, peaks.iter().map(row), empty)
+    Block::table(cx.t("피크", "Peaks"), headers, peaks.iter().map(|peak| peak_row(cx, peak)), empty)
 }
 
-fn rounded_up(at: Moment) -> Moment {
-    moment(
-        timestamp(at)?
+fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
+    let from = cx.time_for_input(peak.start);
+    let not_before = cx.format_time(rounded_up(peak.not_before));
+    let params = [("ns", peak.namespace.as_str()), ("topic", &peak.topic), ("from", &from)];
+    let finish = match (from_proto_time(peak.start), from_proto_time(peak.finish)) {
+        (Some(start), Some(finish)) => {
+            let seconds = finish.duration_since(start).as_secs_f64().ceil().max(1.0) as u64;
+            format!("{} ({})", cx.format_time(rounded_up(peak.finish)), cx.format_duration(seconds * 1_000))
+        }
+        _ if peak.not_before.is_some() => tr!(cx, "빨라도 {not_before}", "Not before {not_before}"),
+        _ => cx.t("알 수 없음", "Unknown").to_owned(),
+    };
+    let bound = match peak.bound() {
+        FindingKind::Paused => cx.t("일시 중지", "Paused"),
+        FindingKind::NoExecutor => cx.t("연결된 실행기 없음", "It has no executor"),
+        FindingKind::RateLimit => cx.t("속도 제한", "Rate limit"),
+        FindingKind::ConcurrencyLimit => cx.t("동시 실행 제한", "Concurrency limit"),
+        FindingKind::SlowExecutors => cx.t("실행기의 최근 속도", "Recent speed"),
+        FindingKind::UnknownSpeed => cx.t("속도가 아직 확인되지 않음", "Speed not shown yet"),
+        _ => cx.t("일부 작업을 확인할 수 없음", "Some work is unknown"),
+    };
+    [
+        cx.id_cell(&qualified_topic(cx, &peak.namespace, &peak.topic), "topic", &params[..2]),
+        cx.time_cell(peak.start),
+        cx.link(grouped(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
+        Cell::NoWrap(finish),
+        Cell::text(bound),
+    ]
+}
+
+fn rounded_up(at: OptionalTime) -> OptionalTime {
+    to_proto_time(
+        from_proto_time(at)?
             .round(jiff::TimestampRound::new().smallest(jiff::Unit::Second).mode(jiff::RoundMode::Ceil))
             .ok()?,
     )

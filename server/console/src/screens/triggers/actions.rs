@@ -10,10 +10,10 @@ use proto::v1::{
 
 use crate::context::Cx;
 use crate::failure::no_such;
-use crate::view::{Line, Link, Tone};
+use crate::view::{Link, NoticeLine, Tone};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum TriggerAction {
     Move,
     Run,
     Retry,
@@ -24,14 +24,20 @@ pub enum Action {
     Close,
 }
 
-impl Action {
+impl TriggerAction {
     /// The actions that apply to several rows at once.
-    pub const OF_ROWS: [Action; 6] =
-        [Action::Run, Action::Retry, Action::Requeue, Action::Cancel, Action::Abort, Action::Drop];
+    pub const FOR_SELECTION: [TriggerAction; 6] = [
+        TriggerAction::Run,
+        TriggerAction::Retry,
+        TriggerAction::Requeue,
+        TriggerAction::Cancel,
+        TriggerAction::Abort,
+        TriggerAction::Drop,
+    ];
 
     /// Returns the action that the request names.
-    pub fn of(cx: &Cx) -> Result<Action, Error> {
-        let mut all = Action::OF_ROWS.into_iter().chain([Action::Move, Action::Close]);
+    pub fn requested(cx: &Cx) -> Result<TriggerAction, Error> {
+        let mut all = TriggerAction::FOR_SELECTION.into_iter().chain([TriggerAction::Move, TriggerAction::Close]);
         all.find(|action| action.name() == cx.param("action")).ok_or_else(|| no_such("action"))
     }
 
@@ -41,19 +47,19 @@ impl Action {
 
     pub fn button(self, cx: &Cx) -> &'static str {
         match self {
-            Action::Move => cx.t("트리거 옮기기", "Move trigger"),
-            Action::Run => cx.t("지금 실행", "Run now"),
-            Action::Retry => cx.t("지금 재시도", "Retry now"),
-            Action::Requeue => cx.t("다시 실행", "Requeue"),
-            Action::Cancel => cx.t("트리거 취소", "Cancel trigger"),
-            Action::Abort => cx.t("트리거 중단", "Abort trigger"),
-            Action::Drop => cx.t("데드 레터 폐기", "Drop dead letter"),
-            Action::Close => cx.t("부모 트리거 마감", "Close parent"),
+            TriggerAction::Move => cx.t("트리거 옮기기", "Move trigger"),
+            TriggerAction::Run => cx.t("지금 실행", "Run now"),
+            TriggerAction::Retry => cx.t("지금 재시도", "Retry now"),
+            TriggerAction::Requeue => cx.t("다시 실행", "Requeue"),
+            TriggerAction::Cancel => cx.t("트리거 취소", "Cancel trigger"),
+            TriggerAction::Abort => cx.t("트리거 중단", "Abort trigger"),
+            TriggerAction::Drop => cx.t("데드 레터 폐기", "Drop dead letter"),
+            TriggerAction::Close => cx.t("부모 트리거 마감", "Close parent"),
         }
     }
 
     pub fn is_dangerous(self) -> bool {
-        matches!(self, Action::Cancel | Action::Abort | Action::Drop)
+        matches!(self, TriggerAction::Cancel | TriggerAction::Abort | TriggerAction::Drop)
     }
 
     pub fn tone(self) -> Tone {
@@ -65,24 +71,27 @@ impl Action {
         self.fits_state(trigger) && self.fits_owner(&trigger.id)
     }
 
-    fn fits_state(self, it: &Trigger) -> bool {
+    fn fits_state(self, trigger: &Trigger) -> bool {
         match self {
-            Action::Move | Action::Cancel => it.state() == TriggerState::Scheduled,
-            Action::Run => it.state() == TriggerState::Scheduled && it.blocked.is_none(),
-            Action::Retry => it.retry_at.is_some() && !it.delivered,
-            Action::Abort => it.state() == TriggerState::Fired,
-            Action::Requeue | Action::Drop => it.state() == TriggerState::DeadLettered && !it.dropped,
-            Action::Close => it.child_counts.is_some_and(|counts| !counts.closed),
+            TriggerAction::Move | TriggerAction::Cancel => trigger.state() == TriggerState::Scheduled,
+            TriggerAction::Run => trigger.state() == TriggerState::Scheduled && trigger.blocked.is_none(),
+            TriggerAction::Retry => trigger.retry_at.is_some() && !trigger.delivered,
+            TriggerAction::Abort => trigger.state() == TriggerState::Fired,
+            TriggerAction::Requeue | TriggerAction::Drop => {
+                trigger.state() == TriggerState::DeadLettered && !trigger.dropped
+            }
+            TriggerAction::Close => trigger.child_counts.is_some_and(|counts| !counts.closed),
         }
     }
 
+    /// Returns whether the action is allowed for the owner of a trigger: a caller, a business or the server.
     pub fn fits_owner(self, id: &str) -> bool {
         match self {
-            Action::Move | Action::Run | Action::Close => !id.starts_with(RESERVED),
-            Action::Requeue if TriggerOwner::of(id).is_some() => business::check_requeue(id).is_ok(),
-            Action::Drop if TriggerOwner::of(id).is_some() => business::check_drop(id).is_ok(),
-            Action::Drop if domain::series::series_of_timer(id).is_some() => true,
-            _ => is_callers(id),
+            TriggerAction::Move | TriggerAction::Run | TriggerAction::Close => !id.starts_with(RESERVED),
+            TriggerAction::Requeue if TriggerOwner::of(id).is_some() => business::check_requeue(id).is_ok(),
+            TriggerAction::Drop if TriggerOwner::of(id).is_some() => business::check_drop(id).is_ok(),
+            TriggerAction::Drop if domain::series::series_of_timer(id).is_some() => true,
+            _ => is_caller_owned(id),
         }
     }
 
@@ -93,40 +102,40 @@ impl Action {
     }
 
     /// Returns why the action does not apply to a trigger, and what to do instead. Returns `None` if it applies.
-    pub fn obstacle(self, cx: &Cx, it: &Trigger) -> Option<Line> {
-        let owner = owner_link(cx, &it.id);
+    pub fn why_not_applicable(self, cx: &Cx, trigger: &Trigger) -> Option<NoticeLine> {
+        let owner = owner_link(cx, &trigger.id);
         let (text, link) = match self {
-            _ if self.applies_to(it) => return None,
-            _ if it.dropped => (cx.t("이미 폐기되었습니다.", "It has been dropped."), None),
-            Action::Cancel if Action::Abort.applies_to(it) => (
+            _ if self.applies_to(trigger) => return None,
+            _ if trigger.dropped => (cx.t("이미 폐기되었습니다.", "It has been dropped."), None),
+            TriggerAction::Cancel if TriggerAction::Abort.applies_to(trigger) => (
                 cx.t("이미 발동되어 취소할 수 없습니다. 대신 중단하세요.", "It has already fired. Abort it instead."),
-                Action::Abort.link(cx, it),
+                TriggerAction::Abort.link(cx, trigger),
             ),
-            Action::Abort if Action::Cancel.applies_to(it) => (
+            TriggerAction::Abort if TriggerAction::Cancel.applies_to(trigger) => (
                 cx.t("아직 발동되지 않았습니다. 대신 취소하세요.", "It has not fired yet. Cancel it instead."),
-                Action::Cancel.link(cx, it),
+                TriggerAction::Cancel.link(cx, trigger),
             ),
-            Action::Run if it.blocked.is_some() => {
+            TriggerAction::Run if trigger.blocked.is_some() => {
                 (cx.t("다른 트리거를 기다리고 있습니다.", "It waits for other triggers."), None)
             }
-            _ if !self.fits_state(it) => {
+            _ if !self.fits_state(trigger) => {
                 (cx.t("현재 상태에서는 할 수 없습니다.", "Its state does not allow this."), None)
             }
-            Action::Requeue if TriggerOwner::of(&it.id).is_some() => (
+            TriggerAction::Requeue if TriggerOwner::of(&trigger.id).is_some() => (
                 cx.t(
                     "다시 실행하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
                     "A requeue could charge, refund or send twice. Settle its gift or order, and then drop it.",
                 ),
                 owner,
             ),
-            Action::Drop => (
+            TriggerAction::Drop => (
                 cx.t(
                     "폐기하면 선물이나 대기 순번이 끝나지 않습니다. 다시 실행하세요.",
                     "Without it, its gift or its place in a queue would never end. Requeue it instead.",
                 ),
                 owner,
             ),
-            _ if TriggerOwner::of(&it.id).is_some() => (
+            _ if TriggerOwner::of(&trigger.id).is_some() => (
                 cx.t(
                     "선물, 주문, 판매에 속한 트리거입니다. 그쪽에서 변경하세요.",
                     "It belongs to a gift, an order or a sale. Change that instead.",
@@ -135,29 +144,41 @@ impl Action {
             ),
             _ => (cx.t("서버가 실행 시각을 관리하는 트리거입니다.", "The server decides when it runs."), None),
         };
-        Some(Line::new(text.to_owned(), link))
+        Some(NoticeLine::new(text.to_owned(), link))
     }
 
     /// Changes a trigger if it still has this generation. The call has the form's request id, so it is safe to repeat.
     pub async fn apply(self, cx: &Cx, id: String, expected_generation: u64) -> Result<(), Error> {
         match self {
-            Action::Move => {
+            TriggerAction::Move => {
                 let when = Some(When { when: cx.required_time("due")?.map(when::When::At) });
                 cx.call(RescheduleRequest { id, when, expected_generation, ..Default::default() }).await.map(drop)
             }
-            Action::Run => cx.call(RunNowRequest { id, expected_generation, ..Default::default() }).await.map(drop),
-            Action::Retry => cx.call(RetryNowRequest { id, expected_generation, ..Default::default() }).await.map(drop),
-            Action::Requeue => {
+            TriggerAction::Run => {
+                cx.call(RunNowRequest { id, expected_generation, ..Default::default() }).await.map(drop)
+            }
+            TriggerAction::Retry => {
+                cx.call(RetryNowRequest { id, expected_generation, ..Default::default() }).await.map(drop)
+            }
+            TriggerAction::Requeue => {
                 cx.call(RequeueDeadLetterRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
-            Action::Cancel => cx.call(CancelRequest { id, expected_generation, ..Default::default() }).await.map(drop),
-            Action::Abort => cx.call(AbortRequest { id, expected_generation, ..Default::default() }).await.map(drop),
-            Action::Drop => {
-                let request =
-                    DropDeadLetterRequest { id, expected_generation, reason: cx.reason()?, ..Default::default() };
+            TriggerAction::Cancel => {
+                cx.call(CancelRequest { id, expected_generation, ..Default::default() }).await.map(drop)
+            }
+            TriggerAction::Abort => {
+                cx.call(AbortRequest { id, expected_generation, ..Default::default() }).await.map(drop)
+            }
+            TriggerAction::Drop => {
+                let request = DropDeadLetterRequest {
+                    id,
+                    expected_generation,
+                    reason: cx.required_reason()?,
+                    ..Default::default()
+                };
                 cx.call(request).await.map(drop)
             }
-            Action::Close => {
+            TriggerAction::Close => {
                 cx.call(CloseChildrenRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
         }
@@ -165,7 +186,7 @@ impl Action {
 }
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
-pub fn is_callers(id: &str) -> bool {
+pub fn is_caller_owned(id: &str) -> bool {
     Violations::check(|v| v.callers_id("id", id)).is_ok()
 }
 

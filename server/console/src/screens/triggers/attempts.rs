@@ -6,42 +6,55 @@ use crate::context::Cx;
 use crate::view::{Block, Cell, Section, Tone};
 
 /// Returns the section about a trigger's attempts, unless it has had none.
-pub fn section(cx: &Cx, it: &Trigger) -> Option<Section> {
-    let receipt = it.receipt.clone().unwrap_or_default();
+pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
+    let receipt = trigger.receipt.clone().unwrap_or_default();
     let row = |numbers: String, outcome: Cell, time: String, executor: &str, error: &str| {
         (
             numbers.clone(),
-            [Cell::Text(numbers), outcome, Cell::Time(time), Cell::Id(executor.into()), Cell::text(error)],
+            [Cell::Text(numbers), outcome, Cell::NoWrap(time), Cell::Id(executor.into()), Cell::text(error)],
         )
     };
     let failed = || cx.badge(Tone::Bad, "실패", "Failed");
-    let (next, decided) = (it.attempt + 1, cx.time(receipt.decided));
-    let has_details = it.retry_at.is_some() || it.state() == TriggerState::DeadLettered && !it.dropped;
+    let next_attempt = trigger.attempt + 1;
+    let decided_at = cx.format_time(receipt.decided);
+    let has_details = trigger.retry_at.is_some() || trigger.state() == TriggerState::DeadLettered && !trigger.dropped;
     // After a snooze, the stored details may be those of the snooze, and not of the last failure.
-    let is_last_known = has_details && it.attempt > 0 && (it.snoozes == 0 || it.retry_at.is_none());
+    let is_last_known = has_details && trigger.attempt > 0 && (trigger.snoozes == 0 || trigger.retry_at.is_none());
     let mut rows = Vec::new();
-    match it.attempt - u32::from(is_last_known) {
+    match trigger.attempt - u32::from(is_last_known) {
         // An abort counts a snooze as an attempt.
-        _ if it.state() == TriggerState::Aborted => {}
+        _ if trigger.state() == TriggerState::Aborted => {}
         0 => {}
         1 => rows.push(row("1".into(), failed(), String::new(), "", "")),
         last => rows.push(row(format!("1–{last}"), failed(), String::new(), "", "")),
     }
     if is_last_known {
-        rows.push(row(it.attempt.to_string(), failed(), decided.clone(), &receipt.executor, &it.last_error));
-    } else if it.retry_at.is_some() {
-        let outcome = match it.attempt {
+        rows.push(row(
+            trigger.attempt.to_string(),
+            failed(),
+            decided_at.clone(),
+            &receipt.executor,
+            &trigger.last_error,
+        ));
+    } else if trigger.retry_at.is_some() {
+        let outcome = match trigger.attempt {
             0 => cx.badge(Tone::Muted, "연기됨", "Snoozed"),
             _ => cx.badge(Tone::Warning, "실패 또는 연기", "Failed or snoozed"),
         };
-        rows.push(row(tr!(cx, "최근", "Latest"), outcome, decided.clone(), &receipt.executor, &it.last_error));
+        rows.push(row(tr!(cx, "최근", "Latest"), outcome, decided_at.clone(), &receipt.executor, &trigger.last_error));
     }
-    if it.state() == TriggerState::Completed {
-        rows.push(row(next.to_string(), cx.state(it.state()), decided, &receipt.executor, ""));
-    } else if it.delivered {
-        rows.push(row(next.to_string(), cx.badge(Tone::Info, "실행 중", "Running"), String::new(), "", ""));
-    } else if it.retry_at.is_some() {
-        rows.push(row(next.to_string(), cx.badge(Tone::Muted, "대기 중", "Waiting"), cx.time(it.retry_at), "", ""));
+    if trigger.state() == TriggerState::Completed {
+        rows.push(row(next_attempt.to_string(), cx.state_badge(trigger.state()), decided_at, &receipt.executor, ""));
+    } else if trigger.delivered {
+        rows.push(row(next_attempt.to_string(), cx.badge(Tone::Info, "실행 중", "Running"), String::new(), "", ""));
+    } else if trigger.retry_at.is_some() {
+        rows.push(row(
+            next_attempt.to_string(),
+            cx.badge(Tone::Muted, "대기 중", "Waiting"),
+            cx.format_time(trigger.retry_at),
+            "",
+            "",
+        ));
     }
     if rows.is_empty() {
         return None;
@@ -56,8 +69,8 @@ pub fn section(cx: &Cx, it: &Trigger) -> Option<Section> {
     ];
     let mut blocks = vec![Block::table(title, headers, rows, "")];
     let counts = [
-        (cx.t("응답 없이 만료된 시도", "Expired leases"), it.expired_leases),
-        (cx.t("연기된 횟수", "Snoozes"), it.snoozes),
+        (cx.t("응답 없이 만료된 시도", "Expired leases"), trigger.expired_leases),
+        (cx.t("연기된 횟수", "Snoozes"), trigger.snoozes),
     ];
     if counts.iter().any(|(_, count)| *count > 0) {
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);

@@ -11,19 +11,22 @@ use proto::v1::{ListTopicsRequest, Topic, Trigger};
 
 use super::{dead_letters, filter, links};
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Link, PAGE_SIZE, Page};
+use crate::view::{Block, Cell, Link, PAGE_SIZE, Page, ScreenResult};
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     // Release 0.3.0 listed the dead letters of a topic under this URL.
-    if cx.has("topic") {
+    if cx.has_param("topic") {
         return dead_letters::show(cx).await;
     }
-    let reviews = OptionFuture::from(cx.may("settle").then(|| join(gifts(cx), orders(cx))));
+    let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gift_reviews(cx), order_reviews(cx))));
     let topics_and_parents = async {
-        let topics = topics(cx).await;
+        let topics = list_topics(cx).await;
         // An open parent is blocked. The list of topics has also checked that the person may see the namespace.
-        let is_linked = topics.iter().flatten().any(|topic| topic.counts.is_some_and(|counts| counts.blocked > 0));
-        (topics.map(|topics| by_topic(cx, &topics)), OptionFuture::from(is_linked.then(|| parents(cx))).await)
+        let has_blocked = topics.iter().flatten().any(|topic| topic.counts.is_some_and(|counts| counts.blocked > 0));
+        (
+            topics.map(|topics| dead_letters_by_topic(cx, &topics)),
+            OptionFuture::from(has_blocked.then(|| open_parent_table(cx))).await,
+        )
     };
     let ((topics, parents), reviews) = tokio::join!(topics_and_parents, reviews);
     let mut sections = vec![
@@ -35,22 +38,22 @@ pub async fn show(cx: &Cx) -> Answer {
             .actions([cx.link(cx.t("오류별, 시각별로 보기", "Show by error and time"), "dead-letters", &[])]),
     ];
     if let Some(parents) = parents {
-        let most = open_parents::LISTED_MAX;
+        let listed_max = open_parents::LISTED_MAX;
         sections.push(cx.section_or_error(cx.t("열려 있는 부모 트리거", "Open parents"), parents).note(tr!(
             cx,
-            "한 시간이 지나도 마감되지 않은 부모 트리거 (오래된 순으로 {most}개까지)",
-            "Parents that were not closed within an hour: the oldest {most}"
+            "한 시간이 지나도 마감되지 않은 부모 트리거 (오래된 순으로 {listed_max}개까지)",
+            "Parents that were not closed within an hour: the oldest {listed_max}"
         )));
     }
     if let Some((gifts, orders)) = reviews {
         sections.push(cx.section_or_error(cx.t("검토가 필요한 선물", "Gifts that need review"), gifts));
         sections.push(cx.section_or_error(cx.t("검토가 필요한 주문", "Orders that need review"), orders));
     }
-    Ok(cx.live(Page::new(cx.t("검토", "Attention"), sections)))
+    Ok(cx.live_page(Page::new(cx.t("검토", "Attention"), sections)))
 }
 
-async fn topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
-    let topics = cx.part(ListTopicsRequest::default()).await?.topics;
+async fn list_topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
+    let topics = cx.call_unaudited(ListTopicsRequest::default()).await?.topics;
     // Counts without a partition would be too low.
     if let Some(partition) = topics.iter().find_map(|topic| topic.unconfirmed.first()) {
         return Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() });
@@ -58,13 +61,13 @@ async fn topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
     Ok(topics)
 }
 
-fn by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
+fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
     let row = |topic: &Topic| {
-        let (name, count) =
-            (topic.name.as_str(), topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?);
+        let name = topic.name.as_str();
+        let count = topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?;
         let params = [("topic", name)];
         Some([
-            links::topic_cell(cx, name),
+            cx.topic_cell(name),
             Cell::NumberLink(Link::new(grouped(count), cx.url("dead-letters", &params)).dangerous()),
             Cell::actions(name, filter::dead_letter_links(cx, &params)),
         ])
@@ -75,21 +78,22 @@ fn by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
 }
 
 /// No call lists open parents, so their ids come from the node. Each is then read with the person's key.
-async fn parents(cx: &Cx) -> Result<Vec<Block>, Error> {
-    let node = &cx.console.gateway.node;
+async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let node = cx.node();
     let ids = open_parents::find(node, &cx.namespace, Call::within(node.config().call_timeout)).await?;
-    let asked: Vec<_> = ids.iter().map(|id| links::find(cx, id)).collect();
-    let parents = futures::future::try_join_all(asked).await?;
-    let row = |it: &Trigger| {
-        let (counts, close) = (it.child_counts?, links::close_link(cx, it)?);
-        let pending = cx.url("triggers", &[("label", &format!("parent={}", it.id))]);
+    let lookups: Vec<_> = ids.iter().map(|id| links::find_trigger(cx, id)).collect();
+    let parents = futures::future::try_join_all(lookups).await?;
+    let row = |parent: &Trigger| {
+        let counts = parent.child_counts?;
+        let close = links::close_link(cx, parent)?;
+        let pending = cx.url("triggers", &[("label", &format!("parent={}", parent.id))]);
         Some([
-            links::id_cell(cx, &it.id),
-            links::topic_cell(cx, &it.topic),
-            Cell::Time(cx.distance(it.created)),
+            links::id_cell(cx, &parent.id),
+            cx.topic_cell(&parent.topic),
+            Cell::NoWrap(cx.relative_time(parent.created)),
             Cell::number(counts.total),
             Cell::NumberLink(Link::new(grouped(counts.pending.into()), pending)),
-            Cell::actions(&it.id, [Some(close)]),
+            Cell::actions(&parent.id, [Some(close)]),
         ])
     };
     let headers = [
@@ -105,45 +109,54 @@ async fn parents(cx: &Cx) -> Result<Vec<Block>, Error> {
 }
 
 /// Returns the link to the next page of the list whose token is the parameter `name`.
-fn more(cx: &Cx, name: &str, token: &str) -> Block {
+fn show_more_link(cx: &Cx, name: &str, token: &str) -> Block {
     Block::links([cx.link(cx.t("더 보기", "Show more"), "attention", &[(name, token)]).filter(|_| !token.is_empty())])
 }
 
-async fn gifts(cx: &Cx) -> Result<Vec<Block>, Error> {
+async fn gift_reviews(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request = |page_token, page_size| ListAttentionRequest { page_size, page_token, ..Default::default() };
-    let (gifts, next) =
-        cx.list((cx.param("gifts").into(), PAGE_SIZE), request, |page| (page.gifts, page.next_page_token)).await?;
-    let row = |it: &Gift| {
-        let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &it.id)]);
-        [
-            cx.id_cell(&it.id, "gift", &[("id", &it.id)]),
-            cx.state(it.state()),
-            Cell::Text(cx.stored_text(&it.trouble)),
-            Cell::actions(&it.id, [settle]),
-        ]
-    };
+    let (gifts, next_token) =
+        cx.read_list((cx.param("gifts").into(), PAGE_SIZE), request, |page| (page.gifts, page.next_page_token)).await?;
     let headers = [cx.t("선물", "Gift"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
     let empty = cx.t("검토가 필요한 선물이 없습니다.", "No gift needs review.");
-    Ok(vec![Block::table(cx.t("선물", "Gifts"), headers, gifts.iter().map(row), empty), more(cx, "gifts", &next)])
+    Ok(vec![
+        Block::table(cx.t("선물", "Gifts"), headers, gifts.iter().map(|gift| gift_row(cx, gift)), empty),
+        show_more_link(cx, "gifts", &next_token),
+    ])
 }
 
-async fn orders(cx: &Cx) -> Result<Vec<Block>, Error> {
+fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 4] {
+    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &gift.id)]);
+    [
+        cx.id_cell(&gift.id, "gift", &[("id", &gift.id)]),
+        cx.state_badge(gift.state()),
+        Cell::Text(cx.translate_event(&gift.trouble)),
+        Cell::actions(&gift.id, [settle]),
+    ]
+}
+
+async fn order_reviews(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request =
         |page_token, page_size| ListOrdersRequest { attention: true, page_size, page_token, ..Default::default() };
-    let (orders, next) =
-        cx.list((cx.param("orders").into(), PAGE_SIZE), request, |page| (page.orders, page.next_page_token)).await?;
-    let row = |it: &Order| {
-        let id = format!("{}={}", it.sale_id, it.id);
-        let problem = Cell::Text(cx.stored_text(it.events.last().map_or("", |event| &event.what)));
-        let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]);
-        [
-            cx.id_cell(&id, "order", &[("sale", &it.sale_id), ("id", &it.id)]),
-            cx.state(it.state()),
-            problem,
-            Cell::actions(&id, [settle]),
-        ]
-    };
+    let (orders, next_token) = cx
+        .read_list((cx.param("orders").into(), PAGE_SIZE), request, |page| (page.orders, page.next_page_token))
+        .await?;
     let headers = [cx.t("주문", "Order"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
     let empty = cx.t("검토가 필요한 주문이 없습니다.", "No order needs review.");
-    Ok(vec![Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(row), empty), more(cx, "orders", &next)])
+    Ok(vec![
+        Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(|order| order_row(cx, order)), empty),
+        show_more_link(cx, "orders", &next_token),
+    ])
+}
+
+fn order_row(cx: &Cx, order: &Order) -> [Cell; 4] {
+    let id = format!("{}={}", order.sale_id, order.id);
+    let problem = Cell::Text(cx.translate_event(order.events.last().map_or("", |event| &event.what)));
+    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]);
+    [
+        cx.id_cell(&id, "order", &[("sale", &order.sale_id), ("id", &order.id)]),
+        cx.state_badge(order.state()),
+        problem,
+        Cell::actions(&id, [settle]),
+    ]
 }

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use node::error::Error;
 use node::wire::Retry;
-use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, PreviewBulkRequest, TriggerState};
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, BulkShift, PreviewBulkRequest, TriggerState};
 
 use super::{earlier_shifts, filter};
-use crate::calls::{reason, retry};
+use crate::calls::{error_reason, retry};
 use crate::context::Cx;
-use crate::format::{millis, moment, timestamp};
-use crate::view::{Answer, Block, Cell, Line, Notice, Page, Section, Tone};
+use crate::format::{duration_ms, from_proto_time, to_proto_time};
+use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 const SAMPLES_SHOWN: usize = 5;
 const SHIFT_DAYS_MAX: u64 = 3_650;
+/// The parameter value, the API's action, and the Korean and English name. Marketers get only the first three.
 const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
     ("cancel", BulkAction::Cancel, "취소", "Cancel"),
     ("later", BulkAction::Shift, "미루기", "Shift to later"),
@@ -25,57 +26,62 @@ const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
 ];
 
 /// Returns the actions that the person may take, and that stay within the list which led here.
-fn offered(cx: &Cx) -> impl Iterator<Item = &'static (&'static str, BulkAction, &'static str, &'static str)> {
-    let (allowed, covering) = (if cx.may("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] }, filter::actions(cx));
+fn offered_actions(cx: &Cx) -> impl Iterator<Item = &'static (&'static str, BulkAction, &'static str, &'static str)> {
+    let allowed = if cx.may_open("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
+    let covering = filter::bulk_actions(cx);
     allowed.iter().filter(move |(name, ..)| covering.contains(name))
 }
 
-fn change(cx: &Cx) -> Result<BulkChange, Error> {
+fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
     let mut filter = filter::read(cx)?;
-    let action = offered(cx).find(|(name, ..)| *name == cx.param("action"));
+    let action = offered_actions(cx).find(|(name, ..)| *name == cx.param("action"));
     let (_, action, ..) =
-        action.ok_or_else(|| Error::invalid("action", cx.t("작업을 선택하세요.", "Choose an action.")))?;
-    let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has(name));
+        action.ok_or_else(|| cx.invalid_field("action", "작업을 선택하세요.", "Choose an action."))?;
+    let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has_param(name));
     if !is_narrowed && filter::state(cx)? == Some(TriggerState::DeadLettered) {
         // This selects all dead letters, as the list does.
         filter.dead_letters.get_or_insert_default();
     } else if !is_narrowed {
-        return Err(Error::invalid(
+        return Err(cx.invalid_field(
             "topic",
-            cx.t("토픽, 레이블, 시각 중 하나는 입력하세요.", "Enter a topic, a label or a time."),
+            "토픽, 레이블, 시각 중 하나는 입력하세요.",
+            "Enter a topic, a label or a time.",
         ));
     }
-    if !cx.has("topic") && !cx.may("triggers") {
-        return Err(Error::invalid("topic", cx.t("캠페인의 토픽을 입력하세요.", "Enter the topic of the campaign.")));
+    if !cx.has_param("topic") && !cx.may_open("triggers") {
+        return Err(cx.invalid_field("topic", "캠페인의 토픽을 입력하세요.", "Enter the topic of the campaign."));
     }
-    let by = if *action == BulkAction::Shift { Some(cx.duration("by")?) } else { None };
+    let by = if *action == BulkAction::Shift { Some(cx.required_duration("by")?) } else { None };
     if by.is_some_and(|by| by.as_secs() > SHIFT_DAYS_MAX * 86_400) {
-        return Err(Error::invalid("by", cx.t("10년 이내로 입력하세요.", "Enter at most ten years.")));
+        return Err(cx.invalid_field("by", "10년 이내로 입력하세요.", "Enter at most ten years."));
     }
     let by = by.and_then(|by| by.try_into().ok());
     // Release 0.4.0 sends these states too, and the token of a preview is valid only with the same filter.
-    let guard = filter.dead_letters.is_some().then_some(TriggerState::DeadLettered);
-    filter.states = Vec::from_iter(guard.or(filter.blocked.then_some(TriggerState::Scheduled)).map(i32::from));
+    let dead_letter_state = filter.dead_letters.is_some().then_some(TriggerState::DeadLettered);
+    filter.states =
+        Vec::from_iter(dead_letter_state.or(filter.blocked.then_some(TriggerState::Scheduled)).map(i32::from));
     Ok(BulkChange { action: *action as i32, filter: Some(filter), by, earlier: cx.param("action") == "earlier" })
 }
 
 fn params(cx: &Cx) -> Vec<(&str, &str)> {
-    cx.kept(&[&filter::PARAMS[..], &["action", "by"]].concat())
+    cx.params_named(&[&filter::PARAMS[..], &["action", "by"]].concat())
 }
 
-pub async fn show(cx: &Cx) -> Answer {
-    let options: Vec<_> = offered(cx).map(|(name, _, korean, english)| (*name, cx.t(korean, english))).collect();
-    let (mut fields, mut blocks) = (filter::fields(cx).await, Vec::new());
+pub async fn show(cx: &Cx) -> ScreenResult {
+    let options: Vec<_> =
+        offered_actions(cx).map(|(name, _, korean, english)| (*name, cx.t(korean, english))).collect();
+    let mut fields = filter::fields(cx).await;
+    let mut blocks = Vec::new();
     if matches!(filter::state(cx), Ok(Some(TriggerState::DeadLettered))) {
         fields.retain(|field| field.name != "blocked");
         fields.extend(filter::dead_letter_fields(cx));
         blocks.push(Block::facts([(cx.t("오류", "Error"), Cell::text(cx.param("group")))]));
     }
-    fields.push(cx.select("action", cx.t("작업", "Action"), &options));
-    if offered(cx).any(|(_, action, ..)| *action == BulkAction::Shift) {
+    fields.push(cx.select_field("action", cx.t("작업", "Action"), &options));
+    if offered_actions(cx).any(|(_, action, ..)| *action == BulkAction::Shift) {
         fields.push(cx.field("by", cx.t("옮길 시간", "Shift by")).example(cx.t("30분", "30m")));
     }
-    let form = cx.filter_form("bulk", &cx.kept(&["state", "group"]), cx.t("미리 보기", "Preview"));
+    let form = cx.filter_form("bulk", &cx.params_named(&["state", "group"]), cx.t("미리 보기", "Preview"));
     blocks.push(match options.is_empty() {
         true => Block::Text(
             cx.t("이 상태의 트리거는 일괄 변경할 수 없습니다.", "No bulk change applies to triggers in this state.")
@@ -85,10 +91,10 @@ pub async fn show(cx: &Cx) -> Answer {
     });
     let mut sections = vec![Section::new("", blocks)];
     // A rejected POST keeps its preview. A rejected GET has none.
-    if cx.has("action") && (cx.rejected.is_none() || cx.is_post) {
+    if cx.has_param("action") && (cx.form_error.is_none() || cx.is_post) {
         let title = cx.t("미리 보기", "Preview");
-        sections.push(match preview(cx, change(cx)?).await {
-            Err(error) if reason(&error) == "INVALID_FIELD" => return Err(error),
+        sections.push(match preview_blocks(cx, requested_change(cx)?).await {
+            Err(error) if error_reason(&error) == "INVALID_FIELD" => return Err(error),
             blocks => Section { is_result: true, ..cx.section_or_error(title, blocks) },
         });
     }
@@ -96,8 +102,8 @@ pub async fn show(cx: &Cx) -> Answer {
 }
 
 /// Returns a remark on the matching triggers that will still run, with the way to stop them.
-fn left_pending(cx: &Cx, action: BulkAction, count: u64) -> Line {
-    let count = cx.triggers(count);
+fn left_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
+    let count = cx.format_trigger_count(count);
     let text = if action == BulkAction::Skip {
         tr!(
             cx,
@@ -107,47 +113,142 @@ fn left_pending(cx: &Cx, action: BulkAction, count: u64) -> Line {
     } else {
         tr!(cx, "이미 발동된 {count}는 그대로 둡니다.", "Triggers that have already fired are left alone: {count}.")
     };
-    if !cx.may("triggers") {
+    if !cx.may_open("triggers") {
         return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
     }
-    let abort = [cx.kept(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
-    Line::new(text, cx.link(cx.t("모두 중단", "Abort all"), "bulk", &abort))
+    let abort = [cx.params_named(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
+    NoticeLine::new(text, cx.link(cx.t("모두 중단", "Abort all"), "bulk", &abort))
 }
 
-async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
+/// The sums over all pages of a preview.
+#[derive(Default)]
+struct Preview {
+    /// The number of triggers that would change, by topic.
+    topics: BTreeMap<String, u64>,
+    earliest: Vec<BulkSample>,
+    /// The token with which the change is applied.
+    token: String,
+    earlier_shifts: Vec<BulkShift>,
+    left_alone: LeftAlone,
+}
+
+/// The numbers of triggers that match the filter, but would not change.
+#[derive(Default)]
+struct LeftAlone {
+    /// Those that will still run, for example because they have fired.
+    pending: u64,
+    debounced: u64,
+    series: u64,
+    /// All others, such as those of gifts and orders.
+    kept: u64,
+}
+
+async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
     let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
-    let (mut topics, mut kept, mut first) = (BTreeMap::<String, u64>::new(), 0, Vec::<BulkSample>::new());
-    let (mut debounced, mut series) = (0, 0);
-    let mut pending = 0;
-    let (token, earlier) = loop {
-        let page = retry(|| cx.part(request.clone())).await?;
+    let mut preview = Preview::default();
+    loop {
+        let page = retry(|| cx.call_unaudited(request.clone())).await?;
+        let Preview { topics, earliest, left_alone, .. } = &mut preview;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
-        kept += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
-        (debounced, series) = (debounced + page.kept_debounced, series + page.kept_series);
-        pending += page.left_pending;
-        first.extend(page.first);
-        first.sort_by_key(|sample| timestamp(sample.due));
-        first.truncate(SAMPLES_SHOWN);
+        left_alone.kept += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
+        left_alone.debounced += page.kept_debounced;
+        left_alone.series += page.kept_series;
+        left_alone.pending += page.left_pending;
+        earliest.extend(page.first);
+        earliest.sort_by_key(|sample| from_proto_time(sample.due));
+        earliest.truncate(SAMPLES_SHOWN);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
-            break (page.token, page.earlier_shifts);
+            return Ok(Preview { token: page.token, earlier_shifts: page.earlier_shifts, ..preview });
         }
-    };
-    let mut blocks = earlier_shifts::blocks(cx, &earlier, &params(cx));
-    let same: Vec<_> = earlier.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
-    if same.iter().any(|shift| shift.finished.is_none()) {
+    }
+}
+
+async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
+    let Preview { topics, earliest, token, earlier_shifts: shifts, left_alone } = read_preview(cx, &change).await?;
+    let mut blocks = earlier_shifts::blocks(cx, &shifts, &params(cx));
+    let identical_shifts: Vec<_> = shifts.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
+    if identical_shifts.iter().any(|shift| shift.finished.is_none()) {
         return Ok(blocks);
     }
     let total: u64 = topics.values().sum();
-    let (count, by) = (cx.triggers(total), jiff::SignedDuration::from_millis(millis(change.by) as i64));
-    let mut lines: Vec<Line> =
-        topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.triggers(*count)).into()).collect();
+    let count = cx.format_trigger_count(total);
+    let shift_by = jiff::SignedDuration::from_millis(duration_ms(change.by) as i64);
+    let mut lines: Vec<NoticeLine> =
+        topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.format_trigger_count(*count)).into()).collect();
+    lines.extend(left_alone_lines(cx, &change, left_alone));
+    if change.action() == BulkAction::Skip {
+        lines.push(
+            cx.t(
+                "건너뛴 트리거는 데드 레터가 됩니다. 그중 선물은 실패 처리되고 환불됩니다.",
+                "Skipped triggers become dead letters. Gifts among them fail and are refunded.",
+            )
+            .to_owned()
+            .into(),
+        );
+    }
+    if total == 0 {
+        let title = cx.t("변경할 트리거가 없습니다", "There is nothing to change");
+        blocks.push(Notice::new(Tone::Muted, title, lines).into());
+        return Ok(blocks);
+    }
+    let shifted = |sample: &BulkSample| {
+        to_proto_time(from_proto_time(sample.due)?.checked_add(if change.earlier { -shift_by } else { shift_by }).ok()?)
+    };
+    if matches!(change.action(), BulkAction::Cancel | BulkAction::Abort | BulkAction::Drop) {
+        let text =
+            cx.t("이들에 의존하는 트리거가 있으면 함께 취소됩니다.", "Any triggers that depend on them are cancelled.");
+        lines.push(text.to_owned().into());
+    }
+    if !shift_by.is_zero()
+        && earliest.first().and_then(|sample| from_proto_time(shifted(sample))).is_some_and(|due| due <= cx.now())
+    {
+        lines.push(
+            tr!(
+                cx,
+                "일부는 새 시각도 이미 지나, 차단되지 않았다면 바로 발동됩니다.",
+                "Some get a time that has passed, and fire at once unless they are blocked."
+            )
+            .into(),
+        );
+    }
+    let row = |sample: &BulkSample| {
+        let after = if shift_by.is_zero() {
+            cx.format_long_time(sample.due)
+        } else {
+            format!("{} → {}", cx.format_time(sample.due), cx.format_long_time(shifted(sample)))
+        };
+        [Cell::Id(sample.id.clone()), Cell::Id(sample.topic.clone()), Cell::Text(after)]
+    };
+    let headers = [cx.t("가장 이른 트리거", "Earliest triggers"), cx.t("토픽", "Topic"), cx.t("예정 시각", "Due")];
+    let button = match change.action() {
+        BulkAction::Shift if !identical_shifts.is_empty() => tr!(cx, "{count} 한 번 더 옮기기", "Shift {count} again"),
+        BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
+        BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
+        BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
+        BulkAction::Requeue => tr!(cx, "{count} 다시 실행", "Requeue {count}"),
+        BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
+        _ => tr!(cx, "{count} 취소", "Cancel {count}"),
+    };
+    let form =
+        cx.post_form("bulk", &[params(cx), vec![("token", &token)]].concat(), button).fields([cx.reason_field()]);
+    blocks.extend([
+        Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
+        Block::table(headers[0], headers, earliest.iter().map(row), ""),
+        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) { form } else { form.dangerous() }.into(),
+    ]);
+    Ok(blocks)
+}
+
+fn left_alone_lines(cx: &Cx, change: &BulkChange, left_alone: LeftAlone) -> Vec<NoticeLine> {
+    let LeftAlone { mut pending, debounced, series, mut kept } = left_alone;
+    let mut lines = Vec::new();
     if change.action() == BulkAction::Skip {
         pending += std::mem::take(&mut kept);
     }
-    lines.extend((pending > 0).then(|| left_pending(cx, change.action(), pending)));
+    lines.extend((pending > 0).then(|| left_pending_line(cx, change.action(), pending)));
     if debounced > 0 {
-        let count = cx.triggers(debounced);
+        let count = cx.format_trigger_count(debounced);
         let text = tr!(
             cx,
             "디바운스로 예약된 {count}는 그대로 둡니다. ID로 하나씩 중단할 수 있습니다.",
@@ -164,7 +265,7 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
         lines.push(text.into());
     }
     if kept > 0 {
-        let kept = cx.triggers(kept);
+        let kept = cx.format_trigger_count(kept);
         lines.push(
             tr!(
                 cx,
@@ -174,86 +275,34 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
             .into(),
         );
     }
-    if change.action() == BulkAction::Skip {
-        lines.push(
-            cx.t(
-                "건너뛴 트리거는 데드 레터가 됩니다. 그중 선물은 실패 처리되고 환불됩니다.",
-                "Skipped triggers become dead letters. Gifts among them fail and are refunded.",
-            )
-            .to_owned()
-            .into(),
-        );
-    }
-    if total == 0 {
-        let title = cx.t("변경할 트리거가 없습니다", "There is nothing to change");
-        blocks.push(Notice::new(Tone::Muted, title, lines).into());
-        return Ok(blocks);
-    }
-    let shifted =
-        |sample: &BulkSample| moment(timestamp(sample.due)?.checked_add(if change.earlier { -by } else { by }).ok()?);
-    if matches!(change.action(), BulkAction::Cancel | BulkAction::Abort | BulkAction::Drop) {
-        let text =
-            cx.t("이들에 의존하는 트리거가 있으면 함께 취소됩니다.", "Any triggers that depend on them are cancelled.");
-        lines.push(text.to_owned().into());
-    }
-    if !by.is_zero() && first.first().and_then(|it| timestamp(shifted(it))).is_some_and(|due| due <= cx.now()) {
-        lines.push(
-            tr!(
-                cx,
-                "일부는 새 시각도 이미 지나, 차단되지 않았다면 바로 발동됩니다.",
-                "Some get a time that has passed, and fire at once unless they are blocked."
-            )
-            .into(),
-        );
-    }
-    let row = |it: &BulkSample| {
-        let after = if by.is_zero() {
-            cx.long_time(it.due)
-        } else {
-            format!("{} → {}", cx.time(it.due), cx.long_time(shifted(it)))
-        };
-        [Cell::Id(it.id.clone()), Cell::Id(it.topic.clone()), Cell::Text(after)]
-    };
-    let headers = [cx.t("가장 이른 트리거", "Earliest triggers"), cx.t("토픽", "Topic"), cx.t("예정 시각", "Due")];
-    let button = match change.action() {
-        BulkAction::Shift if !same.is_empty() => tr!(cx, "{count} 한 번 더 옮기기", "Shift {count} again"),
-        BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
-        BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
-        BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
-        BulkAction::Requeue => tr!(cx, "{count} 다시 실행", "Requeue {count}"),
-        BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
-        _ => tr!(cx, "{count} 취소", "Cancel {count}"),
-    };
-    let form = cx.form("bulk", &[params(cx), vec![("token", &token)]].concat(), button).fields([cx.reason_field()]);
-    blocks.extend([
-        Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
-        Block::table(headers[0], headers, first.iter().map(row), ""),
-        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) { form } else { form.dangerous() }.into(),
-    ]);
-    Ok(blocks)
+    lines
 }
 
-pub async fn apply(cx: &Cx) -> Answer {
-    let change = earlier_shifts::posted_change(cx).unwrap_or_else(|| change(cx))?;
-    let (action, token, reason) = (change.action(), cx.required("token")?, cx.reason()?);
+pub async fn apply(cx: &Cx) -> ScreenResult {
+    let change = earlier_shifts::posted_change(cx).unwrap_or_else(|| requested_change(cx))?;
+    let action = change.action();
+    let token = cx.required_text("token")?;
+    let reason = cx.required_reason()?;
     let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
     // The first page has the audit entry.
     let mut page = match cx.call(request.clone()).await {
-        Err(error) if error.may_retry(Retry::Soon) => retry(|| cx.part(request.clone())).await?,
+        Err(error) if error.may_retry(Retry::Soon) => retry(|| cx.call_unaudited(request.clone())).await?,
         page => page?,
     };
-    let (mut changed, mut missed) = (0, 0);
+    let mut changed = 0;
+    let mut missed = 0;
     loop {
-        (changed, missed) = (changed + page.changed, missed + page.fired + page.outstanding);
+        changed += page.changed;
+        missed += page.fired + page.outstanding;
         if page.next_page_token.is_empty() {
             break;
         }
         request.page_token = page.next_page_token;
         // Some pages are applied. A new preview would shift them again, so only this request may be repeated.
         let unfinished = |error: Error| Error::OutcomeUnknown { reason: format!("the change is unfinished: {error}") };
-        page = retry(|| cx.part(request.clone())).await.map_err(unfinished)?;
+        page = retry(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
     }
-    let count = cx.triggers(page.changed_total.unwrap_or(changed));
+    let count = cx.format_trigger_count(page.changed_total.unwrap_or(changed));
     let mut notice = match action {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
         BulkAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
@@ -263,12 +312,14 @@ pub async fn apply(cx: &Cx) -> Answer {
         _ => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
     };
     if missed > 0 {
-        let missed = cx.triggers(missed);
+        let missed = cx.format_trigger_count(missed);
         notice += &tr!(cx, " {missed}는 이미 발동되어 변경하지 못했습니다.", " It was too late for {missed}.");
     }
     Ok(match action {
-        _ if !cx.may("triggers") => cx.done(notice, "campaigns", &cx.kept(&["topic"])),
-        BulkAction::Requeue | BulkAction::Drop => cx.done(notice, "dead-letters", &cx.kept(&["topic"])),
-        _ => cx.done(notice, "triggers", &cx.kept(&["topic", "label", "blocked"])),
+        _ if !cx.may_open("triggers") => cx.redirect_with_notice(notice, "campaigns", &cx.params_named(&["topic"])),
+        BulkAction::Requeue | BulkAction::Drop => {
+            cx.redirect_with_notice(notice, "dead-letters", &cx.params_named(&["topic"]))
+        }
+        _ => cx.redirect_with_notice(notice, "triggers", &cx.params_named(&["topic", "label", "blocked"])),
     })
 }

@@ -7,65 +7,51 @@ use proto::v1::{
     SummarizeDeadLettersRequest, Trigger,
 };
 
-use super::actions::Action;
-use super::pager::{self, Listed, Paging};
+use super::actions::TriggerAction;
+use super::pager::{self, Paging, TriggerPage};
 use super::{filter, links, selected};
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Link, Notice, Page, Section, Tone};
+use crate::view::{Block, Cell, Link, Notice, Page, ScreenResult, Section, Tone};
 
 /// The parameters of this screen's filter.
 const PARAMS: [&str; 5] = ["topic", "error", "group", "died-from", "died-to"];
 const ERROR_CHARS_SHOWN: usize = 200;
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     let (topic, results) = tokio::join!(filter::topic_field(cx), results(cx));
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
-    let form = cx.filter_form("dead-letters", &cx.kept(&["group"]), cx.t("조회", "Filter")).fields(fields).in_row();
+    let form =
+        cx.filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter")).fields(fields).in_row();
     let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
-    Ok(cx.live(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
+    Ok(cx.live_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
 }
 
 async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
-    if cx.rejected.is_some() {
+    if cx.form_error.is_some() {
         return Ok(Vec::new());
     }
-    let wanted = filter::dead_letters(cx)?;
-    let (groups, list) = tokio::join!(groups(cx, &wanted), list(cx, &wanted));
+    let conditions = filter::dead_letter_filter(cx)?;
+    let (groups, list) = tokio::join!(groups_section(cx, &conditions), list_section(cx, &conditions));
     Ok(vec![groups, list?])
 }
 
-async fn groups(cx: &Cx, wanted: &DeadLetterFilter) -> Section {
+async fn groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
     let title = cx.t("오류별", "By error");
-    if cx.has("group") {
-        let all = cx.kept(&["topic", "error", "died-from", "died-to"]);
+    if cx.has_param("group") {
+        let all = cx.params_named(&["topic", "error", "died-from", "died-to"]);
         let section = Section::new(cx.t("선택한 오류", "Chosen error"), vec![Block::Code(cx.param("group").into())]);
         return section.actions([cx.link(cx.t("모든 오류 보기", "Show all errors"), "dead-letters", &all)]);
     }
     let request = SummarizeDeadLettersRequest {
         topic: filter::topic(cx),
-        error_contains: wanted.error_contains.clone(),
-        died_from: wanted.died_from,
-        died_to: wanted.died_to,
+        error_contains: conditions.error_contains.clone(),
+        died_from: conditions.died_from,
+        died_to: conditions.died_to,
         ..Default::default()
     };
-    let summary = match cx.part(request).await {
+    let summary = match cx.call_unaudited(request).await {
         Ok(summary) => summary,
         Err(error) => return cx.section_or_error(title, Err(error)),
-    };
-    let row = |it: &ErrorGroup| {
-        let own = vec![("topic", it.topic.as_str()), ("group", &it.error)];
-        let params = [own, cx.kept(&["error", "died-from", "died-to"])].concat();
-        let list = cx.url("dead-letters", &params);
-        let [requeue, drop] = filter::dead_letter_links(cx, &params);
-        let cells = [
-            Cell::text(&it.error),
-            links::topic_cell(cx, &it.topic),
-            Cell::NumberLink(Link::new(grouped(it.count), list.clone())),
-            Cell::Time(cx.time(it.first)),
-            Cell::Time(cx.time(it.last)),
-            Cell::actions(&format!("{}: {}", it.topic, it.error), [requeue, drop]),
-        ];
-        (list, cells)
     };
     let headers = [
         cx.t("오류", "Error"),
@@ -89,44 +75,66 @@ async fn groups(cx: &Cx, wanted: &DeadLetterFilter) -> Section {
     } else {
         tr!(cx, "*는 ID나 긴 숫자를 뜻합니다.", "A * stands for an id or a long number.")
     };
-    Section::new(title, vec![Block::table(title, headers, summary.groups.iter().map(row), empty)]).note(note)
+    Section::new(
+        title,
+        vec![Block::table(title, headers, summary.groups.iter().map(|group| group_row(cx, group)), empty)],
+    )
+    .note(note)
 }
 
-async fn list(cx: &Cx, wanted: &DeadLetterFilter) -> Result<Section, Error> {
+fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
+    let group_params = vec![("topic", group.topic.as_str()), ("group", &group.error)];
+    let params = [group_params, cx.params_named(&["error", "died-from", "died-to"])].concat();
+    let list = cx.url("dead-letters", &params);
+    let [requeue, drop] = filter::dead_letter_links(cx, &params);
+    let cells = [
+        Cell::text(&group.error),
+        cx.topic_cell(&group.topic),
+        Cell::NumberLink(Link::new(grouped(group.count), list.clone())),
+        cx.time_cell(group.first),
+        cx.time_cell(group.last),
+        Cell::actions(&format!("{}: {}", group.topic, group.error), [requeue, drop]),
+    ];
+    (list, cells)
+}
+
+async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section, Error> {
     let title = cx.t("결과", "Results");
     let request = |Paging { page_token, page_size, with_total }| ListDeadLettersRequest {
         topic: filter::topic(cx),
-        error_contains: wanted.error_contains.clone(),
-        error_group: wanted.error_group.clone(),
-        died_from: wanted.died_from,
-        died_to: wanted.died_to,
+        error_contains: conditions.error_contains.clone(),
+        error_group: conditions.error_group.clone(),
+        died_from: conditions.died_from,
+        died_to: conditions.died_to,
         page_token,
         page_size,
         order: ListOrder::Time.into(),
         with_total,
         ..Default::default()
     };
-    let parts = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
-    let listed = Listed::read(cx, request, parts).await?;
-    let row = |it: &Trigger| {
-        let error = input::text::cut(&it.last_error, ERROR_CHARS_SHOWN).to_owned();
+    let split_response = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
+    let trigger_page = TriggerPage::read(cx, request, split_response).await?;
+    let row = |trigger: &Trigger| {
+        let error = input::text::cut(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
-            links::id_cell(cx, &it.id),
-            links::topic_cell(cx, &it.topic),
-            Cell::Time(cx.time(it.receipt.as_ref().and_then(|receipt| receipt.decided))),
-            match it.blocks_others {
+            links::id_cell(cx, &trigger.id),
+            cx.topic_cell(&trigger.topic),
+            cx.time_cell(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
+            match trigger.blocks_others {
                 true => Cell::Flagged(cx.t("다른 작업 차단", "Blocks others"), error),
                 false => Cell::Text(error),
             },
         ];
-        (selected::key(it), cells)
+        (selected::row_key(trigger), cells)
     };
     let headers = ["ID", cx.t("토픽", "Topic"), cx.t("실패 시각", "Died"), cx.t("오류", "Error")];
-    let rows = listed.triggers.iter().map(row);
-    let table = Block::table(cx.t("데드 레터", "Dead letters"), headers, rows, listed.empty_text(cx));
-    let mut blocks =
-        vec![selected::offer(cx, "dead-letters", table, &listed.triggers), pager::links(cx, &listed.next, &PARAMS)];
-    if listed.triggers.iter().any(|it| !Action::Requeue.fits_owner(&it.id)) {
+    let rows = trigger_page.triggers.iter().map(row);
+    let table = Block::table(cx.t("데드 레터", "Dead letters"), headers, rows, trigger_page.empty_text(cx));
+    let mut blocks = vec![
+        selected::make_selectable(cx, "dead-letters", table, &trigger_page.triggers),
+        pager::links(cx, &trigger_page.next_token, &PARAMS),
+    ];
+    if trigger_page.triggers.iter().any(|trigger| !TriggerAction::Requeue.fits_owner(&trigger.id)) {
         let title = cx.t("다시 실행할 수 없는 것이 있습니다", "Some cannot be requeued");
         let line = tr!(
             cx,
@@ -135,6 +143,7 @@ async fn list(cx: &Cx, wanted: &DeadLetterFilter) -> Result<Section, Error> {
         );
         blocks.push(Notice::new(Tone::Info, title, [line]).into());
     }
-    let all = filter::dead_letter_links(cx, &cx.kept(&PARAMS)).map(|link| link.filter(|_| !listed.is_empty(cx)));
-    Ok(Section::new(title, blocks).note(listed.note(cx)).actions(all))
+    let all = filter::dead_letter_links(cx, &cx.params_named(&PARAMS))
+        .map(|link| link.filter(|_| !trigger_page.is_empty(cx)));
+    Ok(Section::new(title, blocks).note(trigger_page.note(cx)).actions(all))
 }

@@ -1,11 +1,13 @@
 //! The earlier shifts that a preview warns of, because applying it would move their triggers again.
+//!
+//! A **shift** is a bulk change that moves due times by a duration.
 
 use node::error::Error;
 use prost::Message;
 use proto::v1::{BulkChange, BulkShift};
 
 use crate::context::Cx;
-use crate::format::millis;
+use crate::format::duration_ms;
 use crate::view::{Block, Notice, Tone};
 
 /// The most finished shifts that a preview lists.
@@ -14,8 +16,8 @@ const FINISHED_SHOWN: usize = 3;
 /// Returns the change of a form that finishes an earlier shift.
 pub fn posted_change(cx: &Cx) -> Option<Result<BulkChange, Error>> {
     let change = hex::decode(cx.param("change")).ok().and_then(|bytes| BulkChange::decode(&bytes[..]).ok());
-    let wrong = || Error::invalid("action", cx.t("미리 보기를 다시 여세요.", "Open the preview again."));
-    cx.has("change").then(|| change.ok_or_else(wrong))
+    let invalid = || cx.invalid_field("action", "미리 보기를 다시 여세요.", "Open the preview again.");
+    cx.has_param("change").then(|| change.ok_or_else(invalid))
 }
 
 /// Returns the notices about the shifts, with a form for each unfinished one that the person can finish. `params` are
@@ -33,8 +35,12 @@ pub fn blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) -> Vec<Blo
         let topic = change.filter.as_ref().map_or("", |filter| &filter.topic);
         if cx.caller().is_ok_and(|caller| caller.check_campaign_topic(topic).is_ok()) {
             let change = hex::encode(change.encode_to_vec());
-            let own = [("token", &*shift.token), ("change", &change), ("reason", "finish an interrupted shift")];
-            blocks.push(cx.form("bulk", &[params, &own].concat(), cx.t("마저 옮기기", "Finish that shift")).into());
+            let shift_params =
+                [("token", &*shift.token), ("change", &change), ("reason", "finish an interrupted shift")];
+            blocks.push(
+                cx.post_form("bulk", &[params, &shift_params].concat(), cx.t("마저 옮기기", "Finish that shift"))
+                    .into(),
+            );
         }
     }
     let finished = shifts.iter().filter(|shift| shift.finished.is_some()).take(FINISHED_SHOWN);
@@ -53,9 +59,12 @@ fn describe(cx: &Cx, shift: &BulkShift) -> String {
     let mut subject = vec![topic.to_owned()];
     subject.extend(filter.labels.iter().map(|(key, value)| format!("{key}={value}")));
     if filter.due_from.is_some() || filter.due_to.is_some() {
-        subject.push(format!("{} – {}", cx.time(filter.due_from), cx.time(filter.due_to)).trim().to_owned());
+        subject
+            .push(format!("{} – {}", cx.format_time(filter.due_from), cx.format_time(filter.due_to)).trim().to_owned());
     }
-    let (subject, by, at) = (subject.join(", "), cx.length(millis(by)), cx.time(shift.started));
+    let subject = subject.join(", ");
+    let by = cx.format_duration(duration_ms(by));
+    let started = cx.format_time(shift.started);
     let direction = if earlier { cx.t("앞당기기", "earlier") } else { cx.t("미루기", "later") };
-    format!("{at}: {by} {direction} ({subject})")
+    format!("{started}: {by} {direction} ({subject})")
 }

@@ -6,7 +6,7 @@ use node::validate::RESERVED;
 use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState};
 
 use crate::context::Cx;
-use crate::format::{Moment, timestamp};
+use crate::format::{OptionalTime, from_proto_time};
 use crate::view::{Field, Link};
 
 /// The parameters of a filter.
@@ -15,11 +15,12 @@ pub const PARAMS: [&str; 10] =
 /// The parameters that select only dead letters.
 const DEAD_LETTER_PARAMS: [&str; 4] = ["error", "group", "died-from", "died-to"];
 /// The value of `state` for the triggers that have not ended.
-pub const OPEN: &str = "OPEN";
+pub const NOT_ENDED: &str = "OPEN";
 const DEAD_LETTERED: &str = "DEAD_LETTERED";
 const ERROR_CHARS_MAX: usize = 1_024;
 /// The topics whose dead letters cannot be requeued, because they move money or send a gift.
-const RUN_ONCE: [&str; 6] = [PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART, GIFT_SEND, GIFT_FIND];
+const RUN_ONCE_TOPICS: [&str; 6] =
+    [PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART, GIFT_SEND, GIFT_FIND];
 
 /// Returns the filter of the request. It has no states unless the request selects a single one.
 pub fn read(cx: &Cx) -> Result<TriggerFilter, Error> {
@@ -29,11 +30,11 @@ pub fn read(cx: &Cx) -> Result<TriggerFilter, Error> {
         states: state(cx)?.into_iter().map(i32::from).collect(),
         due_from,
         due_to,
-        blocked: cx.has("blocked"),
-        dead_letters: has_dead_letter_params(cx).then(|| dead_letters(cx)).transpose()?,
+        blocked: cx.has_param("blocked"),
+        dead_letters: has_dead_letter_params(cx).then(|| dead_letter_filter(cx)).transpose()?,
         ..Default::default()
     };
-    if cx.has("label") {
+    if cx.has_param("label") {
         let expected = cx.t("campaign=spring과 같이 입력하세요.", "Enter a label such as campaign=spring.");
         let (key, value) = cx
             .param("label")
@@ -51,70 +52,75 @@ pub fn topic(cx: &Cx) -> String {
 
 /// Returns the single state that the request selects, if there is one.
 pub fn state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
-    let invalid = || Error::invalid("state", cx.t("상태를 다시 선택하세요.", "Choose the state again."));
+    let invalid = || cx.invalid_field("state", "상태를 다시 선택하세요.", "Choose the state again.");
     match cx.param("state") {
         "" | "UNSPECIFIED" | DEAD_LETTERED if has_dead_letter_params(cx) => Ok(Some(TriggerState::DeadLettered)),
         _ if has_dead_letter_params(cx) => Err(invalid()),
-        "" | "UNSPECIFIED" | OPEN => Ok(None),
+        "" | "UNSPECIFIED" | NOT_ENDED => Ok(None),
         name => TriggerState::from_str_name(&format!("TRIGGER_STATE_{name}")).map(Some).ok_or_else(invalid),
     }
 }
 
 fn has_dead_letter_params(cx: &Cx) -> bool {
-    DEAD_LETTER_PARAMS.iter().any(|name| cx.has(name))
+    DEAD_LETTER_PARAMS.iter().any(|name| cx.has_param(name))
 }
 
 /// Returns the request's conditions on dead letters.
-pub fn dead_letters(cx: &Cx) -> Result<DeadLetterFilter, Error> {
+pub fn dead_letter_filter(cx: &Cx) -> Result<DeadLetterFilter, Error> {
     if cx.param("error").chars().count() > ERROR_CHARS_MAX {
         let expected = tr!(cx, "{ERROR_CHARS_MAX}자 이내로 입력하세요.", "Enter at most {ERROR_CHARS_MAX} characters.");
         return Err(Error::invalid("error", expected));
     }
     let (died_from, died_to) = period(cx, "died-from", "died-to")?;
-    let (error_contains, error_group) = (cx.param("error").into(), cx.param("group").into());
+    let error_contains = cx.param("error").into();
+    let error_group = cx.param("group").into();
     Ok(DeadLetterFilter { error_contains, error_group, died_from, died_to })
 }
 
-fn period(cx: &Cx, from: &str, to: &str) -> Result<(Moment, Moment), Error> {
-    let (start, end) = (cx.optional_time(from)?, cx.optional_time(to)?);
-    if timestamp(start).zip(timestamp(end)).is_some_and(|(start, end)| start >= end) {
-        return Err(Error::invalid(to, cx.t("시작 시각보다 늦어야 합니다.", "Enter a time after the start.")));
+fn period(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime), Error> {
+    let start = cx.optional_time(from)?;
+    let end = cx.optional_time(to)?;
+    if from_proto_time(start).zip(from_proto_time(end)).is_some_and(|(start, end)| start >= end) {
+        return Err(cx.invalid_field(to, "시작 시각보다 늦어야 합니다.", "Enter a time after the start."));
     }
     Ok((start, end))
 }
 
 /// Returns the bulk actions that change nothing outside the list of the request.
-pub fn actions(cx: &Cx) -> &'static [&'static str] {
-    actions_of(&cx.kept(&PARAMS))
+pub fn bulk_actions(cx: &Cx) -> &'static [&'static str] {
+    bulk_actions_for(&cx.params_named(&PARAMS))
 }
 
-fn actions_of(params: &[(&str, &str)]) -> &'static [&'static str] {
-    let is_dead = DEAD_LETTER_PARAMS.iter().any(|name| !value(params, name).is_empty());
-    match value(params, "state") {
-        "" | "UNSPECIFIED" if !is_dead => &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"],
+fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
+    let selects_dead_letters = DEAD_LETTER_PARAMS.iter().any(|name| !param_value(params, name).is_empty());
+    match param_value(params, "state") {
+        "" | "UNSPECIFIED" if !selects_dead_letters => {
+            &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"]
+        }
         // An abort and a skip take both scheduled and fired triggers.
-        OPEN => &["cancel", "later", "earlier", "abort", "skip"],
+        NOT_ENDED => &["cancel", "later", "earlier", "abort", "skip"],
         "SCHEDULED" => &["cancel", "later", "earlier"],
         "" | "UNSPECIFIED" | DEAD_LETTERED => &["requeue", "drop"],
         _ => &[],
     }
 }
 
-fn value<'a>(params: &[(&str, &'a str)], name: &str) -> &'a str {
+fn param_value<'a>(params: &[(&str, &'a str)], name: &str) -> &'a str {
     params.iter().find(|(given, _)| *given == name).map_or("", |(_, value)| *value)
 }
 
 /// Returns the link to a bulk change of the list with these parameters, if one can cover it. They may have an `action`.
 pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
-    let (topic, actions) = (value(params, "topic"), actions_of(params));
-    let is_offered = match value(params, "action") {
+    let topic = param_value(params, "topic");
+    let actions = bulk_actions_for(params);
+    let is_offered = match param_value(params, "action") {
         "" => !actions.is_empty(),
-        "requeue" if RUN_ONCE.contains(&topic) => false,
+        "requeue" if RUN_ONCE_TOPICS.contains(&topic) => false,
         action => actions.contains(&action),
     };
     // A bulk change covers neither all pending work of a namespace nor a topic of the server.
-    let is_narrow = value(params, "state") == DEAD_LETTERED
-        || ["topic", "label", "from", "to"].iter().any(|name| !value(params, name).is_empty());
+    let is_narrow = param_value(params, "state") == DEAD_LETTERED
+        || ["topic", "label", "from", "to"].iter().any(|name| !param_value(params, name).is_empty());
     cx.link(text, "bulk", params).filter(|_| is_offered && is_narrow && !topic.starts_with(RESERVED))
 }
 
@@ -135,21 +141,21 @@ pub async fn fields(cx: &Cx) -> Vec<Field> {
         cx.field("label", cx.t("레이블", "Label")).example("campaign=spring"),
         cx.time_field("from", cx.t("이 시각부터", "Due from"), None),
         cx.time_field("to", cx.t("이 시각 전까지", "Due before"), None),
-        cx.select("blocked", cx.t("차단 여부", "Blocked"), &blocked),
+        cx.select_field("blocked", cx.t("차단 여부", "Blocked"), &blocked),
     ]
 }
 
 /// Returns a choice of the namespace's topics, or a text field if they cannot be listed.
 pub async fn topic_field(cx: &Cx) -> Field {
     let label = cx.t("토픽", "Topic");
-    let Ok(found) = cx.shared(ListTopicsRequest::default()).await else { return cx.field("topic", label) };
+    let Ok(response) = cx.call_shared(ListTopicsRequest::default()).await else { return cx.field("topic", label) };
     // The chosen topic stays a choice even if it does not exist. Otherwise the form would widen the filter.
     let mut names: Vec<&str> =
-        found.topics.iter().map(|topic| topic.name.as_str()).chain([cx.param("topic")]).collect();
+        response.topics.iter().map(|topic| topic.name.as_str()).chain([cx.param("topic")]).collect();
     names.sort_unstable();
     names.dedup();
     let topics = names.into_iter().filter(|name| !name.is_empty()).map(|name| (name, name));
-    cx.select("topic", label, &[("", cx.t("전체", "Any"))].into_iter().chain(topics).collect::<Vec<_>>())
+    cx.select_field("topic", label, &[("", cx.t("전체", "Any"))].into_iter().chain(topics).collect::<Vec<_>>())
 }
 
 pub fn dead_letter_fields(cx: &Cx) -> [Field; 3] {

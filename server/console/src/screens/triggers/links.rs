@@ -1,4 +1,7 @@
 //! The links of a trigger: what blocks it, what it is linked to, and its children.
+//!
+//! A link here is a dependency, a parent or a concurrency key; the type `Link` is a hyperlink. The **obstacles** of a
+//! blocked trigger are the dependencies that it waits for, and the holders of its concurrency key.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +9,10 @@ use input::number::grouped;
 use node::error::Error;
 use proto::v1::{GetRequest, ListDeadLettersRequest, Trigger, TriggerState};
 
-use super::actions::Action;
+use super::actions::TriggerAction;
 use crate::calls::if_found;
 use crate::context::Cx;
-use crate::view::{Block, Cell, Figure, Line, Link, Notice, Section, Tone};
+use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Section, Tone};
 
 /// The most triggers that are read to follow the obstacles of one.
 const FOLLOWED_MAX: usize = 200;
@@ -19,34 +22,31 @@ const SEARCHED_MAX: u32 = 1_000;
 const NAMED_MAX: usize = 5;
 
 /// Returns a trigger, unless it is past its retention.
-pub async fn find(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
-    Ok(if_found(cx.part(GetRequest { id: id.into(), ..Default::default() }).await)?.and_then(|found| found.trigger))
+pub async fn find_trigger(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
+    Ok(if_found(cx.call_unaudited(GetRequest { id: id.into(), ..Default::default() }).await)?
+        .and_then(|response| response.trigger))
 }
 
 pub fn id_cell(cx: &Cx, id: &str) -> Cell {
     cx.id_cell(id, "trigger", &[("id", id)])
 }
 
-pub fn topic_cell(cx: &Cx, topic: &str) -> Cell {
-    cx.id_cell(topic, "topic", &[("topic", topic)])
-}
-
 /// Returns the badge of a trigger, which tells blocked and blocking triggers from the others of their state.
-pub fn state(cx: &Cx, trigger: &Trigger) -> Cell {
+pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
     match trigger.blocked {
         Some(_) => cx.badge(Tone::Warning, "차단됨", "Blocked"),
         None if trigger.dropped => cx.badge(Tone::Muted, "폐기됨", "Dropped"),
         None if trigger.blocks_others => cx.badge(Tone::Bad, "데드 레터, 다른 작업 차단", "Dead letter, blocks others"),
-        None => cx.state(trigger.state()),
+        None => cx.state_badge(trigger.state()),
     }
 }
 
 /// Returns the button that closes a parent, if it is open.
 pub fn close_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
-    Action::Close.link(cx, trigger).map(|link| Link { text: cx.t("마감", "Close").into(), ..link })
+    TriggerAction::Close.link(cx, trigger).map(|link| Link { text: cx.t("마감", "Close").into(), ..link })
 }
 
-fn is_open(trigger: &Trigger) -> bool {
+fn is_open_parent(trigger: &Trigger) -> bool {
     trigger.child_counts.is_some_and(|counts| !counts.closed)
 }
 
@@ -55,43 +55,50 @@ fn obstacles(trigger: &Trigger) -> impl Iterator<Item = &String> {
 }
 
 /// Explains why a trigger is blocked: the causes at the ends of its obstacles, and then the obstacles themselves.
-pub async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>, Error> {
-    let (mut found, is_complete) = follow(cx, trigger).await?;
+pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>, Error> {
+    let (mut chain, is_complete) = follow_obstacles(cx, trigger).await?;
     let row = |id: &String| {
-        let other = found.iter().find(|other| other.id == *id)?;
+        let other = chain.iter().find(|other| other.id == *id)?;
         let kind = match trigger.depends_on.contains(id) {
             true => cx.t("선행 트리거", "Dependency"),
             false => cx.t("동시 실행 키 사용 중", "Holds the concurrency key"),
         };
-        Some([id_cell(cx, id), Cell::text(kind), state(cx, other)])
+        Some([id_cell(cx, id), Cell::text(kind), state_badge(cx, other)])
     };
     let rows: Vec<_> = obstacles(trigger).filter_map(row).collect();
-    let last = found.last().filter(|_| !is_complete).map(|last| last.id.clone());
-    found.retain(|it| it.blocked.as_ref().is_none_or(|blocked| blocked.children));
+    let last = chain.last().filter(|_| !is_complete).map(|last| last.id.clone());
+    chain.retain(|linked| linked.blocked.as_ref().is_none_or(|blocked| blocked.children));
     // The causes that need an operator come first.
-    found.sort_by_key(|it| (it.state() != TriggerState::DeadLettered, !is_open(it)));
-    let open = |id: &str| {
+    chain.sort_by_key(|linked| (linked.state() != TriggerState::DeadLettered, !is_open_parent(linked)));
+    let open_link = |id: &str| {
         let link = cx.link(cx.t("열기", "Open"), "trigger", &[("id", id)]).filter(|_| id != trigger.id);
         link.map(|link| Link { subject: id.to_owned(), ..link })
     };
-    let mut lines: Vec<Line> = found.iter().take(NAMED_MAX).map(|it| Line::new(cause(cx, it), open(&it.id))).collect();
-    if let [only] = &found[..]
+    let mut lines: Vec<NoticeLine> = chain
+        .iter()
+        .take(NAMED_MAX)
+        .map(|linked| NoticeLine::new(cause_text(cx, linked), open_link(&linked.id)))
+        .collect();
+    if let [only] = &chain[..]
         && only.blocked.is_none()
         && matches!(only.state(), TriggerState::Scheduled | TriggerState::Fired)
     {
-        lines.extend(super::trigger::explain(cx, only).await?.lines);
+        lines.extend(super::trigger::explain_waiting(cx, only).await?.lines);
     }
     lines.extend(last.map(|id| {
-        Line::new(tr!(cx, "기다리는 트리거가 {id} 너머로 이어집니다.", "The chain continues beyond {id}."), open(&id))
+        NoticeLine::new(
+            tr!(cx, "기다리는 트리거가 {id} 너머로 이어집니다.", "The chain continues beyond {id}."),
+            open_link(&id),
+        )
     }));
-    let notice = match found.first().filter(|it| it.state() == TriggerState::DeadLettered) {
+    let notice = match chain.first().filter(|linked| linked.state() == TriggerState::DeadLettered) {
         Some(_) => Notice::new(Tone::Bad, cx.t("데드 레터 때문에 차단되었습니다", "A dead letter blocks it"), lines),
         None => Notice::new(Tone::Info, cx.t("다른 트리거를 기다리고 있습니다", "It waits for other triggers"), lines),
     };
-    let mut sections = vec![Section::new("", vec![notice.into()]).bare().live("why")];
+    let mut sections = vec![Section::new("", vec![notice.into()]).without_frame().refresh_id("why")];
     if !rows.is_empty() {
-        let (title, headers) =
-            (cx.t("기다리는 대상", "Waits for"), ["ID", cx.t("관계", "Link"), cx.t("상태", "State")]);
+        let title = cx.t("기다리는 대상", "Waits for");
+        let headers = ["ID", cx.t("관계", "Link"), cx.t("상태", "State")];
         sections.push(Section::new(title, vec![Block::table(title, headers, rows, "")]));
     }
     Ok(sections)
@@ -99,30 +106,34 @@ pub async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>, Error> 
 
 /// Returns a trigger and those that it waits for, nearest first, and whether that is all of them. Of a parent's
 /// children it returns only the dead letters that block other triggers, because there may be a million.
-async fn follow(cx: &Cx, trigger: &Trigger) -> Result<(Vec<Trigger>, bool), Error> {
-    let (mut found, mut seen, mut next) = (vec![trigger.clone()], BTreeSet::from([trigger.id.clone()]), 0);
-    while next < found.len() && found.len() < FOLLOWED_MAX {
-        let ids: Vec<&String> = obstacles(&found[next]).filter(|id| seen.insert((*id).clone())).collect();
-        let asked: Vec<_> = ids.into_iter().map(|id| find(cx, id)).collect();
-        let more = futures::future::try_join_all(asked).await?;
-        found.extend(more.into_iter().flatten());
+async fn follow_obstacles(cx: &Cx, trigger: &Trigger) -> Result<(Vec<Trigger>, bool), Error> {
+    let mut chain = vec![trigger.clone()];
+    let mut seen = BTreeSet::from([trigger.id.clone()]);
+    let mut next = 0;
+    while next < chain.len() && chain.len() < FOLLOWED_MAX {
+        let ids: Vec<&String> = obstacles(&chain[next]).filter(|id| seen.insert((*id).clone())).collect();
+        let lookups: Vec<_> = ids.into_iter().map(|id| find_trigger(cx, id)).collect();
+        let more = futures::future::try_join_all(lookups).await?;
+        chain.extend(more.into_iter().flatten());
         next += 1;
     }
-    let is_complete = found[next..].iter().flat_map(obstacles).all(|id| seen.contains(id));
-    let has_pending = |it: &&Trigger| it.child_counts.is_some_and(|counts| counts.pending > 0);
-    let parents: BTreeSet<String> = found.iter().filter(has_pending).map(|it| it.id.clone()).collect();
+    let is_complete = chain[next..].iter().flat_map(obstacles).all(|id| seen.contains(id));
+    let has_pending = |linked: &&Trigger| linked.child_counts.is_some_and(|counts| counts.pending > 0);
+    let parents: BTreeSet<String> = chain.iter().filter(has_pending).map(|linked| linked.id.clone()).collect();
     if !parents.is_empty() {
         let request = ListDeadLettersRequest { page_size: SEARCHED_MAX, ..Default::default() };
-        let letters = cx.part(request).await?.triggers.into_iter();
-        let children = letters.filter(|it| it.blocks_others && parents.contains(&it.parent) && !seen.contains(&it.id));
-        found.splice(1..1, children);
+        let dead_letters = cx.call_unaudited(request).await?.triggers.into_iter();
+        let children = dead_letters
+            .filter(|linked| linked.blocks_others && parents.contains(&linked.parent) && !seen.contains(&linked.id));
+        chain.splice(1..1, children);
     }
-    Ok((found, is_complete))
+    Ok((chain, is_complete))
 }
 
 /// Describes a trigger at the end of a chain of obstacles.
-fn cause(cx: &Cx, trigger: &Trigger) -> String {
-    let (id, distance) = (&trigger.id, cx.distance(trigger.retry_at.or(trigger.due)));
+fn cause_text(cx: &Cx, trigger: &Trigger) -> String {
+    let id = &trigger.id;
+    let distance = cx.relative_time(trigger.retry_at.or(trigger.due));
     match (trigger.state(), trigger.child_counts.filter(|_| trigger.blocked.is_some())) {
         (TriggerState::DeadLettered, _) => tr!(
             cx,
@@ -133,7 +144,8 @@ fn cause(cx: &Cx, trigger: &Trigger) -> String {
             tr!(cx, "{id}: 아직 마감되지 않은 부모 트리거입니다.", "{id} is a parent that is not closed yet.")
         }
         (_, Some(counts)) => {
-            let (pending, total) = (grouped(counts.pending.into()), grouped(counts.total.into()));
+            let pending = grouped(counts.pending.into());
+            let total = grouped(counts.total.into());
             tr!(
                 cx,
                 "{id}: 자식 {total}개 중 {pending}개를 기다립니다.",
@@ -183,7 +195,8 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
         facts.push((cx.t("자식 실패 시", "If a child fails"), Cell::text(text)));
     }
     if let Some(concurrency) = &trigger.concurrency {
-        let (label, limit) = (format!("concurrency-key={}", concurrency.key), concurrency.limit.max(1));
+        let label = format!("concurrency-key={}", concurrency.key);
+        let limit = concurrency.limit.max(1);
         let strict =
             if concurrency.strict { cx.t(", 데드 레터도 포함", ", including dead letters") } else { "" };
         facts.push((
@@ -202,34 +215,34 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
 }
 
 /// Returns what an operator must know about a trigger's links before an action.
-pub fn caution(cx: &Cx, trigger: &Trigger, action: Action) -> Option<Block> {
+pub fn caution(cx: &Cx, trigger: &Trigger, action: TriggerAction) -> Option<Block> {
     let text = match action {
-        Action::Move if trigger.blocked.is_some() => cx.t(
+        TriggerAction::Move if trigger.blocked.is_some() => cx.t(
             "차단된 트리거입니다. 시각을 바꿔도 다른 트리거를 계속 기다립니다.",
             "It is blocked. At a new time, it still waits for the other triggers.",
         ),
-        Action::Cancel if trigger.child_counts.is_some() => cx.t(
+        TriggerAction::Cancel if trigger.child_counts.is_some() => cx.t(
             "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다. 자식 트리거는 취소되지 않습니다.",
             "Any triggers that depend on it are cancelled too. Its children are not.",
         ),
         // A trigger does not show its dependents.
-        Action::Cancel => cx.t(
+        TriggerAction::Cancel => cx.t(
             "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다.",
             "Any triggers that depend on it are cancelled too.",
         ),
-        Action::Drop if trigger.blocks_others => cx.t(
+        TriggerAction::Drop if trigger.blocks_others => cx.t(
             "이 트리거에 의존하는 트리거는 취소됩니다. 부모와 같은 동시 실행 키의 트리거는 계속 진행됩니다.",
             "Triggers that depend on it are cancelled. Its parent and the triggers of its concurrency key go on.",
         ),
-        Action::Abort => cx.t(
+        TriggerAction::Abort => cx.t(
             "이미 일부 또는 전부 실행되었을 수 있습니다. 이 트리거에 의존하는 트리거가 있으면 취소됩니다.",
             "It may already have run, fully or in part. Any triggers that depend on it are cancelled.",
         ),
-        Action::Close => cx.t(
+        TriggerAction::Close => cx.t(
             "지금까지 추가된 자식이 모두 종료되면 발동되고, 그 뒤에는 자식을 추가할 수 없습니다.",
             "It fires when the children that were added have ended. After that, it accepts no more children.",
         ),
         _ => return None,
     };
-    Some(Notice::new(Tone::Warning, text, Vec::<Line>::new()).into())
+    Some(Notice::new(Tone::Warning, text, Vec::<NoticeLine>::new()).into())
 }

@@ -12,25 +12,34 @@ use crate::view::{Block, PAGE_SIZE};
 /// The parameters that select a page.
 pub const PARAMS: [&str; 2] = ["page", "before"];
 /// The number of pages by which a person can go back.
-const TRAIL_MAX: usize = 20;
+const EARLIER_PAGES_MAX: usize = 20;
 /// The value of `before` for the first page, which has no token.
-const FIRST: &str = "first";
+const FIRST_PAGE: &str = "first";
 /// The prefix of page tokens, without which a node of release 0.4.0 would not continue in time order.
-const BY_TIME: &str = "time-";
+const TIME_ORDER_PREFIX: &str = "time-";
 
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
-pub fn links(cx: &Cx, next: &str, filters: &[&str]) -> Block {
-    let link = |text: &str, page: &str, trail: &[&str]| {
-        let mut params = cx.kept(filters);
-        params.push(("page", if page == FIRST { "" } else { page }));
-        params.extend(trail[trail.len().saturating_sub(TRAIL_MAX)..].iter().map(|token| ("before", *token)));
+pub fn links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
+    let link = |text: &str, page: &str, earlier_pages: &[&str]| {
+        let mut params = cx.params_named(filters);
+        params.push(("page", if page == FIRST_PAGE { "" } else { page }));
+        params.extend(
+            earlier_pages[earlier_pages.len().saturating_sub(EARLIER_PAGES_MAX)..]
+                .iter()
+                .map(|token| ("before", *token)),
+        );
         cx.link(text, cx.screen, &params)
     };
-    let (page, trail) = if cx.has("page") { (cx.param("page"), cx.all("before")) } else { (FIRST, Vec::new()) };
+    let (page, earlier_pages) =
+        if cx.has_param("page") { (cx.param("page"), cx.param_values("before")) } else { (FIRST_PAGE, Vec::new()) };
     Block::links([
-        link(cx.t("첫 페이지", "First page"), FIRST, &[]).filter(|_| page != FIRST && trail != [FIRST]),
-        trail.split_last().and_then(|(page, trail)| link(cx.t("이전 페이지", "Previous page"), page, trail)),
-        link(cx.t("다음 페이지", "Next page"), next, &[&trail[..], &[page]].concat()).filter(|_| !next.is_empty()),
+        link(cx.t("첫 페이지", "First page"), FIRST_PAGE, &[])
+            .filter(|_| page != FIRST_PAGE && earlier_pages != [FIRST_PAGE]),
+        earlier_pages
+            .split_last()
+            .and_then(|(page, earlier_pages)| link(cx.t("이전 페이지", "Previous page"), page, earlier_pages)),
+        link(cx.t("다음 페이지", "Next page"), next_token, &[&earlier_pages[..], &[page]].concat())
+            .filter(|_| !next_token.is_empty()),
     ])
 }
 
@@ -42,41 +51,41 @@ pub struct Paging {
 }
 
 /// A page of triggers.
-pub struct Listed {
+pub struct TriggerPage {
     pub triggers: Vec<Trigger>,
-    pub next: String,
+    pub next_token: String,
     total: ListTotal,
 }
 
-impl Listed {
+impl TriggerPage {
     /// Reads the request's page. `request` must ask for the order by time.
     pub async fn read<R: Request>(
         cx: &Cx,
         request: impl Fn(Paging) -> R + Send + Sync,
-        parts: impl Fn(R::Response) -> (Vec<Trigger>, String, Option<ListTotal>) + Send + Sync,
-    ) -> Result<Listed, Error> {
-        let token = cx.param("page").trim_start_matches(BY_TIME).to_owned();
+        split_response: impl Fn(R::Response) -> (Vec<Trigger>, String, Option<ListTotal>) + Send + Sync,
+    ) -> Result<TriggerPage, Error> {
+        let token = cx.param("page").trim_start_matches(TIME_ORDER_PREFIX).to_owned();
         let total = OnceLock::new();
         let request =
             |page_token, page_size| request(Paging { page_token, page_size, with_total: total.get().is_none() });
-        let parts = |response| {
-            let (triggers, next, counted) = parts(response);
+        let split_response = |response| {
+            let (triggers, next_token, counted) = split_response(response);
             total.get_or_init(|| counted.unwrap_or_default());
-            (triggers, next)
+            (triggers, next_token)
         };
-        let (triggers, next) = cx.list((token, PAGE_SIZE), request, parts).await?;
-        let next = if next.is_empty() { next } else { format!("{BY_TIME}{next}") };
-        Ok(Listed { triggers, next, total: total.into_inner().unwrap_or_default() })
+        let (triggers, next_token) = cx.read_list((token, PAGE_SIZE), request, split_response).await?;
+        let next_token = if next_token.is_empty() { next_token } else { format!("{TIME_ORDER_PREFIX}{next_token}") };
+        Ok(TriggerPage { triggers, next_token, total: total.into_inner().unwrap_or_default() })
     }
 
     /// Returns whether the whole list is empty.
     pub fn is_empty(&self, cx: &Cx) -> bool {
-        self.triggers.is_empty() && self.next.is_empty() && !cx.has("page")
+        self.triggers.is_empty() && self.next_token.is_empty() && !cx.has_param("page")
     }
 
     /// Returns the length of the whole list.
     pub fn note(&self, cx: &Cx) -> String {
-        let count = cx.triggers(self.total.count.max(self.triggers.len() as u64));
+        let count = cx.format_trigger_count(self.total.count.max(self.triggers.len() as u64));
         match self.total.at_least {
             true => tr!(cx, "{count} 이상 (끝까지 세지 않음)", "At least {count}; the rest were not counted"),
             false => tr!(cx, "{count}, 시간순", "{count}, earliest first"),
@@ -85,8 +94,8 @@ impl Listed {
 
     /// Returns the text for a page without rows.
     pub fn empty_text(&self, cx: &Cx) -> &'static str {
-        match self.next.is_empty() {
-            true if cx.has("page") => cx.t("더 이상 없습니다.", "There are no more."),
+        match self.next_token.is_empty() {
+            true if cx.has_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
             true => cx.t("조건에 맞는 트리거가 없습니다.", "No trigger matches."),
             false => cx.t(
                 "아직 찾지 못했습니다. 다음 페이지에서 계속 찾습니다.",

@@ -8,59 +8,61 @@ use node::error::Error;
 use node::wire::Retry;
 use proto::v1::Trigger;
 
-use super::actions::Action;
+use super::actions::TriggerAction;
 use super::{filter, links, pager};
 use crate::context::Cx;
 use crate::failure::no_such;
-use crate::view::{Answer, Block, Cell, Form, Line, Link, Notice, PAGE_SIZE, Page, Section, Tone};
+use crate::view::{Block, Cell, Form, Link, Notice, NoticeLine, PAGE_SIZE, Page, ScreenResult, Section, Tone};
 
 /// The id and the generation of a selected trigger.
-type Selected<'a> = (&'a str, u64);
+type SelectedRow<'a> = (&'a str, u64);
 
 /// Returns the key of a trigger's row.
-pub fn key(trigger: &Trigger) -> String {
+pub fn row_key(trigger: &Trigger) -> String {
     format!("{} {}", trigger.id, trigger.generation)
 }
 
 /// Adds checkboxes to the table of the screen `list`, with the actions that apply to any of its triggers.
-pub fn offer(cx: &Cx, list: &str, table: Block, triggers: &[Trigger]) -> Block {
-    let actions = Action::OF_ROWS.into_iter().filter(|action| triggers.iter().any(|it| action.applies_to(it)));
+pub fn make_selectable(cx: &Cx, list: &str, table: Block, triggers: &[Trigger]) -> Block {
+    let actions = TriggerAction::FOR_SELECTION
+        .into_iter()
+        .filter(|action| triggers.iter().any(|trigger| action.applies_to(trigger)));
     let buttons: Vec<_> = actions.map(|action| (action.name(), verb(cx, action), action.tone())).collect();
     if buttons.is_empty() {
         return table;
     }
-    cx.selectable(table, &[list_params(cx), vec![("list", list)]].concat(), &buttons)
+    cx.with_checkboxes(table, &[list_params(cx), vec![("list", list)]].concat(), &buttons)
 }
 
-fn verb(cx: &Cx, action: Action) -> &'static str {
+fn verb(cx: &Cx, action: TriggerAction) -> &'static str {
     match action {
-        Action::Cancel => cx.t("취소", "Cancel"),
-        Action::Abort => cx.t("중단", "Abort"),
-        Action::Drop => cx.t("폐기", "Drop"),
+        TriggerAction::Cancel => cx.t("취소", "Cancel"),
+        TriggerAction::Abort => cx.t("중단", "Abort"),
+        TriggerAction::Drop => cx.t("폐기", "Drop"),
         _ => action.button(cx),
     }
 }
 
 fn list_params(cx: &Cx) -> Vec<(&str, &str)> {
-    [cx.kept(&filter::PARAMS), cx.kept(&pager::PARAMS)].concat()
+    [cx.params_named(&filter::PARAMS), cx.params_named(&pager::PARAMS)].concat()
 }
 
 fn list_screen(cx: &Cx) -> &'static str {
     if cx.param("list") == "dead-letters" { "dead-letters" } else { "triggers" }
 }
 
-fn back(cx: &Cx) -> Link {
+fn back_link(cx: &Cx) -> Link {
     Link::new(cx.t("목록으로", "Back to the list"), cx.url(list_screen(cx), &list_params(cx)))
 }
 
 /// Returns the action and the selected rows.
-fn selection(cx: &Cx) -> Result<(Action, Vec<Selected<'_>>), Error> {
-    let action = Some(Action::of(cx)?).filter(|action| Action::OF_ROWS.contains(action));
+fn selection(cx: &Cx) -> Result<(TriggerAction, Vec<SelectedRow<'_>>), Error> {
+    let action = Some(TriggerAction::requested(cx)?).filter(|action| TriggerAction::FOR_SELECTION.contains(action));
     let mut rows = Vec::new();
-    for key in cx.all("id") {
+    for key in cx.param_values("id") {
         // The generation 0 would match any trigger.
         let row = key.split_once(' ').and_then(|(id, generation)| Some((id, generation.parse().ok()?)));
-        let row: Selected<'_> = row.filter(|(_, generation)| *generation > 0).ok_or_else(|| no_such("row"))?;
+        let row: SelectedRow<'_> = row.filter(|(_, generation)| *generation > 0).ok_or_else(|| no_such("row"))?;
         if rows.len() == PAGE_SIZE as usize {
             let expected = tr!(cx, "{PAGE_SIZE}개까지 선택하세요.", "Select at most {PAGE_SIZE} rows.");
             return Err(Error::invalid("id", expected));
@@ -70,21 +72,22 @@ fn selection(cx: &Cx) -> Result<(Action, Vec<Selected<'_>>), Error> {
     Ok((action.ok_or_else(|| no_such("action"))?, rows))
 }
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     let (action, rows) = selection(cx)?;
-    let asked: Vec<_> = rows.iter().map(|(id, _)| links::find(cx, id)).collect();
-    let (mut chosen, mut left_out) = (Vec::new(), Vec::new());
-    for ((id, generation), found) in rows.iter().zip(join_all(asked).await) {
+    let lookups: Vec<_> = rows.iter().map(|(id, _)| links::find_trigger(cx, id)).collect();
+    let mut chosen = Vec::new();
+    let mut left_out = Vec::new();
+    for ((id, generation), found) in rows.iter().zip(join_all(lookups).await) {
         let why = match found {
-            Err(error) => cx.explain(&error),
+            Err(error) => cx.error_text(&error),
             Ok(None) => tr!(cx, "더 이상 존재하지 않습니다.", "It no longer exists."),
-            Ok(Some(it)) if it.generation != *generation => {
+            Ok(Some(trigger)) if trigger.generation != *generation => {
                 tr!(cx, "목록을 본 뒤에 변경되었습니다.", "It has changed since the list was shown.")
             }
-            Ok(Some(it)) => match action.obstacle(cx, &it) {
+            Ok(Some(trigger)) => match action.why_not_applicable(cx, &trigger) {
                 Some(line) => line.text,
                 None => {
-                    chosen.push(it);
+                    chosen.push(trigger);
                     continue;
                 }
             },
@@ -93,7 +96,8 @@ pub async fn show(cx: &Cx) -> Answer {
     }
     let mut sections = vec![Section::new("", confirmation(cx, action, &chosen))];
     if !left_out.is_empty() {
-        let (title, headers) = (cx.t("변경하지 않는 트리거", "Left alone"), ["ID", cx.t("이유", "Why")]);
+        let title = cx.t("변경하지 않는 트리거", "Left alone");
+        let headers = ["ID", cx.t("이유", "Why")];
         sections.push(Section::new(title, vec![Block::table(title, headers, left_out, "")]));
     }
     let verb = verb(cx, action);
@@ -101,73 +105,84 @@ pub async fn show(cx: &Cx) -> Answer {
 }
 
 /// Returns the triggers that an action will change, and the form that applies it.
-fn confirmation(cx: &Cx, action: Action, chosen: &[Trigger]) -> Vec<Block> {
+fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block> {
     if chosen.is_empty() {
-        let title = match cx.has("id") {
+        let title = match cx.has_param("id") {
             true => cx.t("변경할 트리거가 없습니다", "There is nothing to change"),
             false => cx.t("먼저 목록에서 트리거를 선택하세요", "First select triggers in the list"),
         };
-        return vec![Notice::new(Tone::Muted, title, Vec::<Line>::new()).into(), Block::links([Some(back(cx))])];
+        return vec![
+            Notice::new(Tone::Muted, title, Vec::<NoticeLine>::new()).into(),
+            Block::links([Some(back_link(cx))]),
+        ];
     }
-    let row = |it: &Trigger| {
-        [links::id_cell(cx, &it.id), links::state(cx, it), Cell::Id(it.topic.clone()), Cell::Time(cx.time(it.due))]
+    let row = |trigger: &Trigger| {
+        [
+            links::id_cell(cx, &trigger.id),
+            links::state_badge(cx, trigger),
+            Cell::Id(trigger.topic.clone()),
+            cx.time_cell(trigger.due),
+        ]
     };
     let headers = ["ID", cx.t("상태", "State"), cx.t("토픽", "Topic"), cx.t("예정 시각", "Due")];
     let table = Block::table(cx.t("트리거", "Triggers"), headers, chosen.iter().map(row), "");
-    let keys: Vec<String> = chosen.iter().map(key).collect();
-    let mut hidden = [list_params(cx), cx.kept(&["list", "action"])].concat();
+    let keys: Vec<String> = chosen.iter().map(row_key).collect();
+    let mut hidden = [list_params(cx), cx.params_named(&["list", "action"])].concat();
     hidden.extend(keys.iter().map(|key| ("id", key.as_str())));
-    let (count, verb) = (cx.triggers(chosen.len() as u64), verb(cx, action));
+    let count = cx.format_trigger_count(chosen.len() as u64);
+    let verb = verb(cx, action);
     let button = match verb.split_once(' ') {
         Some((verb, rest)) => tr!(cx, "{count} {verb} {rest}", "{verb} {count} {rest}"),
         None => tr!(cx, "{count} {verb}", "{verb} {count}"),
     };
-    let form = cx.form("selected", &hidden, button).fields((action == Action::Drop).then(|| cx.reason_field()));
-    let form = Form { back: Some(back(cx)), ..if action.is_dangerous() { form.dangerous() } else { form } };
-    let caution = chosen.iter().find_map(|it| links::caution(cx, it, action));
+    let form =
+        cx.post_form("selected", &hidden, button).fields((action == TriggerAction::Drop).then(|| cx.reason_field()));
+    let form = Form { back: Some(back_link(cx)), ..if action.is_dangerous() { form.dangerous() } else { form } };
+    let caution = chosen.iter().find_map(|trigger| links::caution(cx, trigger, action));
     [table].into_iter().chain(caution).chain([form.into()]).collect()
 }
 
-pub async fn submit(cx: &Cx) -> Answer {
+pub async fn submit(cx: &Cx) -> ScreenResult {
     let (action, rows) = selection(cx)?;
-    if action == Action::Drop {
-        cx.reason()?;
+    if action == TriggerAction::Drop {
+        cx.required_reason()?;
     }
     // Each trigger remembers its own request ids, so all calls can have that of the form.
     let calls: Vec<_> = rows.iter().map(|(id, generation)| action.apply(cx, (*id).to_owned(), *generation)).collect();
     let results = join_all(calls).await;
-    let count = cx.triggers(results.iter().flatten().count() as u64);
+    let count = cx.format_trigger_count(results.iter().flatten().count() as u64);
     let summary = match action {
-        Action::Cancel => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
-        Action::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
-        Action::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
-        Action::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
+        TriggerAction::Cancel => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
+        TriggerAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
+        TriggerAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
+        TriggerAction::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
         _ => tr!(cx, "{count}를 지금 실행하도록 했습니다.", "Made {count} due now."),
     };
     if results.iter().all(Result::is_ok) {
-        return Ok(cx.done(summary, list_screen(cx), &list_params(cx)));
+        return Ok(cx.redirect_with_notice(summary, list_screen(cx), &list_params(cx)));
     }
-    let is_unknown = |error: &Error| error.may_retry(Retry::Soon);
-    let row = |((id, _), result): (&Selected<'_>, &Result<(), Error>)| {
+    let is_outcome_unknown = |error: &Error| error.may_retry(Retry::Soon);
+    let row = |((id, _), result): (&SelectedRow<'_>, &Result<(), Error>)| {
         let outcome = match result {
             Ok(()) => cx.badge(Tone::Good, "변경됨", "Changed"),
-            Err(error) if is_unknown(error) => cx.badge(Tone::Warning, "결과 불명", "Outcome unknown"),
+            Err(error) if is_outcome_unknown(error) => cx.badge(Tone::Warning, "결과 불명", "Outcome unknown"),
             Err(_) => cx.badge(Tone::Bad, "변경되지 않음", "Not changed"),
         };
-        let why = result.as_ref().err().map(|error| cx.failure(error).title);
+        let why = result.as_ref().err().map(|error| cx.error_notice(error).title);
         [links::id_cell(cx, id), outcome, Cell::Text(why.unwrap_or_default())]
     };
-    let (title, headers) = (cx.t("결과", "Results"), ["ID", cx.t("결과", "Result"), cx.t("이유", "Why")]);
+    let title = cx.t("결과", "Results");
+    let headers = ["ID", cx.t("결과", "Result"), cx.t("이유", "Why")];
     let table = Block::table(title, headers, rows.iter().zip(&results).map(row), "");
-    let (line, next) = if results.iter().any(|result| result.as_ref().is_err_and(is_unknown)) {
-        let form = cx.form("selected", &[], cx.t("다시 보내기", "Send again"));
+    let (line, next) = if results.iter().any(|result| result.as_ref().is_err_and(is_outcome_unknown)) {
+        let form = cx.post_form("selected", &[], cx.t("다시 보내기", "Send again"));
         let line = cx.t(
             "일부는 결과를 알 수 없습니다. 같은 요청을 다시 보내도 두 번 적용되지 않습니다.",
             "For some, the outcome is unknown. It is safe to send the same request again.",
         );
-        (line, Form { hidden: cx.params.clone(), back: Some(back(cx)), ..form }.into())
+        (line, Form { hidden: cx.params.clone(), back: Some(back_link(cx)), ..form }.into())
     } else {
-        (cx.t("나머지는 변경되지 않았습니다.", "The others were not changed."), Block::links([Some(back(cx))]))
+        (cx.t("나머지는 변경되지 않았습니다.", "The others were not changed."), Block::links([Some(back_link(cx))]))
     };
     let notice = Notice::new(Tone::Warning, summary, [line.to_owned()]);
     Ok(Page::new(title, vec![Section { is_result: true, ..Section::new("", vec![notice.into(), table, next]) }]).into())

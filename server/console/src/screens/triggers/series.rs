@@ -6,49 +6,14 @@ use node::error::Error;
 use node::peers::series_revision::{self, Revision};
 use proto::series::v1::{ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, Series, SeriesState};
 
-use super::{links, pager};
+use super::pager;
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Notice, PAGE_SIZE, Page, Section, Tone};
+use crate::view::{Block, Cell, Notice, PAGE_SIZE, Page, ScreenResult, Section, Tone};
 
-pub async fn show(cx: &Cx) -> Answer {
+pub async fn show(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
     let (series, next) =
-        cx.list((cx.param("page").into(), PAGE_SIZE), request, |page| (page.series, page.next_page_token)).await?;
-    let row = |series: &Series| {
-        let (id, status) = (series.id.as_str(), series.status.clone().unwrap_or_default());
-        let change = |text, action| cx.link(text, "series-change", &[("id", id), ("action", action)]);
-        let (state, action) = match status.state() {
-            SeriesState::Active => (cx.badge(Tone::Good, "활성", "Active"), change(cx.t("중지", "Pause"), "pause")),
-            SeriesState::Paused => {
-                (cx.badge(Tone::Warning, "일시 중지", "Paused"), change(cx.t("재개", "Resume"), "resume"))
-            }
-            _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
-        };
-        let counts = status.counts.unwrap_or_default();
-        let left_out = [
-            (counts.missed, cx.t("놓침", "missed")),
-            (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
-            (counts.excluded, cx.t("제외", "excluded")),
-            (counts.clock_change, cx.t("시각 변경", "clock change")),
-            (counts.refused, cx.t("거부", "rejected")),
-            (counts.day_off, cx.t("휴일", "day off")),
-        ];
-        let left_out: Vec<_> = left_out
-            .iter()
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, why)| format!("{why} {}", grouped(*count)))
-            .collect();
-        [
-            cx.id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
-            state,
-            links::topic_cell(cx, series.trigger.as_ref().map_or("", |template| &template.topic)),
-            Cell::Text(format!("{} {}", status.description, series.time_zone)),
-            Cell::Time(cx.time(status.next.and_then(|next| next.due))),
-            Cell::number(counts.ran),
-            Cell::Text(left_out.join(", ")),
-            Cell::actions(id, [action]),
-        ]
-    };
+        cx.read_list((cx.param("page").into(), PAGE_SIZE), request, |page| (page.series, page.next_page_token)).await?;
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -60,10 +25,51 @@ pub async fn show(cx: &Cx) -> Answer {
         cx.t("작업", "Actions"),
     ];
     let title = cx.t("시리즈", "Series");
-    let table =
-        Block::table(title, headers, series.iter().map(row), cx.t("시리즈가 없습니다.", "There are no series."));
+    let table = Block::table(
+        title,
+        headers,
+        series.iter().map(|series| series_row(cx, series)),
+        cx.t("시리즈가 없습니다.", "There are no series."),
+    );
     let blocks = warnings(cx, &series).into_iter().chain([table, pager::links(cx, &next, &[])]);
-    Ok(cx.live(Page::new(title, vec![Section::new("", blocks.collect()).live("series")])))
+    Ok(cx.live_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
+}
+
+fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
+    let id = series.id.as_str();
+    let status = series.status.clone().unwrap_or_default();
+    let change = |text, action| cx.link(text, "series-change", &[("id", id), ("action", action)]);
+    let (state, action) = match status.state() {
+        SeriesState::Active => (cx.badge(Tone::Good, "활성", "Active"), change(cx.t("중지", "Pause"), "pause")),
+        SeriesState::Paused => {
+            (cx.badge(Tone::Warning, "일시 중지", "Paused"), change(cx.t("재개", "Resume"), "resume"))
+        }
+        _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
+    };
+    let counts = status.counts.unwrap_or_default();
+    let left_out = [
+        (counts.missed, cx.t("놓침", "missed")),
+        (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
+        (counts.excluded, cx.t("제외", "excluded")),
+        (counts.clock_change, cx.t("시각 변경", "clock change")),
+        (counts.refused, cx.t("거부", "rejected")),
+        (counts.day_off, cx.t("휴일", "day off")),
+    ];
+    let left_out: Vec<_> = left_out
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, why)| format!("{why} {}", grouped(*count)))
+        .collect();
+    [
+        cx.id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
+        state,
+        cx.topic_cell(series.trigger.as_ref().map_or("", |template| &template.topic)),
+        Cell::Text(format!("{} {}", status.description, series.time_zone)),
+        cx.time_cell(status.next.and_then(|next| next.due)),
+        Cell::number(counts.ran),
+        Cell::Text(left_out.join(", ")),
+        Cell::actions(id, [action]),
+    ]
 }
 
 /// Returns a notice with the warnings of these series, if they have any.
@@ -77,12 +83,12 @@ fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
 }
 
 async fn revision(cx: &Cx) -> Result<Option<Revision>, Error> {
-    let node = &cx.console.gateway.node;
+    let node = cx.node();
     series_revision::find(node, &cx.namespace, cx.param("id"), Call::within(node.config().call_timeout)).await
 }
 
 /// The form carries the revision that it showed, so that a late repeat does not undo a later change.
-pub async fn change_form(cx: &Cx) -> Answer {
+pub async fn change_form(cx: &Cx) -> ScreenResult {
     let id = cx.param("id");
     let (title, text) = match cx.param("action") {
         "pause" => (
@@ -100,27 +106,33 @@ pub async fn change_form(cx: &Cx) -> Answer {
             ),
         ),
     };
-    let seen = revision(cx).await?.map(|it| it.number.to_string()).unwrap_or_default();
-    let form = cx.form("series-change", &[cx.kept(&["id", "action"]), vec![("seen", &*seen)]].concat(), &title);
+    let shown_revision = revision(cx).await?.map(|revision| revision.number.to_string()).unwrap_or_default();
+    let form = cx.post_form(
+        "series-change",
+        &[cx.params_named(&["id", "action"]), vec![("seen", &*shown_revision)]].concat(),
+        &title,
+    );
     Ok(cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("series", &[])))
 }
 
-pub async fn change(cx: &Cx) -> Answer {
-    let (id, pauses) = (cx.required("id")?, cx.param("action") == "pause");
-    let undoes = |now: Revision| now.is_paused != pauses && now.number.to_string() != cx.param("seen");
-    if cx.has("seen") && revision(cx).await?.is_some_and(undoes) {
+pub async fn change(cx: &Cx) -> ScreenResult {
+    let id = cx.required_text("id")?;
+    let wants_pause = cx.param("action") == "pause";
+    let undoes_later_change =
+        |current: Revision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");
+    if cx.has_param("seen") && revision(cx).await?.is_some_and(undoes_later_change) {
         let text = cx.t(
             "이 화면을 연 뒤에 시리즈가 변경되어 적용하지 않았습니다. 그래도 적용하려면 다시 누르세요.",
             "The series was changed after you opened this form, so nothing was done. Submit again to go ahead.",
         );
         return Err(Error::invalid("seen", text));
     }
-    let notice = if pauses {
+    let notice = if wants_pause {
         cx.call(PauseSeriesRequest { id: id.clone(), ..Default::default() }).await?;
         tr!(cx, "{id} 일정을 중지했습니다.", "Paused {id}.")
     } else {
         cx.call(ResumeSeriesRequest { id: id.clone(), ..Default::default() }).await?;
         tr!(cx, "{id} 일정을 재개했습니다.", "Resumed {id}.")
     };
-    Ok(cx.done(notice, "series", &[]))
+    Ok(cx.redirect_with_notice(notice, "series", &[]))
 }

@@ -24,35 +24,35 @@ pub(super) use document::document;
 
 use super::exchange::Deadline;
 use super::idempotency::{IdempotencyKey, REPLAYED};
-use super::json::{Answer, Json, Path, Query};
-use super::{Api, LineToken, Problem};
-use crate::address::address_of;
+use super::json::{Json, JsonResponse, Path, Query};
+use super::{Api, Problem, WaitingLineToken};
+use crate::address::client_address_of;
 use crate::auth::caller::Caller;
-use crate::calls::Served;
+use crate::calls::CallHandler;
 use crate::gateway::Gateway;
 
 /// The path parameters, by name.
-type Names = BTreeMap<String, String>;
+type PathParams = BTreeMap<String, String>;
 
 /// The caller and the headers that apply to every call.
-struct Head {
+struct RequestHead {
     caller: Caller,
     address: Option<std::net::IpAddr>,
     deadline: Deadline,
-    token: LineToken,
+    token: WaitingLineToken,
     if_none_match: Option<HeaderValue>,
     trace: Option<TraceParent>,
 }
 
-impl FromRequestParts<Api> for Head {
+impl FromRequestParts<Api> for RequestHead {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<Head, Problem> {
-        Ok(Head {
-            address: address_of(&state.gateway.node, &parts.extensions, &parts.headers),
+    async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<RequestHead, Problem> {
+        Ok(RequestHead {
+            address: client_address_of(&state.gateway.node, &parts.extensions, &parts.headers),
             caller: Caller::of(&parts.extensions),
             deadline: Deadline::from_request_parts(parts, state).await?,
-            token: LineToken::of(&parts.headers, &parts.uri),
+            token: WaitingLineToken::of(&parts.headers, &parts.uri),
             if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
             trace: TraceParent::of(&parts.headers),
         })
@@ -60,14 +60,16 @@ impl FromRequestParts<Api> for Head {
 }
 
 /// Returns the declared calls that have an HTTP route.
-fn over_http() -> impl Iterator<Item = &'static Call> {
+fn http_calls() -> impl Iterator<Item = &'static Call> {
     CALLS.iter().filter(|call| !call.verb.is_empty())
 }
 
 /// Returns a router with a route for each declared call that has one.
 pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
-    gateway.calls.iter().filter(|served| !served.call.verb.is_empty()).fold(Router::new(), |router, served| {
-        let (call, served, again) = (served.call, served.clone(), served.clone());
+    gateway.calls.iter().filter(|handler| !handler.call.verb.is_empty()).fold(Router::new(), |router, handler| {
+        let call = handler.call;
+        let handler = handler.clone();
+        let handler_without_body = handler.clone();
         let verb = match call.verb {
             "GET" => MethodFilter::GET,
             "PUT" => MethodFilter::PUT,
@@ -77,19 +79,19 @@ pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
         };
         let with_body =
             move |State(api): State<Api>,
-                  head: Head,
-                  Path(names): Path<Names>,
+                  head: RequestHead,
+                  Path(path_params): Path<PathParams>,
                   Query(query): Query<Vec<(String, String)>>,
                   key: IdempotencyKey,
-                  Json(body): Json| { answer(api, served, head, names, query, key, body) };
-        let without = move |State(api): State<Api>,
-                            head: Head,
-                            Path(names): Path<Names>,
-                            Query(query): Query<Vec<(String, String)>>| {
-            answer(api, again, head, names, query, IdempotencyKey::default(), String::new())
+                  Json(body): Json| { answer(api, handler, head, path_params, query, key, body) };
+        let without_body = move |State(api): State<Api>,
+                                 head: RequestHead,
+                                 Path(path_params): Path<PathParams>,
+                                 Query(query): Query<Vec<(String, String)>>| {
+            answer(api, handler_without_body, head, path_params, query, IdempotencyKey::default(), String::new())
         };
-        let handler = if call.body.is_empty() { on(verb, without) } else { on(verb, with_body) };
-        router.route(&route(call), handler)
+        let method_router = if call.body.is_empty() { on(verb, without_body) } else { on(verb, with_body) };
+        router.route(&route(call), method_router)
     })
 }
 
@@ -104,6 +106,7 @@ fn route(call: &Call) -> String {
     parts.collect::<Vec<_>>().join("/")
 }
 
+/// Returns the name of a field's path parameter: `id` for the record's id, and otherwise camelCase without `_id`.
 fn name_in_path(call: &Call, field: &str) -> String {
     if field == call.record {
         return "id".to_owned();
@@ -117,58 +120,59 @@ fn name_in_path(call: &Call, field: &str) -> String {
 }
 
 /// Returns the fields in the path template of a call.
-fn fields_in_path(declared: &str) -> impl Iterator<Item = &str> {
-    declared.split(['{', '}']).skip(1).step_by(2)
+fn fields_in_path(template: &str) -> impl Iterator<Item = &str> {
+    template.split(['{', '}']).skip(1).step_by(2)
 }
 
 async fn answer(
     api: Api,
-    served: Arc<Served>,
-    head: Head,
-    names: Names,
+    handler: Arc<CallHandler>,
+    head: RequestHead,
+    path_params: PathParams,
     mut query: Vec<(String, String)>,
     key: IdempotencyKey,
     body: String,
 ) -> Result<Response, Problem> {
-    let call = served.call;
+    let call = handler.call;
     let token = head.token.0.filter(|_| call.line_token);
     if token.is_some() && query.extract_if(.., |(name, _)| name == "token").count() > 1 {
         return Err(JsonError::twice("token").into());
     }
-    let mut request = request::build(call, &names, query, &body)?;
+    let mut request = request::build(call, &path_params, query, &body)?;
     if let Some(token) = token {
         // Set it last, so that no other part of the request can replace the token that passed authentication.
         request.set_text("token", &token);
     }
     let id = apply_idempotency_key(call, &mut request, key)?;
     let handle = async |message, call: node::call::Call| {
-        api.gateway.answer(&served, &head.caller, head.address, message, call.traced(head.trace)).await
+        api.gateway.answer(&handler, &head.caller, head.address, message, call.traced(head.trace)).await
     };
     let answer = api.call(call.name, head.deadline, request.into_bytes().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| http_field_name(call, field)))?;
     let answer = Encoded::new(call.response, answer.into())?;
-    let (replayed, existed) = (answer.number("replayed") != 0, answer.number("existed") != 0);
-    // The field covers only a seat map. A cached response must also end when its item goes on or off sale.
+    let replayed = answer.number("replayed") != 0;
+    let existed = answer.number("existed") != 0;
+    // The field `etag` covers only a seat map. But a cached response also becomes stale when its item goes on or off
+    // sale.
     let etag = answer.text("etag").map(|etag| match answer.number("availability") {
         0 | 1 => format!("\"{etag}\""),
         not_on_sale => format!("\"{etag}-{not_on_sale}\""),
     });
     // The ETag may be in a list, or marked as weak by a proxy that compresses.
-    let is_known = etag
-        .as_ref()
-        .zip(head.if_none_match)
-        .is_some_and(|(etag, known)| known.to_str().is_ok_and(|known| known.contains(etag)));
+    let is_cached = etag.as_ref().zip(head.if_none_match).is_some_and(|(etag, cached_etags)| {
+        cached_etags.to_str().is_ok_and(|cached_etags| cached_etags.contains(etag))
+    });
     let caching = etag.map(|etag| [(header::ETAG, etag), (header::CACHE_CONTROL, "no-cache".to_owned())]);
-    if is_known {
+    if is_cached {
         return Ok((StatusCode::NOT_MODIFIED, caching, ()).into_response());
     }
-    let shown = match call.response_body {
+    let response_body = match call.response_body {
         "" => answer,
-        field => answer.message(field).ok_or_else(|| unreadable(format!("{field} is no message")))?,
+        field => answer.message(field).ok_or_else(|| internal_problem(format!("{field} is no message")))?,
     };
     let mut json = Vec::new();
-    shown.write_json(&mut json)?;
-    let mut response = (caching, Answer(json)).into_response();
+    response_body.write_json(&mut json)?;
+    let mut response = (caching, JsonResponse(json)).into_response();
     if call.line_token {
         // All users request the same URL, so a cache could return one user's place to another.
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -178,17 +182,23 @@ async fn answer(
     } else if call.creates == "*" {
         *response.status_mut() = StatusCode::CREATED;
     } else if !call.creates.is_empty() && !existed {
-        let id = if id.is_empty() { shown.text("id").unwrap_or_default() } else { id.as_str() };
+        let id = if id.is_empty() { response_body.text("id").unwrap_or_default() } else { id.as_str() };
         *response.status_mut() = StatusCode::CREATED;
-        let place = fields_in_path(call.route).fold(call.route.to_owned(), |place, field| {
-            let name = names.get(&name_in_path(call, field)).map(String::as_str).unwrap_or_default();
-            place.replace(&format!("{{{field}}}"), &path_segment(name))
-        });
-        if let Ok(location) = HeaderValue::from_str(&format!("{place}/{}", path_segment(id))) {
+        if let Ok(location) = HeaderValue::from_str(&record_path(call, &path_params, id)) {
             response.headers_mut().insert(header::LOCATION, location);
         }
     }
     Ok(response)
+}
+
+/// Returns the path of a record that a call has created, for the header `Location`.
+fn record_path(call: &Call, path_params: &PathParams, id: &str) -> String {
+    let mut path = call.route.to_owned();
+    for field in fields_in_path(call.route) {
+        let value = path_params.get(&name_in_path(call, field)).map(String::as_str).unwrap_or_default();
+        path = path.replace(&format!("{{{field}}}"), &path_segment(value));
+    }
+    format!("{path}/{}", path_segment(id))
 }
 
 /// Percent-encodes text as one path segment. Only the unreserved characters of RFC 3986 stay.
@@ -201,8 +211,8 @@ fn path_segment(text: &str) -> String {
 /// if there is none.
 fn apply_idempotency_key(call: &Call, request: &mut Encoded, key: IdempotencyKey) -> Result<String, Problem> {
     // Many requests replace the same trigger, so its id does not identify the request.
-    let replaces = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| rule as u64);
-    let creates = if replaces.contains(&request.number("if_exists")) { "" } else { call.creates };
+    let replacing_rules = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| rule as u64);
+    let creates = if replacing_rules.contains(&request.number("if_exists")) { "" } else { call.creates };
     let field = if creates.is_empty() { "request_id" } else { creates };
     let Some(given) = request.text(field).map(str::to_owned) else {
         return Ok(String::new());
@@ -216,16 +226,19 @@ fn apply_idempotency_key(call: &Call, request: &mut Encoded, key: IdempotencyKey
 fn http_field_name(call: &Call, field: &str) -> String {
     let Ok(mut message) = protojson::describe(call.request) else { return field.to_owned() };
     let mut rest = field;
-    if let Some(within) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
-        && let Some(body) = inner(&message, call.body)
+    if let Some(inside_body) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
+        && let Some(body) = message_in_field(&message, call.body)
     {
-        (message, rest) = (body, within);
+        message = body;
+        rest = inside_body;
     }
     let end = rest.find(['.', '[']).unwrap_or(rest.len());
-    let (first, behind) = rest.split_at(end);
+    let (first, suffix) = rest.split_at(end);
     match message.get_field_by_json_name(first) {
-        Some(found) if found.name() == call.record && called(&message, "id").is_none() => format!("id{behind}"),
-        Some(found) => format!("{}{behind}", protojson::name(&found)),
+        Some(descriptor) if descriptor.name() == call.record && called(&message, "id").is_none() => {
+            format!("id{suffix}")
+        }
+        Some(descriptor) => format!("{}{suffix}", protojson::name(&descriptor)),
         // The domain's field `sendAt` is the field `send` of the request, which also accepts a day.
         None => match message.fields().find(|field| form(field).day && first == format!("{}At", field.json_name())) {
             Some(day) => day.json_name().to_owned(),
@@ -234,12 +247,12 @@ fn http_field_name(call: &Call, field: &str) -> String {
     }
 }
 
-fn unreadable(error: impl ToString) -> Problem {
+fn internal_problem(error: impl ToString) -> Problem {
     Error::Internal(error.to_string()).into()
 }
 
 /// Returns the descriptor of the message in a field.
-fn inner(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
+fn message_in_field(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
     message.get_field_by_name(field)?.kind().as_message().cloned()
 }
 

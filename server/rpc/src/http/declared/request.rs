@@ -7,39 +7,45 @@ use proto::calls::Call;
 use protojson::prost_reflect::{Kind, MessageDescriptor};
 use protojson::{Document, Encoded, Error as JsonError, Json, Member, called};
 
-use super::{Names, fields_in_path, inner, name_in_path, over_http, route, unreadable};
+use super::{PathParams, fields_in_path, http_calls, internal_problem, message_in_field, name_in_path, route};
 use crate::http::Problem;
 use crate::http::json::check_as_in_path;
 
 /// Builds the message. A field that several parts of the request give must have the same value in all of them.
-pub(super) fn build(call: &Call, names: &Names, query: Vec<(String, String)>, body: &str) -> Result<Encoded, Problem> {
-    let (descriptor, body) = (protojson::describe(call.request)?, Document::parse(body)?);
+pub(super) fn build(
+    call: &Call,
+    path_params: &PathParams,
+    query: Vec<(String, String)>,
+    body: &str,
+) -> Result<Encoded, Problem> {
+    let descriptor = protojson::describe(call.request)?;
+    let body = Document::parse(body)?;
     let query = parameters(call, &descriptor, query)?;
     let query = query.iter().map(|(name, value)| (Cow::from(name), value.json()));
-    let (mut request, mut record) = match inner(&descriptor, call.body) {
+    let (mut request, mut record) = match message_in_field(&descriptor, call.body) {
         None => (Encoded::read(call.request, body.json().members()?.chain(query))?, None),
-        Some(of_record) => {
+        Some(record_type) => {
             // The body may mix fields of the request, such as expectedVersion, with those of its record.
-            let is_beside = |(name, _): &Member<'_>| {
-                called(&of_record, name).is_none() && name != call.body && called(&descriptor, name).is_some()
+            let is_request_field = |(name, _): &Member<'_>| {
+                called(&record_type, name).is_none() && name != call.body && called(&descriptor, name).is_some()
             };
-            let members = unwrapped(call, &descriptor, &of_record, body.json())?;
-            let request = Encoded::read(call.request, members.clone().filter(is_beside).chain(query))?;
-            let record = Encoded::read(of_record.full_name(), members.filter(|member| !is_beside(member)))?;
+            let members = body_members(call, &descriptor, &record_type, body.json())?;
+            let request = Encoded::read(call.request, members.clone().filter(is_request_field).chain(query))?;
+            let record = Encoded::read(record_type.full_name(), members.filter(|member| !is_request_field(member)))?;
             (request, Some(record))
         }
     };
     for path in fields_in_path(call.route) {
         let name = name_in_path(call, path);
-        let (holder, field) = match (path.split_once('.'), &mut record) {
+        let (message, field) = match (path.split_once('.'), &mut record) {
             (Some((_, field)), Some(record)) => (record, field),
             _ => (&mut request, path),
         };
         // A client may send back a whole record that it has read, including the id that is also in the path.
-        let before = holder.text(field).ok_or_else(|| unreadable(format!("{path} is no field")))?;
-        let given = names.get(&name).map_or("", String::as_str);
-        check_as_in_path(before, given, name)?;
-        holder.set_text(field, given);
+        let in_body = message.text(field).ok_or_else(|| internal_problem(format!("{path} is no field")))?;
+        let given = path_params.get(&name).map_or("", String::as_str);
+        check_as_in_path(in_body, given, name)?;
+        message.set_text(field, given);
     }
     if let Some(record) = record {
         request.set_message(call.body, &record);
@@ -55,8 +61,8 @@ fn parameters(
 ) -> Result<Vec<(String, Document<'static>)>, Problem> {
     let parameter = |(name, text): (String, String)| {
         let field = called(descriptor, &name).filter(|field| {
-            let elsewhere = call.body == "*" || call.body == field.name();
-            !elsewhere && !fields_in_path(call.route).any(|path| path == field.name())
+            let is_in_body = call.body == "*" || call.body == field.name();
+            !is_in_body && !fields_in_path(call.route).any(|path| path == field.name())
         });
         let field =
             field.ok_or_else(|| Problem::field(name.as_str(), "expected nothing: there is no such parameter"))?;
@@ -68,22 +74,24 @@ fn parameters(
 
 /// Returns the members of a body. If it has the shape of the GET response, such as a shop with its terminals, returns
 /// those of the record instead. This lets a client send back what it has read.
-fn unwrapped<'a>(
+fn body_members<'a>(
     call: &Call,
     request: &MessageDescriptor,
-    of_record: &MessageDescriptor,
+    record_type: &MessageDescriptor,
     body: Json<'a>,
 ) -> Result<impl Iterator<Item = Member<'a>> + Clone + use<'a>, JsonError> {
     let wrapped = body.get(call.body)?.filter(|record| record.is_object()).and_then(|record| {
-        let get = over_http().find(|other| other.verb == "GET" && route(other) == route(call))?;
+        let get = http_calls().find(|other| other.verb == "GET" && route(other) == route(call))?;
         Some((record, protojson::describe(get.response).ok()?))
     });
     let (record, answer) = wrapped.unzip();
-    let added = body.members()?.filter(move |(name, _)| answer.as_ref().is_none_or(|it| called(it, name).is_none()));
+    let added = body
+        .members()?
+        .filter(move |(name, _)| answer.as_ref().is_none_or(|get_response| called(get_response, name).is_none()));
     // The fields that the caller has added take precedence.
     let mut replaced = BTreeSet::new();
     if record.is_some() {
-        let is_known = |name: &Cow<'_, str>| called(of_record, name).or_else(|| called(request, name)).is_some();
+        let is_known = |name: &Cow<'_, str>| called(record_type, name).or_else(|| called(request, name)).is_some();
         replaced.extend(added.clone().map(|(name, _)| name).filter(is_known));
     }
     let record = record.map(Json::members).transpose()?.into_iter().flatten();

@@ -9,7 +9,7 @@ use protojson::prost_reflect::{FieldDescriptor, MessageDescriptor};
 ///
 /// A field is not listed if another field can replace it, or if the path, `Idempotency-Key`, an API key or a session
 /// can supply it. A message that is also part of a response must always have its listed fields there.
-const IN_REQUESTS: &[(&str, &[&str])] = &[
+const REQUIRED_IN_REQUESTS: &[(&str, &[&str])] = &[
     ("bosingak.gift.v1.AcceptGiftRequest", &["token", "nonce"]),
     ("bosingak.gift.v1.OpenGiftRequest", &["token"]),
     ("bosingak.gift.v1.PaymentRequest", &["payment_key", "amount_won"]),
@@ -61,21 +61,21 @@ const IN_REQUESTS: &[(&str, &[&str])] = &[
 ];
 
 /// Decides which fields are required.
-pub(super) struct Required {
+pub(super) struct RequiredFields {
     /// The full names of the messages that can occur in a request.
     in_requests: BTreeSet<String>,
 }
 
-impl Required {
+impl RequiredFields {
     /// Takes the request messages of all operations.
-    pub(super) fn new(mut pending: Vec<MessageDescriptor>) -> Required {
+    pub(super) fn new(mut pending: Vec<MessageDescriptor>) -> RequiredFields {
         let mut in_requests = BTreeSet::new();
         while let Some(message) = pending.pop() {
             if in_requests.insert(message.full_name().to_owned()) {
                 pending.extend(message.fields().filter_map(|field| field.kind().as_message().cloned()));
             }
         }
-        Required { in_requests }
+        RequiredFields { in_requests }
     }
 
     /// Returns whether the schema of the field's message lists the field as required.
@@ -86,7 +86,7 @@ impl Required {
             return !field.supports_presence();
         }
         form(field).required
-            || IN_REQUESTS.iter().any(|(name, fields)| *name == message && fields.contains(&field.name()))
+            || REQUIRED_IN_REQUESTS.iter().any(|(name, fields)| *name == message && fields.contains(&field.name()))
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn every_listed_field_exists() {
-        for (name, fields) in IN_REQUESTS {
+        for (name, fields) in REQUIRED_IN_REQUESTS {
             let message = protojson::describe(name).expect(name);
             assert!(fields.iter().all(|field| message.get_field_by_name(field).is_some()), "{name}: {fields:?}");
         }

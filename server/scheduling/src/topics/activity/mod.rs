@@ -17,7 +17,7 @@ use node::leadership::dispatch::{self, ActivityRequest};
 use node::partition::{Partition, backlog};
 use node::{Node, wire};
 use proto::v1;
-use rpc::calls::Anywhere;
+use rpc::calls::AnyNodeHandler;
 use scheduler::dispatcher::{ErrorCount, Minute, SessionStatus};
 use scheduler::record::EVERY_NAMESPACE;
 use scheduler::time::{Delay, Timestamp};
@@ -54,8 +54,8 @@ pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> Recents 
     Recents { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
 }
 
-impl Anywhere<v1::GetTopicActivityRequest> for TopicHandler {
-    async fn anywhere(
+impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
+    async fn handle_on_any_node(
         &self,
         namespace: &str,
         message: v1::GetTopicActivityRequest,

@@ -31,10 +31,11 @@ const FIELDS: [&str; 11] = [
 ];
 
 pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
-    let own = allowed_topics(cx);
-    let topic = own.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);
-    let (zone, allowed) = (cx.zone_name(), own.join(", "));
-    let orders = [
+    let key_topics = allowed_topics(cx);
+    let topic = key_topics.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);
+    let zone = cx.zone_name();
+    let allowed = key_topics.join(", ");
+    let date_orders = [
         ("", cx.t("자동", "Detect")),
         ("ymd", cx.t("연, 월, 일", "Year, month, day")),
         ("dmy", cx.t("일, 월, 연", "Day, month, year")),
@@ -47,7 +48,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.field("time", cx.t("기본 발송 시각", "Default time of day"))
             .example("09:30")
             .hint(cx.t("날짜만 있는 행에 적용됩니다.", "For dates without a time.")),
-        cx.select("date-order", cx.t("날짜 순서", "Order of dates"), &orders),
+        cx.select_field("date-order", cx.t("날짜 순서", "Order of dates"), &date_orders),
         cx.field("id-prefix", cx.t("ID 접두사", "Prefix for ids")).example("spring-").hint(cx.t(
             "접두사가 바뀌면 이미 보낸 행도 다시 보냅니다.",
             "With a new prefix, rows that were sent are sent again.",
@@ -60,7 +61,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.checkbox("skip-wrong", "yes", cx.t("잘못된 행은 건너뛰기", "Skip wrong rows")),
         cx.checkbox("allow-past", "yes", cx.t("지난 시각은 바로 발동", "Fire past times at once")),
     ];
-    let form = cx.form("import", &[], cx.t("파일 검사", "Check file")).in_row().fields([
+    let form = cx.post_form("import", &[], cx.t("파일 검사", "Check file")).in_row().fields([
         cx.field("file", cx.t("파일", "File"))
             .input(Input::File)
             .required()
@@ -68,7 +69,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.field("campaign", cx.t("캠페인 이름", "Campaign name"))
             .required()
             .hint(cx.t("나중에 이 이름으로 취소하거나 옮깁니다.", "You cancel or shift it by this name.")),
-        cx.field_with("topic", cx.t("토픽", "Topic"), topic).hint(if own.is_empty() {
+        cx.field_with_default("topic", cx.t("토픽", "Topic"), topic).hint(if key_topics.is_empty() {
             tr!(cx, "토픽이 없는 행에 적용됩니다.", "For rows without a topic.")
         } else {
             tr!(cx, "토픽이 없는 행에 적용됩니다. 허용: {allowed}", "For rows without a topic. Allowed: {allowed}")
@@ -112,45 +113,49 @@ pub fn sentence(cx: &Cx, message: &Message) -> String {
     if short.len() < text.len() { format!("{short}...") } else { text }
 }
 
-pub fn campaign(cx: &Cx) -> Result<String, Error> {
-    let campaign = cx.required("campaign")?;
+pub fn read_campaign(cx: &Cx) -> Result<String, Error> {
+    let campaign = cx.required_text("campaign")?;
     if campaign.len() > OPTION_BYTES_MAX {
-        return Err(Error::invalid("campaign", cx.t("더 짧은 이름을 입력하세요.", "Enter a shorter name.")));
+        return Err(cx.invalid_field("campaign", "더 짧은 이름을 입력하세요.", "Enter a shorter name."));
     }
     Ok(campaign)
 }
 
-pub fn settings(cx: &Cx) -> Result<Settings, Error> {
+pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
     if let Some(name) = ["topic", "at", "id-prefix"].into_iter().find(|name| cx.param(name).len() > OPTION_BYTES_MAX) {
-        return Err(Error::invalid(name, cx.t("더 짧게 입력하세요.", "Enter a shorter text.")));
+        return Err(cx.invalid_field(name, "더 짧게 입력하세요.", "Enter a shorter text."));
     }
-    let given = |name: &str| Some(input::text::line(cx.param(name))).filter(|text| !text.is_empty());
+    let optional_text = |name: &str| Some(input::text::line(cx.param(name))).filter(|text| !text.is_empty());
     let lines =
         |name: &str| cx.param(name).lines().map(input::text::line).filter(|line| !line.is_empty()).collect::<Vec<_>>();
     let columns: Result<_, _> =
         lines("column").iter().map(|line| columns::parse_mapping(line.trim_matches('"'))).collect();
     let time = |text: String| {
         cell::time_of_day(&text)
-            .ok_or_else(|| Error::invalid("time", cx.t("09:30과 같이 입력하세요.", "Enter a time such as 09:30.")))
+            .ok_or_else(|| cx.invalid_field("time", "09:30과 같이 입력하세요.", "Enter a time such as 09:30."))
     };
-    let defaults =
-        [(Field::Topic, given("topic")), (Field::Due, given("at")), (Field::Zone, Some(cx.zone_name().to_owned()))];
+    let defaults = [
+        (Field::Topic, optional_text("topic")),
+        (Field::Due, optional_text("at")),
+        (Field::Zone, Some(cx.zone_name().to_owned())),
+    ];
     if !cx.param("id-prefix").bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Error::invalid(
+        return Err(cx.invalid_field(
             "id-prefix",
-            cx.t("공백 없는 영문과 숫자로 입력하세요.", "Enter ASCII characters without spaces."),
+            "공백 없는 영문과 숫자로 입력하세요.",
+            "Enter ASCII characters without spaces.",
         ));
     }
     Ok(Settings {
         choices: Choices {
-            sheet: given("sheet"),
+            sheet: optional_text("sheet"),
             columns: columns.map_err(|error| Error::invalid("column", sentence(cx, &error)))?,
             ignored: lines("ignore-column"),
         },
         defaults: defaults.into_iter().filter_map(|(field, value)| Some((field, value?))).collect(),
         id_prefix: cx.param("id-prefix").to_owned(),
         date_order: date_order(cx.param("date-order")).ok(),
-        time: given("time").map(time).transpose()?,
+        time: optional_text("time").map(time).transpose()?,
         audience: audience(cx),
     })
 }
@@ -158,25 +163,24 @@ pub fn settings(cx: &Cx) -> Result<Settings, Error> {
 /// Returns a hash of the file and the options.
 pub fn digest(cx: &Cx) -> String {
     let values = FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
-    hex::encode(memo::key(values.chain([&cx.file.sha256[..]])))
+    hex::encode(memo::hash_parts(values.chain([&cx.file.sha256[..]])))
 }
 
-/// Returns the value of a button that schedules the new rows, and the cancelled ones that have this stamp.
-pub fn confirmation(digest: &str, repeats: &str) -> String {
-    if repeats.is_empty() { digest.to_owned() } else { format!("{digest}-{repeats}") }
+/// Returns the value of a button that schedules the new rows, and the cancelled ones that have this fingerprint.
+pub fn button_value(digest: &str, restarts: &str) -> String {
+    if restarts.is_empty() { digest.to_owned() } else { format!("{digest}-{restarts}") }
 }
 
-/// Returns the stamp of the pressed button, which is empty for only the new rows. `None` if the file is only checked.
-pub fn confirmed_repeats<'a>(cx: &'a Cx, digest: &str) -> Result<Option<&'a str>, Error> {
-    let (checked, repeats) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
-    if cx.has("checked") && checked != digest {
-        return Err(Error::invalid(
+/// Returns the fingerprint of the pressed button, which is empty for only the new rows. `None` if the file is only
+/// checked.
+pub fn confirmed_fingerprint<'a>(cx: &'a Cx, digest: &str) -> Result<Option<&'a str>, Error> {
+    let (checked, restarts) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
+    if cx.has_param("checked") && checked != digest {
+        return Err(cx.invalid_field(
             "file",
-            cx.t(
-                "검사한 뒤에 파일이나 옵션이 바뀌었습니다. 다시 검사하세요.",
-                "The file or the options have changed since the check. Check again.",
-            ),
+            "검사한 뒤에 파일이나 옵션이 바뀌었습니다. 다시 검사하세요.",
+            "The file or the options have changed since the check. Check again.",
         ));
     }
-    Ok(cx.has("checked").then_some(repeats))
+    Ok(cx.has_param("checked").then_some(restarts))
 }

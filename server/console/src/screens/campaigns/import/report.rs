@@ -9,62 +9,63 @@ use tables::import::triggers::Triggers;
 use tables::message::Audience;
 
 use super::form::{MESSAGE_CHARS_MAX, sentence};
-use super::rows::Rows;
+use super::rows::ImportRows;
 use crate::context::Cx;
-use crate::format::moment;
-use crate::view::{Block, Cell, Figure, Line, Notice, Tone};
+use crate::format::to_proto_time;
+use crate::view::{Block, Cell, Figure, Notice, NoticeLine, Tone};
 
 const ROWS_SHOWN: usize = 50;
 /// The limit on the ids and causes of wrong rows in the result file, which is a part of the page.
 const CAUSES_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum ImportStage {
     /// Wrong rows keep the others from being sent.
-    Held,
+    HasWrongRows,
     /// The rows wait for a confirmation.
     Checked,
     Sent,
 }
 
-/// Returns the blocks of the result. `obstacles` is the warning about its topics.
-pub fn blocks(cx: &Cx, rows: &Rows, stage: Stage, obstacles: Option<Notice>) -> Vec<Block> {
+/// Returns the blocks of the result. `topic_warning` is the warning about its topics.
+pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Option<Notice>) -> Vec<Block> {
     let mut blocks = vec![summary(cx, rows, stage).into()];
-    blocks.extend(obstacles.map(Block::from));
-    blocks.extend(repeats(cx, rows).filter(|_| stage != Stage::Sent).map(Block::from));
-    blocks.extend(failed(cx, rows).map(Block::from));
+    blocks.extend(topic_warning.map(Block::from));
+    blocks.extend(restarts_warning(cx, rows).filter(|_| stage != ImportStage::Sent).map(Block::from));
+    blocks.extend(dead_letters_warning(cx, rows).map(Block::from));
     if !rows.warnings.is_empty() {
         let title =
             cx.t("파일을 이렇게 읽었습니다. 의도와 맞는지 확인하세요.", "Check that the file was read as you intend.");
-        blocks.push(Notice::new(Tone::Warning, title, rows.warnings.iter().map(|it| sentence(cx, it))).into());
+        blocks
+            .push(Notice::new(Tone::Warning, title, rows.warnings.iter().map(|warning| sentence(cx, warning))).into());
     }
     blocks.extend([figures(cx, rows, stage), facts(cx, rows)]);
-    let troubled: Vec<&Entry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
-    if !troubled.is_empty() {
-        let row = |it: &&Entry| {
+    let problem_rows: Vec<&Entry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
+    if !problem_rows.is_empty() {
+        let row = |entry: &&Entry| {
             let cells = [
-                Cell::text(it.row.to_string()),
-                Cell::Id(input::text::cut(&it.id, 60).into()),
-                Cell::Badge(Tone::Bad, outcome_name(cx, it.outcome).into()),
-                Cell::text(&it.detail),
+                Cell::text(entry.row.to_string()),
+                Cell::Id(input::text::cut(&entry.id, 60).into()),
+                Cell::Badge(Tone::Bad, outcome_name(cx, entry.outcome).into()),
+                Cell::text(&entry.detail),
             ];
-            (it.row.to_string(), cells)
+            (entry.row.to_string(), cells)
         };
         let headers = [cx.t("행", "Row"), "ID", cx.t("결과", "Result"), cx.t("원인", "Cause")];
         let label = cx.t("문제가 있는 행", "Rows with problems");
-        blocks.push(Block::table(label, headers, troubled.iter().take(ROWS_SHOWN).map(row), ""));
+        blocks.push(Block::table(label, headers, problem_rows.iter().take(ROWS_SHOWN).map(row), ""));
     }
-    if troubled.len() > ROWS_SHOWN {
+    if problem_rows.len() > ROWS_SHOWN {
         let text = cx.t("나머지 행은 결과 파일에 있습니다.", "The result file lists the other rows.");
         blocks.push(Block::Text(text.into()));
     }
     blocks
 }
 
-fn summary(cx: &Cx, rows: &Rows, stage: Stage) -> Notice {
-    let count = cx.triggers(rows.count(Outcome::Scheduled) as u64);
+fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
+    let count = cx.format_trigger_count(rows.count(Outcome::Scheduled) as u64);
     let (tone, title) = match stage {
-        Stage::Sent if rows.count(Outcome::Unknown) + rows.count(Outcome::NotSent) > 0 => (
+        ImportStage::Sent if rows.count(Outcome::Unknown) + rows.count(Outcome::NotSent) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -72,7 +73,7 @@ fn summary(cx: &Cx, rows: &Rows, stage: Stage) -> Notice {
                 "Scheduled only {count}. Import the same file again for the rest."
             ),
         ),
-        Stage::Sent if rows.count(Outcome::Refused) > 0 => (
+        ImportStage::Sent if rows.count(Outcome::Refused) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -80,8 +81,8 @@ fn summary(cx: &Cx, rows: &Rows, stage: Stage) -> Notice {
                 "Scheduled only {count}. The rows below were rejected."
             ),
         ),
-        Stage::Sent => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
-        Stage::Held => (
+        ImportStage::Sent => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
+        ImportStage::HasWrongRows => (
             Tone::Bad,
             tr!(
                 cx,
@@ -89,10 +90,10 @@ fn summary(cx: &Cx, rows: &Rows, stage: Stage) -> Notice {
                 "Nothing is scheduled. Correct the wrong rows, and choose the file again."
             ),
         ),
-        Stage::Checked if rows.count(Outcome::Ready) == 0 => {
+        ImportStage::Checked if rows.count(Outcome::Ready) == 0 => {
             (Tone::Info, tr!(cx, "새로 예약할 행이 없습니다.", "The file has no new rows."))
         }
-        Stage::Checked => (
+        ImportStage::Checked => (
             Tone::Info,
             tr!(
                 cx,
@@ -108,15 +109,15 @@ fn summary(cx: &Cx, rows: &Rows, stage: Stage) -> Notice {
             "The campaign {name} has scheduled ids of this file. To replace it with this file, cancel it first.",
         );
         let params = [("topic", topic.as_str()), ("label", &format!("campaign={name}")), ("action", "cancel")];
-        Line::new(text, cx.link(tr!(cx, "{name} 캠페인 취소", "Cancel the campaign {name}"), "bulk", &params))
+        NoticeLine::new(text, cx.link(tr!(cx, "{name} 캠페인 취소", "Cancel the campaign {name}"), "bulk", &params))
     });
     Notice::new(tone, title, conflict)
 }
 
 /// Returns the warning about rows that were cancelled, with the history of the first.
-fn repeats(cx: &Cx, rows: &Rows) -> Option<Notice> {
-    let Entry { row, detail, .. } = &rows.entries[*rows.repeats.keys().next()?];
-    let count = cx.counted(rows.repeats.len() as u64, "개", "row");
+fn restarts_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
+    let Entry { row, detail, .. } = &rows.entries[*rows.restarts.keys().next()?];
+    let count = cx.format_count(rows.restarts.len() as u64, "개", "row");
     let title = tr!(cx, "이전에 취소된 행: {count}", "Cancelled before: {count}");
     let advice = tr!(
         cx,
@@ -129,8 +130,8 @@ fn repeats(cx: &Cx, rows: &Rows) -> Option<Notice> {
 }
 
 /// Returns the warning about rows that have failed, which a repeated import does not send.
-fn failed(cx: &Cx, rows: &Rows) -> Option<Notice> {
-    let count = cx.counted(rows.failed, "개", "row");
+fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
+    let count = cx.format_count(rows.dead_letter_count, "개", "row");
     let advice = tr!(
         cx,
         "같은 파일을 다시 가져와도 발송되지 않습니다. 운영자에게 다시 실행을 요청하거나, 파일에 그 행만 남기고 ‘ID 접두사’를 \
@@ -139,34 +140,44 @@ fn failed(cx: &Cx, rows: &Rows) -> Option<Notice> {
          file and enter a ‘Prefix for ids’. The result file shows which they are.",
     );
     let title = tr!(cx, "발송에 실패한 행: {count}", "Failed before: {count}");
-    (rows.failed > 0).then(|| Notice::new(Tone::Warning, title, [advice]))
+    (rows.dead_letter_count > 0).then(|| Notice::new(Tone::Warning, title, [advice]))
 }
 
-fn figures(cx: &Cx, rows: &Rows, stage: Stage) -> Block {
-    let main = if stage == Stage::Sent { Outcome::Scheduled } else { Outcome::Ready };
+fn figures(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
+    let main = if stage == ImportStage::Sent { Outcome::Scheduled } else { Outcome::Ready };
     let mut counts = BTreeMap::from([(main, 0), (Outcome::Exists, 0), (Outcome::Wrong, 0)]);
-    for (at, entry) in rows.entries.iter().enumerate() {
-        let is_cancelled = entry.outcome == Outcome::Ready && rows.repeats.contains_key(&at);
+    for (index, entry) in rows.entries.iter().enumerate() {
+        let is_cancelled = entry.outcome == Outcome::Ready && rows.restarts.contains_key(&index);
         *counts.entry(if is_cancelled { Outcome::Cancelled } else { entry.outcome }).or_default() += 1;
     }
     Block::figures(counts.into_iter().map(|(outcome, count)| Figure::new(outcome_name(cx, outcome), grouped(count))))
 }
 
-fn facts(cx: &Cx, rows: &Rows) -> Block {
-    let good = || rows.entries.iter().filter(|entry| entry.outcome.is_good());
-    let dues = || good().filter_map(|entry| Some(entry.due.as_ref()?.timestamp()));
-    let short = |text: &str| Cell::text(input::text::cut(text, MESSAGE_CHARS_MAX));
-    let (list, topics) = (&rows.source.list, Vec::from_iter(rows.topics.iter().map(String::as_str)));
+fn facts(cx: &Cx, rows: &ImportRows) -> Block {
+    let good_rows = || rows.entries.iter().filter(|entry| entry.outcome.is_good());
+    let due_times = || good_rows().filter_map(|entry| Some(entry.due.as_ref()?.timestamp()));
+    let truncated_cell = |text: &str| Cell::text(input::text::cut(text, MESSAGE_CHARS_MAX));
+    let list = &rows.source.list;
+    let topics = Vec::from_iter(rows.topics.iter().map(String::as_str));
     Block::facts([
         (cx.t("토픽", "Topics"), Cell::text(input::text::cut(&topics.join(", "), 300))),
-        (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.long_time(dues().min().and_then(moment)))),
-        (cx.t("마지막 예정 시각", "Last due"), Cell::Text(cx.long_time(dues().max().and_then(moment)))),
+        (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.format_long_time(due_times().min().and_then(to_proto_time)))),
+        (
+            cx.t("마지막 예정 시각", "Last due"),
+            Cell::Text(cx.format_long_time(due_times().max().and_then(to_proto_time))),
+        ),
         (
             cx.t("시각을 읽은 열", "Column with the time of day"),
-            short(list.detected_time_header.as_deref().unwrap_or_default()),
+            truncated_cell(list.detected_time_header.as_deref().unwrap_or_default()),
         ),
-        (cx.t("음력 여부를 읽은 열", "Columns that mark lunar dates"), short(&list.lunar_columns().join(", "))),
-        (cx.t("페이로드가 되는 열", "Columns of the payload"), short(&list.payload_columns::<Triggers>().join(", "))),
+        (
+            cx.t("음력 여부를 읽은 열", "Columns that mark lunar dates"),
+            truncated_cell(&list.lunar_columns().join(", ")),
+        ),
+        (
+            cx.t("페이로드가 되는 열", "Columns of the payload"),
+            truncated_cell(&list.payload_columns::<Triggers>().join(", ")),
+        ),
         (
             cx.t("첫 행의 페이로드", "Payload of the first row"),
             Cell::Id(rows.first_payload.clone().unwrap_or_default()),
@@ -194,14 +205,14 @@ fn outcome_names(outcome: Outcome) -> (&'static str, &'static str) {
 }
 
 /// Returns the result file as a URL. In English, it has the columns and the results of the CLI's file.
-pub fn file_url(rows: Rows) -> std::io::Result<String> {
-    let Rows { source, mut entries, .. } = rows;
+pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
+    let ImportRows { source, mut entries, .. } = rows;
     let is_korean = source.settings.audience == Audience::Korean;
     drop(source);
-    drop_late_causes(&mut entries, CAUSES_BYTES_MAX);
+    drop_causes_beyond(&mut entries, CAUSES_BYTES_MAX);
     let file = match is_korean {
-        true => translated_result_file(&entries, ["행", "ID", "결과", "발송일시", "설명"], |it| {
-            outcome_names(it).0
+        true => translated_result_file(&entries, ["행", "ID", "결과", "발송일시", "설명"], |outcome| {
+            outcome_names(outcome).0
         })?,
         false => result_file(&entries)?,
     };
@@ -211,12 +222,13 @@ pub fn file_url(rows: Rows) -> std::io::Result<String> {
 }
 
 /// Removes the ids and the causes of the wrong rows that follow the first `bytes_max` of them.
-fn drop_late_causes(entries: &mut [Entry], bytes_max: usize) {
+fn drop_causes_beyond(entries: &mut [Entry], bytes_max: usize) {
     let mut bytes = 0;
     for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_good()) {
         bytes += entry.id.len() + entry.detail.len();
         if bytes > bytes_max {
-            (entry.id, entry.detail) = (String::new(), String::new());
+            entry.id = String::new();
+            entry.detail = String::new();
         }
     }
 }
@@ -229,7 +241,7 @@ mod tests {
     fn only_late_causes_of_wrong_rows_are_left_out_of_the_result() {
         let entry = |outcome| Entry { row: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
         let mut entries = [Outcome::Wrong, Outcome::Exists, Outcome::Wrong, Outcome::Wrong, Outcome::Ready].map(entry);
-        drop_late_causes(&mut entries, 14);
+        drop_causes_beyond(&mut entries, 14);
         assert_eq!(entries.map(|entry| entry.id.len() + entry.detail.len()), [7, 7, 7, 0, 7]);
     }
 }

@@ -11,10 +11,10 @@ use tables::import::{List, Settings};
 use tables::message::Message;
 
 use crate::memo;
-use crate::worker::Worker;
+use crate::worker::ImportWorker;
 
 /// A file that has been read. Its requests are built when they are needed, because all payloads may be far larger.
-pub struct Source {
+pub struct ImportFile {
     pub list: List,
     pub settings: Settings,
     campaign: String,
@@ -22,14 +22,14 @@ pub struct Source {
 }
 
 /// The rows of a file, and what the person should know about them.
-pub struct Rows {
-    pub source: Arc<Source>,
+pub struct ImportRows {
+    pub source: Arc<ImportFile>,
     pub entries: Vec<Entry>,
     pub warnings: Vec<Message>,
     /// The indexes of the ready rows whose trigger was cancelled before any executor received it, with its generation.
-    pub repeats: BTreeMap<usize, u64>,
+    pub restarts: BTreeMap<usize, u64>,
     /// The number of rows that exist already as dead letters.
-    pub failed: u64,
+    pub dead_letter_count: u64,
     /// The campaign and the topic of the first scheduled trigger that must be cancelled before its row can replace it.
     pub conflict: Option<(String, String)>,
     /// The topics of the rows that passed the check.
@@ -38,22 +38,22 @@ pub struct Rows {
     pub first_payload: Option<String>,
 }
 
-impl Source {
-    pub fn kind(&self) -> Triggers {
+impl ImportFile {
+    pub fn row_builder(&self) -> Triggers {
         let labels = BTreeMap::from([("campaign".to_owned(), self.campaign.clone())]);
         Triggers { labels, allow_past: self.allow_past }
     }
 }
 
-impl Rows {
-    pub fn read(file: &[u8], settings: Settings, campaign: String, allow_past: bool) -> Result<Rows, Message> {
-        let source = Arc::new(Source { list: List::read(file, &settings)?, settings, campaign, allow_past });
-        Ok(Rows {
-            entries: source.list.check(&mut source.kind(), &source.settings)?,
+impl ImportRows {
+    pub fn read(file: &[u8], settings: Settings, campaign: String, allow_past: bool) -> Result<ImportRows, Message> {
+        let source = Arc::new(ImportFile { list: List::read(file, &settings)?, settings, campaign, allow_past });
+        Ok(ImportRows {
+            entries: source.list.check(&mut source.row_builder(), &source.settings)?,
             warnings: source.list.warnings::<Triggers>(),
             source,
-            repeats: BTreeMap::new(),
-            failed: 0,
+            restarts: BTreeMap::new(),
+            dead_letter_count: 0,
             conflict: None,
             topics: BTreeSet::new(),
             first_payload: None,
@@ -65,22 +65,25 @@ impl Rows {
     }
 
     /// Returns a fingerprint of the cancelled triggers. It changes if one is scheduled and cancelled again.
-    pub fn repeats_stamp(&self) -> String {
-        let numbers = self.repeats.iter().flat_map(|(at, generation)| [*at as u64, *generation]);
-        hex::encode(memo::key([&Vec::from_iter(numbers.flat_map(u64::to_be_bytes))[..]]))
+    pub fn restarts_fingerprint(&self) -> String {
+        let numbers = self.restarts.iter().flat_map(|(index, generation)| [*index as u64, *generation]);
+        hex::encode(memo::hash_parts([&Vec::from_iter(numbers.flat_map(u64::to_be_bytes))[..]]))
     }
 
-    pub fn ready(&self) -> Vec<usize> {
-        (0..self.entries.len()).filter(|at| self.entries[*at].outcome == Outcome::Ready).collect()
+    pub fn ready_indexes(&self) -> Vec<usize> {
+        (0..self.entries.len()).filter(|index| self.entries[*index].outcome == Outcome::Ready).collect()
     }
 
     /// Builds the requests of the rows with these indexes.
-    pub async fn requests(&self, indexes: &[usize], worker: &mut Worker) -> Result<Vec<ScheduleRequest>, Error> {
-        let entries = Vec::from_iter(indexes.iter().map(|at| (*at, self.entries[*at].clone())));
+    pub async fn requests(&self, indexes: &[usize], worker: &mut ImportWorker) -> Result<Vec<ScheduleRequest>, Error> {
+        let entries = Vec::from_iter(indexes.iter().map(|index| (*index, self.entries[*index].clone())));
         let source = self.source.clone();
         let build = move || {
-            let mut kind = source.kind();
-            entries.iter().map(|(at, entry)| source.list.request(&mut kind, &source.settings, *at, entry)).collect()
+            let mut builder = source.row_builder();
+            entries
+                .iter()
+                .map(|(index, entry)| source.list.request(&mut builder, &source.settings, *index, entry))
+                .collect()
         };
         worker.run(build).await
     }

@@ -6,7 +6,7 @@ use node::config::suggest::distance;
 use proto::v1::{CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
-use crate::screens::campaigns::progress::obstacle;
+use crate::screens::campaigns::progress::undeliverable_reason;
 use crate::view::{Notice, Tone};
 
 const LINES_MAX: usize = 10;
@@ -19,18 +19,18 @@ pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
         return None;
     }
     // The response has only the topics that the person's key may use.
-    let known = match cx.part(ListCampaignsRequest { page_size: 1, ..Default::default() }).await {
+    let existing_topics = match cx.call_unaudited(ListCampaignsRequest { page_size: 1, ..Default::default() }).await {
         Ok(response) => response.topics,
         Err(error) => {
             let title = cx.t(
                 "토픽을 확인하지 못했습니다. 이름이 맞는지 살펴보세요.",
                 "The topic could not be checked. Check its name.",
             );
-            return Some(Notice::new(Tone::Warning, title, [cx.explain(&error)]));
+            return Some(Notice::new(Tone::Warning, title, [cx.error_text(&error)]));
         }
     };
     let mut lines: Vec<String> =
-        names.iter().filter_map(|name| problem(cx, name, &known)).take(LINES_MAX + 1).collect();
+        names.iter().filter_map(|name| problem_text(cx, name, &existing_topics)).take(LINES_MAX + 1).collect();
     if let Some(last) = lines.get_mut(LINES_MAX) {
         *last = tr!(cx, "다른 토픽에도 문제가 있습니다.", "Further topics have problems too.");
     }
@@ -41,11 +41,11 @@ pub async fn warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, title, lines))
 }
 
-fn problem(cx: &Cx, name: &str, known: &[CampaignTopic]) -> Option<String> {
-    let (text, changes_max) = match known.iter().find(|topic| topic.name == name) {
-        Some(topic) if topic.has_executor => return obstacle(cx, name, known),
+fn problem_text(cx: &Cx, name: &str, existing_topics: &[CampaignTopic]) -> Option<String> {
+    let (text, changes_max) = match existing_topics.iter().find(|topic| topic.name == name) {
+        Some(topic) if topic.has_executor => return undeliverable_reason(cx, name, existing_topics),
         // An earlier import may have created it by the same mistake.
-        Some(_) => (obstacle(cx, name, known)?, TYPO_CHANGES_MAX),
+        Some(_) => (undeliverable_reason(cx, name, existing_topics)?, TYPO_CHANGES_MAX),
         None => {
             let text = tr!(
                 cx,
@@ -55,8 +55,8 @@ fn problem(cx: &Cx, name: &str, known: &[CampaignTopic]) -> Option<String> {
             (text, name.len() / 2)
         }
     };
-    let served = known.iter().filter(|topic| topic.has_executor);
-    let nearest = served.map(|topic| (distance(name, &topic.name), &topic.name)).min();
+    let with_executor = existing_topics.iter().filter(|topic| topic.has_executor);
+    let nearest = with_executor.map(|topic| (distance(name, &topic.name), &topic.name)).min();
     Some(match nearest.filter(|(changes, _)| *changes <= changes_max) {
         Some((_, nearest)) => tr!(cx, "{text} 혹시 {nearest} 토픽인가요?", "{text} Did you mean {nearest}?"),
         None => text,
