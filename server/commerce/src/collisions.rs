@@ -4,17 +4,19 @@ use domain::Reason;
 use node::error::Error;
 
 /// The maximum number of attempts to generate an unused code or link. In practice the first one succeeds.
-pub(crate) const DRAWS_MAX: usize = 4;
+pub(crate) const ATTEMPTS_MAX: usize = 4;
 
 /// Calls `attempt` until it does not fail with a collision. Its argument is the number of the attempt, from 1.
 pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn(usize) -> F) -> Result<T, Error> {
-    let mut draws = 1;
+    let mut attempt_number = 1;
     loop {
-        match attempt(draws).await {
-            Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::Collision && draws < DRAWS_MAX => {
-                draws += 1
+        match attempt(attempt_number).await {
+            Err(Error::Domain { refusal, .. })
+                if refusal.reason() == Reason::Collision && attempt_number < ATTEMPTS_MAX =>
+            {
+                attempt_number += 1
             }
-            answer => return answer,
+            result => return result,
         }
     }
 }

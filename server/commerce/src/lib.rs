@@ -59,8 +59,8 @@ use rpc::pagination;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
-pub use gift::former_draw;
-use gift::{Directory, GiftHandler};
+pub use gift::former_secrets;
+use gift::{GiftHandler, KakaoDirectory};
 use notification::NotificationHandler;
 use payment::PaymentHandler;
 use product::ProductHandler;
@@ -85,16 +85,16 @@ impl Commerce {
     /// Creates the handlers. Fails if the file `gift.kakao_directory` is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
         let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.gift_vault().is_ok());
-        let directory = Directory::open(directory)?;
+        let directory = KakaoDirectory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
-        let memory = Arc::new(users::Memory::new(node.partitions().len()));
+        let memory = Arc::new(users::UserMemory::new(node.partitions().len()));
         gift::serve(node);
         payment::serve(node);
         sale::serve(node);
         users::serve(node);
-        pagination::serve::<product::Products>(node);
-        pagination::serve::<shop::Shops>(node);
-        node.serve::<subscription::NextChange>();
+        pagination::serve::<product::ProductList>(node);
+        pagination::serve::<shop::ShopList>(node);
+        node.serve::<subscription::NextChangeQuery>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler {
@@ -124,16 +124,16 @@ impl Commerce {
         tasks
     }
 
-    /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [Replica]) -> BoxFuture<'a, ()> {
+    /// Writes the metrics that are read at scrape time. `led_replicas` has the partitions that the node leads.
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led_replicas: &'a [Replica]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             gift::write_gauges(page, node);
-            sale::write_gauges(page, led);
-            node::health::review::write_gauges(page, led);
-            sale::payments(page, led);
-            sale::readiness(page, node).await;
-            wallet::write_gauges(page, led);
-            steps::write_gauges(page, led);
+            sale::write_gauges(page, led_replicas);
+            node::health::review::write_gauges(page, led_replicas);
+            sale::write_payment_metrics(page, led_replicas);
+            sale::write_readiness_metrics(page, node).await;
+            wallet::write_gauges(page, led_replicas);
+            steps::write_gauges(page, led_replicas);
         })
     }
 

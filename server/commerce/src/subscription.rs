@@ -26,9 +26,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 pub(crate) struct Subscription {
     node: Node,
     partition: Partition,
-    waiting: Waiting,
+    local_changes: Waiting,
     /// The next query for the leader, unless only a local replica is watched.
-    query: Option<NextChange>,
+    query: Option<NextChangeQuery>,
     /// The query in flight. It outlives a cancelled call of `changed`.
     pending: Option<BoxFuture<'static, u64>>,
 }
@@ -38,7 +38,7 @@ impl Subscription {
     pub fn new(node: &Node, partition: &Partition, namespace: &str, record: String, key: Vec<u8>) -> Subscription {
         let local = Subscription::local(node, partition, namespace, &record);
         Subscription {
-            query: Some(NextChange { namespace: namespace.to_owned(), record, key, ..Default::default() }),
+            query: Some(NextChangeQuery { namespace: namespace.to_owned(), record, key, ..Default::default() }),
             ..local
         }
     }
@@ -53,13 +53,13 @@ impl Subscription {
 
     /// Subscribes to a record only while this node has a replica of it.
     pub fn local(node: &Node, partition: &Partition, namespace: &str, record: &str) -> Subscription {
-        let waiting = partition.records().wait_for(namespace, record);
-        Subscription { node: node.clone(), partition: partition.clone(), waiting, query: None, pending: None }
+        let local_changes = partition.records().wait_for(namespace, record);
+        Subscription { node: node.clone(), partition: partition.clone(), local_changes, query: None, pending: None }
     }
 
     /// Returns the number of other subscriptions to the record on this node.
-    pub fn others(&self) -> usize {
-        self.waiting.others()
+    pub fn other_subscribers(&self) -> usize {
+        self.local_changes.others()
     }
 
     /// Returns whether this node has a replica of the record.
@@ -73,22 +73,23 @@ impl Subscription {
         match &mut self.query {
             Some(query) if !is_local => {
                 let ask = || next_change(self.node.clone(), self.partition.clone(), query.clone()).boxed();
-                let seen = self.pending.get_or_insert_with(ask).await;
-                (query.seen, self.pending) = (seen, None);
+                let seen_digest = self.pending.get_or_insert_with(ask).await;
+                query.seen_digest = seen_digest;
+                self.pending = None;
             }
             _ => {
                 self.pending = None;
-                self.waiting.changed().await;
+                self.local_changes.changed().await;
             }
         }
     }
 }
 
 /// Returns the digest of the row when it differs from the one in the query.
-async fn next_change(node: Node, partition: Partition, query: NextChange) -> u64 {
+async fn next_change(node: Node, partition: Partition, query: NextChangeQuery) -> u64 {
     loop {
         match node.at(&partition, &query, Call::within(WAIT_MAX * 2)).await {
-            Ok(digest) if digest != query.seen => return digest,
+            Ok(digest) if digest != query.seen_digest => return digest,
             Ok(_) => {}
             Err(_) => tokio::time::sleep(RETRY_AFTER).await,
         }
@@ -97,7 +98,7 @@ async fn next_change(node: Node, partition: Partition, query: NextChange) -> u64
 
 /// Waits for a change of a row, and returns its digest.
 #[derive(Clone, Message)]
-pub(crate) struct NextChange {
+pub(crate) struct NextChangeQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -106,28 +107,28 @@ pub(crate) struct NextChange {
     key: Vec<u8>,
     /// The digest from the previous response, or 0. If the row has changed since, the query returns immediately.
     #[prost(fixed64, tag = "4")]
-    seen: u64,
+    seen_digest: u64,
     /// The key of a second row of the record, or empty.
     #[prost(bytes = "vec", tag = "5")]
     second_key: Vec<u8>,
 }
 
-impl Query for NextChange {
+impl Query for NextChangeQuery {
     const NAME: &'static str = "records.next_change";
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        let mut waiting = replica.records().wait_for(&self.namespace, &self.record);
+        let mut local_changes = replica.records().wait_for(&self.namespace, &self.record);
         let digest = self.digest(replica)?;
-        if digest != self.seen {
+        if digest != self.seen_digest {
             return Ok(digest);
         }
-        let _ = tokio::time::timeout(WAIT_MAX, waiting.changed()).await;
+        let _ = tokio::time::timeout(WAIT_MAX, local_changes.changed()).await;
         self.digest(replica)
     }
 }
 
-impl NextChange {
+impl NextChangeQuery {
     fn digest(&self, replica: &Replica) -> Result<u64, Error> {
         let hash = replica.find_local(|rows| {
             let mut hash = Sha256::new();

@@ -3,11 +3,11 @@
 use node::wire::moment;
 use scheduler::time::Timestamp;
 
-pub(crate) fn at(ms: u64) -> prost_types::Timestamp {
+pub(crate) fn proto_time(ms: u64) -> prost_types::Timestamp {
     moment(Timestamp::from_millis(ms))
 }
 
 /// Converts a timestamp for which 0 means none.
-pub(crate) fn maybe_at(ms: u64) -> Option<prost_types::Timestamp> {
-    (ms != 0).then(|| at(ms))
+pub(crate) fn optional_proto_time(ms: u64) -> Option<prost_types::Timestamp> {
+    (ms != 0).then(|| proto_time(ms))
 }

@@ -8,11 +8,11 @@ use node::error::{Error, invalid};
 use node::metrics::gauges::Page;
 use node::partition::Replica;
 use node::validate::Violations;
-use node::wire::moment;
 use proto::wallet::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
-use scheduler::time::Timestamp;
+
+use crate::times::proto_time;
 
 /// The handler of the calls about wallets.
 #[derive(Clone)]
@@ -23,40 +23,43 @@ pub(crate) struct WalletHandler {
 rpc::handler!(WalletHandler: WalletService);
 
 /// Won in wallets, by `namespace`.
-const WON: &str = "bosingak_wallet_won";
+const TOTAL_WON: &str = "bosingak_wallet_won";
 
 impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ChargeWalletRequest,
     ) -> Result<v1::ChargeWalletResponse, Error> {
         require_wallets(&self.node)?;
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
         let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, part: 0, won };
         wallet::check(&command).map_err(invalid)?;
-        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
-        Ok(v1::ChargeWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
+        let outcome = leader.partition.commit_as::<Wallets>(leader.namespace, command).await?;
+        Ok(v1::ChargeWalletResponse {
+            wallet: Some(wallet_to_proto(outcome.answer.wallet)),
+            replayed: outcome.replayed,
+        })
     }
 }
 
 impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetWalletRequest,
     ) -> Result<v1::GetWalletResponse, Error> {
         require_wallets(&self.node)?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
-        let found = at.partition.find(|rows| wallet::get(rows, at.namespace, &message.user_id)).await?;
-        Ok(v1::GetWalletResponse { wallet: Some(shown(found)) })
+        let stored = leader.partition.find(|rows| wallet::get(rows, leader.namespace, &message.user_id)).await?;
+        Ok(v1::GetWalletResponse { wallet: Some(wallet_to_proto(stored)) })
     }
 }
 
 impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::DebitWalletRequest,
     ) -> Result<v1::DebitWalletResponse, Error> {
         require_wallets(&self.node)?;
@@ -72,15 +75,15 @@ impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
         let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;
         wallet::check(&command).map_err(invalid)?;
-        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
-        Ok(v1::DebitWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
+        let outcome = leader.partition.commit_as::<Wallets>(leader.namespace, command).await?;
+        Ok(v1::DebitWalletResponse { wallet: Some(wallet_to_proto(outcome.answer.wallet)), replayed: outcome.replayed })
     }
 }
 
 impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ListMovementsRequest,
     ) -> Result<v1::ListMovementsResponse, Error> {
         require_wallets(&self.node)?;
@@ -92,20 +95,20 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let after = v.finish(after.unwrap_or(Cursor::START))?;
         // Read one extra movement to find out whether another page follows.
-        let read = |rows: &dyn Read| wallet::history(rows, at.namespace, &message.user_id, after, size + 1);
-        let found = at.partition.find(read).await?;
-        let next_page_token = if found.len() > size { found[size - 1].0.to_string() } else { String::new() };
-        let movements = found.into_iter().take(size).map(|(_, one)| movement(one)).collect();
+        let read = |rows: &dyn Read| wallet::history(rows, leader.namespace, &message.user_id, after, size + 1);
+        let stored = leader.partition.find(read).await?;
+        let next_page_token = if stored.len() > size { stored[size - 1].0.to_string() } else { String::new() };
+        let movements = stored.into_iter().take(size).map(|(_, movement)| movement_to_proto(movement)).collect();
         Ok(v1::ListMovementsResponse { movements, next_page_token })
     }
 }
 
-fn shown(wallet: Wallet) -> v1::Wallet {
-    let movements = wallet.movements.into_iter().map(movement).collect();
+fn wallet_to_proto(wallet: Wallet) -> v1::Wallet {
+    let movements = wallet.movements.into_iter().map(movement_to_proto).collect();
     v1::Wallet { user_id: wallet.user, balance_won: wallet.balance_won, movements }
 }
 
-fn movement(movement: Movement) -> v1::Movement {
+fn movement_to_proto(movement: Movement) -> v1::Movement {
     let kind = same_variant!(movement.kind(), Kind => v1::MovementKind, [
         Unspecified, Charge, Debit, Refund, Correction, Payout,
     ]);
@@ -114,17 +117,19 @@ fn movement(movement: Movement) -> v1::Movement {
         reference: movement.reference,
         amount_won: movement.won,
         balance_won: movement.balance_won,
-        at: Some(moment(Timestamp::from_millis(movement.at))),
+        at: Some(proto_time(movement.at)),
     }
 }
 
 /// Writes the total balance of the wallets in the partitions that this node leads.
-pub fn write_gauges(page: &mut Page, led: &[Replica]) {
+pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
     let mut sums = BTreeMap::new();
-    for (namespace, won) in led.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default()) {
+    for (namespace, won) in
+        led_replicas.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default())
+    {
         *sums.entry(namespace).or_insert(0) += won;
     }
-    page.gauge(WON, "Total balance of the wallets in partitions that this node leads. Labels: namespace.");
+    page.gauge(TOTAL_WON, "Total balance of the wallets in partitions that this node leads. Labels: namespace.");
     for (namespace, won) in sums {
         page.value(&[("namespace", namespace)], won as f64);
     }

@@ -16,44 +16,44 @@ const OUTAGE_MAX: Duration = Duration::from_secs(15);
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 
 /// A record whose changes can be streamed.
-pub(crate) trait Watched: Clone + Send + Sync + 'static {
+pub(crate) trait WatchedRecord: Clone + Send + Sync + 'static {
     /// Returns whether this state should be sent after `previous`, the last one that was sent.
-    fn follows(&self, previous: &Self) -> bool;
+    fn supersedes(&self, previous: &Self) -> bool;
     /// Returns whether this state ends the stream.
     fn is_last(&self) -> bool;
     /// Returns the time after which to read the record again, even if its own row has not changed.
     /// Even a versioned record is polled, because a replica that catches up from a snapshot does not notify watchers.
-    fn pause(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         Duration::from_secs(5)
     }
 }
 
-/// Returns a stream of the results of `look` that are new. `look` receives the last state that was sent. If it exceeds
+/// Returns a stream of the results of `read` that are new. `read` receives the last state that was sent. If it exceeds
 /// the call timeout, the stream ends with the error of `timed_out`.
-pub(crate) fn changes<H: Handler, T: Watched, F: Future<Output = Result<T, Error>>>(
+pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Result<T, Error>>>(
     handler: H,
     subscription: Subscription,
     timed_out: impl Fn() -> Error + Copy,
-    look: impl Fn(H, Call, Option<T>) -> F,
+    read: impl Fn(H, Call, Option<T>) -> F,
 ) -> impl Stream<Item = Result<T, Error>> {
-    let start = (handler, subscription, look, None::<T>);
-    futures::stream::try_unfold(start, move |(handler, mut subscription, look, previous)| async move {
+    let start = (handler, subscription, read, None::<T>);
+    futures::stream::try_unfold(start, move |(handler, mut subscription, read, previous)| async move {
         let mut outage: Option<Instant> = None;
         loop {
             match &previous {
                 Some(previous) if previous.is_last() => return Ok(None),
                 Some(previous) => tokio::select! {
                     () = subscription.changed() => {}
-                    () = tokio::time::sleep(if outage.is_some() { RETRY_EVERY } else { previous.pause() }) => {}
+                    () = tokio::time::sleep(if outage.is_some() { RETRY_EVERY } else { previous.poll_interval() }) => {}
                     () = handler.node().stopping() => return Err(Error::ShuttingDown),
                 },
                 None => {}
             }
             let call = Call::within(handler.node().config().call_timeout);
-            let found = tokio::time::timeout(call.left(), look(handler.clone(), call, previous.clone())).await;
-            match found.unwrap_or_else(|_| Err(timed_out())) {
-                Ok(found) if previous.as_ref().is_none_or(|previous| found.follows(previous)) => {
-                    return Ok(Some((found.clone(), (handler, subscription, look, Some(found)))));
+            let current = tokio::time::timeout(call.left(), read(handler.clone(), call, previous.clone())).await;
+            match current.unwrap_or_else(|_| Err(timed_out())) {
+                Ok(current) if previous.as_ref().is_none_or(|previous| current.supersedes(previous)) => {
+                    return Ok(Some((current.clone(), (handler, subscription, read, Some(current)))));
                 }
                 Ok(_) => outage = None,
                 Err(error) => {

@@ -118,7 +118,7 @@ pub(super) fn mark_gifts(
 ) -> Result<usize, Error> {
     let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift) in &gifts {
-        let former = vault.map(|vault| commerce::former_draw(vault, &replica.rows(), level, namespace, gift));
+        let former = vault.map(|vault| commerce::former_secrets(vault, &replica.rows(), level, namespace, gift));
         let former = former.transpose()?.flatten();
         let command =
             recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), former, ..Default::default() };

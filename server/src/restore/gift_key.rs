@@ -51,7 +51,7 @@ pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = 
             let _ = open(&["link", &namespace, &gift], prepared.secrets.as_ref().and_then(|draw| draw.link.as_ref()));
         }
         recovery::for_each_record(&replica.rows(), keys::ORDER, |namespace, order: Order| {
-            let names = commerce::sale::names_of_code(&namespace, &order.sale, &order.id);
+            let names = commerce::sale::code_context(&namespace, &order.sale, &order.id);
             open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;
     }

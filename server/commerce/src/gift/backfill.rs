@@ -10,20 +10,20 @@ use node::validate::DEFAULT_NAMESPACE;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
-const PAUSE: Duration = Duration::from_millis(20);
+const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(replica) = partition.led_here() else { continue };
-        if let Err(error) = complete(&replica).await {
+        if let Err(error) = update_older_gifts(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");
         }
     }
 }
 
-async fn complete(replica: &Replica) -> Result<(), Error> {
+async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
     let (is_indexed, is_cleaned) = replica.find_local(|rows| Ok((gift::is_indexed(rows)?, gift::is_cleaned(rows)?)))?;
     // A cluster that is not used for gifts writes nothing.
     if is_indexed && is_cleaned || !replica.find_local(gift::has_gifts)? {
@@ -42,7 +42,7 @@ async fn complete(replica: &Replica) -> Result<(), Error> {
 
 async fn run_pass<B: Business<Command = (), Answer = bool>>(replica: &Replica) -> Result<(), Error> {
     while !replica.commit_as::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(COMMAND_PAUSE).await;
     }
     Ok(())
 }

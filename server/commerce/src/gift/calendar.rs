@@ -11,7 +11,7 @@ use scheduler::time::Timestamp;
 
 /// The expiry and reminder times of a gift.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Moments {
+pub(crate) struct ExpiryTimes {
     /// The midnight that ends the gift's last valid day.
     pub expires_at: u64,
     /// One time for each of the product's reminder days, in the same order.
@@ -22,22 +22,24 @@ pub(crate) struct Moments {
 /// days can be used until the end of the 30th day after it.
 ///
 /// Fails if this node does not know the zone, or if a date is out of range.
-pub(crate) fn moments(zones: &Zones, zone: &str, product: &Product, now: Timestamp) -> Result<Moments, Error> {
+pub(crate) fn expiry_times(zones: &Zones, zone: &str, product: &Product, now: Timestamp) -> Result<ExpiryTimes, Error> {
     let (_, zone) = zones.zone(zone).map_err(|error| Error::invalid("recipient.time_zone", error.to_string()))?;
-    let beyond = || Error::Internal("the expiry date of a gift is out of range".to_owned());
-    let sent =
-        i64::try_from(now.as_millis()).ok().and_then(|ms| Instant::from_millisecond(ms).ok()).ok_or_else(beyond)?;
-    let days = |days: u32| Span::new().try_days(i64::from(days)).map_err(|_| beyond());
+    let out_of_range = || Error::Internal("the expiry date of a gift is out of range".to_owned());
+    let sent = i64::try_from(now.as_millis())
+        .ok()
+        .and_then(|ms| Instant::from_millisecond(ms).ok())
+        .ok_or_else(out_of_range)?;
+    let days = |days: u32| Span::new().try_days(i64::from(days)).map_err(|_| out_of_range());
     let sent = sent.to_zoned(zone.clone()).date();
-    let last = sent.checked_add(days(product.valid_days)?).map_err(|_| beyond())?;
-    let end = last.checked_add(days(1)?).map_err(|_| beyond())?;
-    let expires_at = at_hour(&zone, end, 0).ok_or_else(beyond)?;
+    let last_valid_day = sent.checked_add(days(product.valid_days)?).map_err(|_| out_of_range())?;
+    let expiry_day = last_valid_day.checked_add(days(1)?).map_err(|_| out_of_range())?;
+    let expires_at = at_hour(&zone, expiry_day, 0).ok_or_else(out_of_range)?;
     let mut remind_at = Vec::new();
-    for &before in &product.remind_days {
-        let day = last.checked_sub(days(before)?).map_err(|_| beyond())?;
-        remind_at.push(at_hour(&zone, day, product.remind_hour).ok_or_else(beyond)?);
+    for &days_before in &product.remind_days {
+        let day = last_valid_day.checked_sub(days(days_before)?).map_err(|_| out_of_range())?;
+        remind_at.push(at_hour(&zone, day, product.remind_hour).ok_or_else(out_of_range)?);
     }
-    Ok(Moments { expires_at, remind_at })
+    Ok(ExpiryTimes { expires_at, remind_at })
 }
 
 /// Returns the timestamp of a local hour. If a clock change skips that hour, returns the time after the change, as for
@@ -61,7 +63,7 @@ mod tests {
         Timestamp::from_millis(instant.as_millisecond() as u64)
     }
 
-    fn texts(moments: &Moments, zone: &str) -> Vec<String> {
+    fn texts(moments: &ExpiryTimes, zone: &str) -> Vec<String> {
         let zone = TimeZone::get(zone).expect("a zone");
         let all = moments.remind_at.iter().chain([&moments.expires_at]);
         all.map(|ms| {
@@ -75,10 +77,10 @@ mod tests {
         let zones = Zones::bundled();
         // 00:00 on 14 February in Seoul.
         let sent = at("2027-02-13T15:00:00Z");
-        let seoul = moments(&zones, "Asia/Seoul", &product(), sent).expect("moments");
+        let seoul = expiry_times(&zones, "Asia/Seoul", &product(), sent).expect("moments");
         assert_eq!(texts(&seoul, "Asia/Seoul"), ["2027-03-13T10:00:00", "2027-03-15T10:00:00", "2027-03-17T00:00:00"]);
         // The same instant is 13 February in New York, where the clocks move forward on 14 March.
-        let new_york = moments(&zones, "America/New_York", &product(), sent).expect("moments");
+        let new_york = expiry_times(&zones, "America/New_York", &product(), sent).expect("moments");
         assert_eq!(
             texts(&new_york, "America/New_York"),
             ["2027-03-12T10:00:00", "2027-03-14T10:00:00", "2027-03-16T00:00:00"]
@@ -89,7 +91,7 @@ mod tests {
 
     #[test]
     fn an_unknown_zone_is_rejected() {
-        let error = moments(&Zones::bundled(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
+        let error = expiry_times(&Zones::bundled(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
         assert!(error.expect_err("refused").to_string().contains("recipient.time_zone"));
     }
 }

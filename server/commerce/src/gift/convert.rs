@@ -10,24 +10,24 @@ use proto::gift::v1;
 use scheduler::command::LocalTime;
 
 use super::people;
-use crate::times::{at, maybe_at};
+use crate::times::{optional_proto_time, proto_time};
 
 /// Returns the sender's view of a gift.
-pub(crate) fn shown(gift: Gift) -> v1::Gift {
+pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
     let channel = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).map(|sent| sent.channel());
     v1::Gift {
         ended: gift.has_ended(),
         trouble: gift.current_trouble().to_owned(),
-        sender: Some(people::shown(gift.sender().clone())),
-        recipient: Some(people::shown(gift.recipient().clone())),
-        product: Some(crate::product::shown(gift.product().clone())),
-        send_at: Some(at(gift.send_at)),
+        sender: Some(people::party_to_proto(gift.sender().clone())),
+        recipient: Some(people::party_to_proto(gift.recipient().clone())),
+        product: Some(crate::product::product_to_proto(gift.product().clone())),
+        send_at: Some(proto_time(gift.send_at)),
         send_at_local: gift.local.clone().map(local_time),
-        state: state(gift.state()).into(),
-        expires_at: maybe_at(gift.expires_at),
-        created: Some(at(gift.created)),
-        events: gift.events.into_iter().map(event).collect(),
-        channel: channel.map_or(v1::Channel::Unspecified, shown_channel).into(),
+        state: state_to_proto(gift.state()).into(),
+        expires_at: optional_proto_time(gift.expires_at),
+        created: Some(proto_time(gift.created)),
+        events: gift.events.into_iter().map(event_to_proto).collect(),
+        channel: channel.map_or(v1::Channel::Unspecified, channel_to_proto).into(),
         id: gift.id,
         message: gift.message,
         transferred: gift.transferred,
@@ -37,61 +37,61 @@ pub(crate) fn shown(gift: Gift) -> v1::Gift {
 }
 
 /// Returns the recipient's view of a gift, which omits all addresses, the events and the details of failures.
-pub(crate) fn shown_to_recipient(gift: Gift) -> v1::Gift {
+pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {
     let name = gift.sender().name.clone();
     let recipient = gift.recipient().clone();
-    let mut shown = shown(gift);
-    shown.sender = Some(v1::Party { name, ..v1::Party::default() });
-    shown.recipient = Some(v1::Party {
+    let mut view = gift_to_proto(gift);
+    view.sender = Some(v1::Party { name, ..v1::Party::default() });
+    view.recipient = Some(v1::Party {
         name: recipient.name,
         time_zone: recipient.zone,
         language: recipient.language,
         ..v1::Party::default()
     });
-    shown.events.clear();
-    shown.trouble.clear();
-    shown.send_at_local = None;
-    shown
+    view.events.clear();
+    view.trouble.clear();
+    view.send_at_local = None;
+    view
 }
 
 /// Returns a shop's view of a gift, which has no personal data.
-pub(crate) fn shown_to_shop(gift: Gift) -> v1::Gift {
-    let mut shown = shown_to_recipient(gift);
-    shown.sender = None;
-    shown.recipient = None;
-    shown.message.clear();
-    shown
+pub(crate) fn shop_view(gift: Gift) -> v1::Gift {
+    let mut view = recipient_view(gift);
+    view.sender = None;
+    view.recipient = None;
+    view.message.clear();
+    view
 }
 
-fn event(event: Event) -> v1::GiftEvent {
+fn event_to_proto(event: Event) -> v1::GiftEvent {
     v1::GiftEvent {
-        at: Some(at(event.at)),
-        state: state(event.state()).into(),
+        at: Some(proto_time(event.at)),
+        state: state_to_proto(event.state()).into(),
         what: event.what,
         log_index: event.log_index,
     }
 }
 
-pub(crate) fn state(state: State) -> v1::GiftState {
+pub(crate) fn state_to_proto(state: State) -> v1::GiftState {
     same_variant!(state, State => v1::GiftState, [
         Unspecified, PendingPayment, Reserved, Sending, Sent, Accepted, Used, Expired, Refunded, Cancelled, Failed,
         SendUnknown,
     ])
 }
 
-pub(crate) fn shown_channel(channel: Channel) -> v1::Channel {
+pub(crate) fn channel_to_proto(channel: Channel) -> v1::Channel {
     same_variant!(channel, Channel => v1::Channel, [Unspecified, Kakao, Sms, Email, Push, Operator])
 }
 
 /// Returns the receipt for the log entry that produced `reply`.
 pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
-    let decided = Some(at(reply.time));
+    let decided = Some(proto_time(reply.time));
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
 }
 
 /// Resolves the send time of a gift, given as a timestamp or a local time. A local time without a zone is in the
 /// recipient's `zone`. A date without a time means the start of that day.
-pub(crate) fn send_time(
+pub(crate) fn resolve_send_time(
     v: &mut Violations,
     given: Option<v1::SendTime>,
     zone: &str,
@@ -127,7 +127,7 @@ mod tests {
 
     fn resolved(given: Option<v1::SendTime>, zone: &str) -> Result<String, String> {
         let mut v = Violations::new();
-        let (ms, _) = send_time(&mut v, given, zone, &Zones::bundled());
+        let (ms, _) = resolve_send_time(&mut v, given, zone, &Zones::bundled());
         v.finish(()).map_err(|error| error.to_string())?;
         Ok(jiff::Timestamp::from_millisecond(ms as i64).expect("a moment").to_string())
     }

@@ -9,10 +9,16 @@ use scheduler::upgrade::LEVEL_0_4;
 
 use super::link;
 
-/// Returns the first link and code of a gift at a feature level. `number` starts at 1 and increases after each
+/// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1 and increases after each
 /// collision.
-pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, level: u32, number: usize) -> GiftSecrets {
-    derive(vault, namespace, gift, fingerprint_in_seed(gift, level), number)
+pub(super) fn first_secrets(
+    vault: &Vault,
+    namespace: &str,
+    gift: &Gift,
+    level: u32,
+    attempt_number: usize,
+) -> GiftSecrets {
+    derive_secrets(vault, namespace, gift, fingerprint_in_seed(gift, level), attempt_number)
 }
 
 /// Returns the fingerprint from which a gift's link is derived. An erasure sets it to 0, so from feature level 4 on it
@@ -22,24 +28,31 @@ pub(super) fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
     if level < LEVEL_0_4 || was_marked_earlier { gift.fingerprint } else { 0 }
 }
 
-pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> GiftSecrets {
+pub(super) fn derive_secrets(
+    vault: &Vault,
+    namespace: &str,
+    gift: &Gift,
+    fingerprint: u64,
+    attempt_number: usize,
+) -> GiftSecrets {
     let slot = routing::slot(namespace, &gift.id);
-    let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, edition(gift), gift.created);
-    let token = link::draw_with(slot, keyed_bytes(vault, "link", &seed));
+    let seed =
+        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_edition(gift), gift.created);
+    let token = link::generate_with(slot, keyed_bytes(vault, "link", &seed));
     let mut bytes = keyed_bytes(vault, "code", &seed);
     let code = codes::generate_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
-        link: Some(link::sealed_token(vault, namespace, &gift.id, &token)),
-        code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
+        link: Some(link::encrypt_token(vault, namespace, &gift.id, &token)),
+        code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),
     }
 }
 
 /// Returns the part of seeds and idempotency keys that changes when a gift is sent anew. Its message then has another
 /// link, and does not count as a duplicate.
-fn edition(gift: &Gift) -> String {
+fn send_edition(gift: &Gift) -> String {
     match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
         0 => gift.created_generation.to_string(),
-        at => format!("{}-{at}", gift.created_generation),
+        sent_anew_at => format!("{}-{sent_anew_at}", gift.created_generation),
     }
 }
 
@@ -48,13 +61,13 @@ fn keyed_bytes<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl
     move || {
         counter += 1;
         let bytes = vault.draw(&[purpose, seed, &counter.to_string()]);
-        std::array::from_fn(|at| bytes[at])
+        std::array::from_fn(|index| bytes[index])
     }
 }
 
 /// Returns the idempotency key of a message, without its retry round.
 pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
-    format!("{namespace}/{}/{}/send/{channel}/", gift.id, edition(gift))
+    format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_edition(gift))
 }
 
 #[cfg(test)]
@@ -63,10 +76,10 @@ mod tests {
 
     use super::*;
 
-    fn token(gift: &Gift, level: u32, number: usize) -> String {
+    fn token(gift: &Gift, level: u32, attempt_number: usize) -> String {
         let vault = Vault::new([0x77; 32]);
-        let draw = first_draw(&vault, "shop", gift, level, number);
-        link::open(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
+        let draw = first_secrets(&vault, "shop", gift, level, attempt_number);
+        link::decrypt(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
     }
 
     fn reserved() -> Gift {

@@ -1,4 +1,5 @@
-//! Finds gifts by what a customer can read out. No error, log or `Debug` output quotes it.
+//! FindGifts: finds gifts by a phone number, an e-mail address, a code or a link. These are personal data or secrets,
+//! so no error, log or `Debug` output quotes them.
 
 use std::fmt;
 
@@ -15,7 +16,7 @@ use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::privacy::person::{of_address, phone_to_search};
+use super::privacy::person::{parse_address, phone_to_search};
 use super::{GiftHandler, convert, link};
 
 impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
@@ -26,30 +27,31 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::FindGiftsResponse, Error> {
         let v1::FindGiftsRequest { phone, email, code, link, page_size, page_token, .. } = message;
-        let (node, namespace) = (&self.node, namespace.to_owned());
+        let node = &self.node;
+        let namespace = namespace.to_owned();
         let (gifts, next_page_token) = match [&phone, &email, &code, &link].map(|text| !text.is_empty()) {
             [true, false, false, false] => {
                 let expected = "expected a Korean number, or one with + and its country code";
                 let phone = phone_to_search(&phone).ok_or_else(|| Error::invalid("phone", expected))?;
-                pagination::list(node, OfPhone { namespace, phone }, None, call, page_size, &page_token).await?
+                pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {
-                let Some(Person::Email(email)) = of_address(&input::text::plain(&email)) else {
+                let Some(Person::Email(email)) = parse_address(&input::text::plain(&email)) else {
                     return Err(Error::invalid("email", "expected one e-mail address"));
                 };
-                let (list, token) =
-                    (OfEmail { namespace: namespace.clone(), email }, self.unsealed(&namespace, &page_token)?);
+                let list = GiftsByEmail { namespace: namespace.clone(), email };
+                let token = self.decrypt_page_token(&namespace, &page_token)?;
                 let (gifts, next) = pagination::list(node, list, None, call, page_size, &token).await?;
-                (gifts, self.sealed(&namespace, &next)?)
+                (gifts, self.encrypt_page_token(&namespace, &next)?)
             }
             [false, false, true, false] => {
                 let code = rpc::codes::parse_field(&code)?;
                 let hash = link::code_hash(node.gift_vault()?, &namespace, &code.text);
-                return self.find_by_hash(code.slot, ByHash { namespace, hash, is_link: false }, call).await;
+                return self.find_by_hash(code.slot, GiftByHashQuery { namespace, hash, is_link: false }, call).await;
             }
-            [false, false, false, true] => match link::token(node.gift_vault()?, &namespace, &link) {
-                Ok(link::Token { slot, hash }) => {
-                    return self.find_by_hash(slot, ByHash { namespace, hash, is_link: true }, call).await;
+            [false, false, false, true] => match link::parse_token(node.gift_vault()?, &namespace, &link) {
+                Ok(link::LinkToken { slot, hash }) => {
+                    return self.find_by_hash(slot, GiftByHashQuery { namespace, hash, is_link: true }, call).await;
                 }
                 // A malformed link is like an unknown one.
                 Err(_) => Default::default(),
@@ -62,23 +64,29 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
 
 impl GiftHandler {
     /// Encrypts the page token of a search that reads all gifts. It may hold the id of another customer's gift.
-    fn sealed(&self, namespace: &str, token: &str) -> Result<String, Error> {
+    fn encrypt_page_token(&self, namespace: &str, token: &str) -> Result<String, Error> {
         if token.is_empty() {
             return Ok(String::new());
         }
-        Ok(URL_SAFE_NO_PAD.encode(self.node.gift_vault()?.seal(&[OfEmail::NAME, namespace], token)))
+        Ok(URL_SAFE_NO_PAD.encode(self.node.gift_vault()?.seal(&[GiftsByEmail::NAME, namespace], token)))
     }
 
-    fn unsealed(&self, namespace: &str, token: &str) -> Result<String, Error> {
+    fn decrypt_page_token(&self, namespace: &str, token: &str) -> Result<String, Error> {
         if token.is_empty() {
             return Ok(String::new());
         }
-        let (vault, sealed) = (self.node.gift_vault()?, URL_SAFE_NO_PAD.decode(token).unwrap_or_default());
-        let wrong = |_| Error::invalid("page_token", "expected the next_page_token of the previous page");
-        vault.open_sealed(&[OfEmail::NAME, namespace], &sealed).map_err(wrong)
+        let vault = self.node.gift_vault()?;
+        let ciphertext = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
+        let invalid_token = |_| Error::invalid("page_token", "expected the next_page_token of the previous page");
+        vault.open_sealed(&[GiftsByEmail::NAME, namespace], &ciphertext).map_err(invalid_token)
     }
 
-    async fn find_by_hash(&self, slot: u16, query: ByHash, call: Call) -> Result<v1::FindGiftsResponse, Error> {
+    async fn find_by_hash(
+        &self,
+        slot: u16,
+        query: GiftByHashQuery,
+        call: Call,
+    ) -> Result<v1::FindGiftsResponse, Error> {
         node::peers::read_index::catch_up(&self.node, call).await;
         self.node.at(self.node.partition_of_slot(slot), &query, call).await
     }
@@ -87,7 +95,7 @@ impl GiftHandler {
 /// The gifts whose sender or recipient has a phone number.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
-pub(super) struct OfPhone {
+pub(super) struct GiftsByPhone {
     #[prost(string, tag = "1")]
     namespace: String,
     /// In E.164.
@@ -95,53 +103,53 @@ pub(super) struct OfPhone {
     phone: String,
 }
 
-impl fmt::Debug for OfPhone {
+impl fmt::Debug for GiftsByPhone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OfPhone").field("namespace", &self.namespace).finish_non_exhaustive()
+        f.debug_struct("GiftsByPhone").field("namespace", &self.namespace).finish_non_exhaustive()
     }
 }
 
-impl PagedList for OfPhone {
+impl PagedList for GiftsByPhone {
     const NAME: &'static str = "gifts.find";
     type Item = v1::Gift;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let found = gift::list_of_phone(from.rows, &self.namespace, &self.phone, after, most)?;
-        Ok(found.into_iter().map(|(id, gift)| (id, gift.map(convert::shown))).collect())
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
+        let gifts = gift::list_of_phone(source.rows, &self.namespace, &self.phone, after, limit)?;
+        Ok(gifts.into_iter().map(|(id, gift)| (id, gift.map(convert::gift_to_proto))).collect())
     }
 }
 
 /// The gifts whose sender or recipient has an e-mail address.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
-pub(super) struct OfEmail {
+pub(super) struct GiftsByEmail {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     email: String,
 }
 
-impl fmt::Debug for OfEmail {
+impl fmt::Debug for GiftsByEmail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OfEmail").field("namespace", &self.namespace).finish_non_exhaustive()
+        f.debug_struct("GiftsByEmail").field("namespace", &self.namespace).finish_non_exhaustive()
     }
 }
 
-impl PagedList for OfEmail {
+impl PagedList for GiftsByEmail {
     const NAME: &'static str = "gifts.find_by_email";
     type Item = v1::Gift;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let person = Person::Email(self.email.clone());
         let has_person = |gift: &Gift| person.matches(gift.sender()) || person.matches(gift.recipient());
-        let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::shown));
-        Ok(gift::list(from.rows, &self.namespace, after, most)?.into_iter().map(row).collect())
+        let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::gift_to_proto));
+        Ok(gift::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect())
     }
 }
 
 /// Asks for the gift of a code or a link, by its keyed hash.
 #[derive(prost::Message)]
-pub(super) struct ByHash {
+pub(super) struct GiftByHashQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(bytes = "bytes", tag = "2")]
@@ -150,13 +158,16 @@ pub(super) struct ByHash {
     is_link: bool,
 }
 
-impl Query for ByHash {
+impl Query for GiftByHashQuery {
     const NAME: &'static str = "gifts.find_by_hash";
     type Response = v1::FindGiftsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::FindGiftsResponse, Error> {
         let find = if self.is_link { gift::by_link } else { gift::by_code };
         let gift = replica.find_local(|rows| find(rows, &self.namespace, &self.hash))?;
-        Ok(v1::FindGiftsResponse { gifts: gift.map(convert::shown).into_iter().collect(), ..Default::default() })
+        Ok(v1::FindGiftsResponse {
+            gifts: gift.map(convert::gift_to_proto).into_iter().collect(),
+            ..Default::default()
+        })
     }
 }

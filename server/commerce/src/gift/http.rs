@@ -61,13 +61,13 @@ async fn watch(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let permit = api.watch_permit()?;
-    let seen = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let seen_version = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     caller.bind_user_id(&mut message.sender_id)?;
-    let changes = api.handler.gifts(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
+    let changes = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(path_field_name))?;
     let (mut first, rest) = permit.start(changes).await?;
-    let already_seen = first.take_if(|gift| seen == Some(gift.version));
+    let already_seen = first.take_if(|gift| seen_version == Some(gift.version));
     if already_seen.is_some_and(|gift| gift.ended) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
@@ -75,7 +75,7 @@ async fn watch(
 }
 
 /// Renames the field `giftId` to `id`, as in the path.
-fn of_path(field: &str) -> String {
+fn path_field_name(field: &str) -> String {
     if field == "giftId" { "id".to_owned() } else { field.to_owned() }
 }
 

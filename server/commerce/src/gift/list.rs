@@ -38,15 +38,17 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::SearchGiftsResponse, Error> {
         let mut v = Violations::new();
-        let (sender, shop) = (&message.sender_id, v.name("shop", &message.shop, 0..=64));
+        let sender = &message.sender_id;
+        let shop = v.name("shop", &message.shop, 0..=64);
         let from = message.send_from.map(|at| moment_of(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map(|at| moment_of(&mut v, "send_to", &at).as_millis());
         if !sender.is_empty() {
             v.id("sender_id", sender);
         }
         v.finish(())?;
-        let (from_ms, to_ms) = (from.unwrap_or(0), to.unwrap_or(u64::MAX));
-        let list = Search { namespace: namespace.to_owned(), sender: sender.clone(), shop, from_ms, to_ms };
+        let from_ms = from.unwrap_or(0);
+        let to_ms = to.unwrap_or(u64::MAX);
+        let list = GiftSearch { namespace: namespace.to_owned(), sender: sender.clone(), shop, from_ms, to_ms };
         let (gifts, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
@@ -55,7 +57,7 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
 
 /// The gifts that are sent in a period. An empty sender or shop matches all.
 #[derive(Clone, prost::Message)]
-pub(super) struct Search {
+pub(super) struct GiftSearch {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -68,23 +70,26 @@ pub(super) struct Search {
     to_ms: u64,
 }
 
-impl PagedList for Search {
+impl PagedList for GiftSearch {
     const NAME: &'static str = "gifts.search";
     type Item = v1::Gift;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let Search { namespace, sender, shop, from_ms, to_ms } = self;
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
+        let GiftSearch { namespace, sender, shop, from_ms, to_ms } = self;
         let period = *from_ms..*to_ms;
-        let found = if sender.is_empty() {
-            gift::list_in_period(from.rows, namespace, &period, after, most)?
+        let candidates = if sender.is_empty() {
+            gift::list_in_period(source.rows, namespace, &period, after, limit)?
         } else {
-            let gifts = gift::list_of_sender(from.rows, namespace, sender, after.parse().unwrap_or_default(), most)?;
+            let gifts = gift::list_of_sender(source.rows, namespace, sender, after.parse().unwrap_or_default(), limit)?;
             let row =
                 |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));
             gifts.into_iter().map(row).collect()
         };
         let at_shop = |gift: &Gift| shop.is_empty() || input::text::line(&gift.shop) == *shop;
-        Ok(found.into_iter().map(|(place, gift)| (place, gift.filter(at_shop).map(convert::shown))).collect())
+        Ok(candidates
+            .into_iter()
+            .map(|(cursor, gift)| (cursor, gift.filter(at_shop).map(convert::gift_to_proto)))
+            .collect())
     }
 }
 
@@ -95,7 +100,7 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
         message: v1::ListAttentionRequest,
         call: Call,
     ) -> Result<v1::ListAttentionResponse, Error> {
-        let list = Attention { namespace: namespace.to_owned() };
+        let list = GiftsInReview { namespace: namespace.to_owned() };
         let (gifts, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListAttentionResponse { gifts, next_page_token })
@@ -104,17 +109,17 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
 
 /// The gifts that need manual review.
 #[derive(Clone, prost::Message)]
-pub(super) struct Attention {
+pub(super) struct GiftsInReview {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for Attention {
+impl PagedList for GiftsInReview {
     const NAME: &'static str = "gifts.attention";
     type Item = v1::Gift;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let found = gift::list_attention(from.rows, &self.namespace, after, most)?.into_iter();
-        Ok(found.map(|gift| (gift.id.clone(), Some(convert::shown(gift)))).collect())
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
+        let candidates = gift::list_attention(source.rows, &self.namespace, after, limit)?.into_iter();
+        Ok(candidates.map(|gift| (gift.id.clone(), Some(convert::gift_to_proto(gift)))).collect())
     }
 }

@@ -11,31 +11,30 @@ use prost::Message;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::receive::drawn;
-use super::reserve::gift_id;
+use super::receive::random_secrets;
+use super::reserve::check_gift_id;
 use super::{GiftHandler, convert, people, warnings};
 
 impl LeaderHandler<v1::GetGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetGiftRequest,
     ) -> Result<v1::GetGiftResponse, Error> {
-        check_id(&message.gift_id)?;
-        let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
-        let gift = of_sender(at.partition, found, &message.sender_id)?;
-        Ok(v1::GetGiftResponse { gift: Some(convert::shown(gift)) })
+        let gift = find_gift(leader, &message.gift_id, &message.sender_id).await?;
+        Ok(v1::GetGiftResponse { gift: Some(convert::gift_to_proto(gift)) })
     }
 }
 
 impl LeaderHandler<v1::EditGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::EditGiftRequest,
     ) -> Result<v1::EditGiftResponse, Error> {
         loop {
-            match self.edit_gift_once(at, message.clone()).await {
+            match self.edit_gift_once(leader, message.clone()).await {
+                // A concurrent change came first. The caller expects no version, so edit the new one.
                 Err(Error::Domain { refusal, .. })
                     if refusal.reason() == Reason::VersionMismatch && message.expected_version == 0 => {}
                 answer => return answer,
@@ -49,52 +48,54 @@ impl GiftHandler {
     /// the version that was read. Otherwise it could undo a concurrent edit.
     async fn edit_gift_once(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::EditGiftRequest,
     ) -> Result<v1::EditGiftResponse, Error> {
         let vault = self.node.gift_vault()?;
-        check_id(&message.gift_id)?;
-        let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
-        let now = of_sender(at.partition, now, &message.sender_id)?;
-        let payment = at.partition.find_local(|rows| payment::get(rows, at.namespace, &message.gift_id))?;
+        let stored = find_gift(leader, &message.gift_id, &message.sender_id).await?;
+        let payment = leader.partition.find_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
-        let checksum = checksum(vault, at.namespace, &message);
+        let checksum = edit_checksum(vault, leader.namespace, &message);
         let zones = self.node.zones();
-        let recipient = message
-            .recipient
-            .map(|given| people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &self.directory));
-        let words = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
-        let zone = recipient.as_ref().map_or(now.recipient().zone.clone(), |recipient| recipient.zone.clone());
-        let (send_at, local) = match message.send.or_else(|| same_local_time(&now, &zone)) {
-            Some(send) => convert::send_time(&mut v, Some(send), &zone, zones),
+        let recipient = message.recipient.map(|given| {
+            people::apply_changes(&mut v, "recipient", given, stored.recipient().clone(), zones, &self.directory)
+        });
+        let greeting = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
+        let zone = recipient.as_ref().map_or(stored.recipient().zone.clone(), |recipient| recipient.zone.clone());
+        let (send_at, local) = match message.send.or_else(|| same_local_time(&stored, &zone)) {
+            Some(send) => convert::resolve_send_time(&mut v, Some(send), &zone, zones),
             None => (0, None),
         };
         v.finish(())?;
         // The new link and code are used only if the current link has not reached the recipient.
-        let draw = now.state().is_held().then(|| drawn(vault, at.namespace, &now));
+        let secrets = stored.state().is_held().then(|| random_secrets(vault, leader.namespace, &stored));
         let command = Kind::Edit(gift::Edit {
-            secrets: draw,
+            secrets,
             gift: message.gift_id,
             request,
-            expected_version: if message.expected_version == 0 { now.version } else { message.expected_version },
+            expected_version: if message.expected_version == 0 { stored.version } else { message.expected_version },
             recipient,
-            message: words,
+            message: greeting,
             send_at,
             local,
             sender: message.sender_id,
             checksum,
         });
-        let reply = at.partition.commit(at.namespace, command).await?;
-        let receipt = Some(convert::receipt(at.partition.number(), &reply));
-        let warning = reply.gift.as_ref().and_then(|gift| warnings::of_refund(zones, gift, payment.as_ref()));
-        Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt, warnings: Vec::from_iter(warning) })
+        let reply = leader.partition.commit(leader.namespace, command).await?;
+        let receipt = Some(convert::receipt(leader.partition.number(), &reply));
+        let warning = reply.gift.as_ref().and_then(|gift| warnings::refund_warning(zones, gift, payment.as_ref()));
+        Ok(v1::EditGiftResponse {
+            gift: reply.gift.map(convert::gift_to_proto),
+            receipt,
+            warnings: Vec::from_iter(warning),
+        })
     }
 }
 
 /// Returns a checksum of the changes in a request. It outlives an erasure, so it is keyed and has only 16 bits: enough
 /// to detect a reused request id, and too few to determine a phone number or a name.
-fn checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
+fn edit_checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
     let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
     let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
     let hash = vault.hash(&["edit", namespace, &request.gift_id], &hex::encode(&changes));
@@ -112,7 +113,7 @@ fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
 impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::CancelGiftRequest,
     ) -> Result<v1::CancelGiftResponse, Error> {
         check_id(&message.gift_id)?;
@@ -125,11 +126,11 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
             by_seller: message.sender_id.is_empty() && !message.reason.is_empty(),
             sender: message.sender_id,
         });
-        let reply = at.partition.commit(at.namespace, command).await?;
+        let reply = leader.partition.commit(leader.namespace, command).await?;
         Ok(v1::CancelGiftResponse {
-            receipt: Some(convert::receipt(at.partition.number(), &reply)),
+            receipt: Some(convert::receipt(leader.partition.number(), &reply)),
             replayed: reply.replayed,
-            gift: reply.gift.map(convert::shown),
+            gift: reply.gift.map(convert::gift_to_proto),
         })
     }
 }
@@ -137,36 +138,36 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
 impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ResolveGiftRequest,
     ) -> Result<v1::ResolveGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let mut v = Violations::new();
-        let by = v.name("operator", &message.operator, 1..=64);
-        v.require(by != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
+        let operator = v.name("operator", &message.operator, 1..=64);
+        v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
         if !message.shop.is_empty() {
-            return super::restored::record_use(at, v, by, message).await;
+            return super::restored::record_lost_use(leader, v, operator, message).await;
         }
         v.finish(())?;
-        let found = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
+        let result = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
-            found: found.into(),
+            found: result.into(),
             provider_id: String::new(),
-            by,
+            by: operator,
             ..Default::default()
         });
-        let reply = at.partition.commit(at.namespace, command).await?;
-        Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::shown) })
+        let reply = leader.partition.commit(leader.namespace, command).await?;
+        Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::gift_to_proto) })
     }
 }
 
 impl GiftHandler {
     /// Validates a gift's namespace and id, and returns the namespace and the gift's partition.
-    pub(crate) fn place(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
+    pub(crate) fn locate(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
         let mut v = Violations::new();
         let namespace = v.namespace("namespace", namespace.to_owned());
-        gift_id(&mut v, gift);
+        check_gift_id(&mut v, gift);
         v.finish(())?;
         let partition = self.node.partition_of(&namespace, gift);
         Ok((namespace, partition))
@@ -174,11 +175,18 @@ impl GiftHandler {
 }
 
 pub(super) fn check_id(gift: &str) -> Result<(), Error> {
-    Violations::check(|v| gift_id(v, gift))
+    Violations::check(|v| check_gift_id(v, gift))
+}
+
+/// Validates the id, and returns the gift with a linearizable read. An empty `sender` matches every gift.
+pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender: &str) -> Result<Gift, Error> {
+    check_id(id)?;
+    let stored = leader.partition.find(|rows| gift::get(rows, leader.namespace, id)).await?;
+    require_sender(leader.partition, stored, sender)
 }
 
 /// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender` matches every gift.
-pub(super) fn of_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
+pub(super) fn require_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
     gift.filter(|gift| sender.is_empty() || gift.sender().id == sender)
         .ok_or_else(|| not_found(partition.number(), "gift"))
 }

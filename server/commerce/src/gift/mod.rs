@@ -1,4 +1,11 @@
 //! The handlers of `GiftService` and `GiftDeliveryService`, which cover a gift from reservation to redemption.
+//!
+//! # Terms
+//!
+//! - The *link* opens the recipient's page, and the *code* redeems the gift at a shop. Together they are its *secrets*.
+//! - The *gift key* is the cluster's secret that encrypts and hashes all links and codes. A `Vault` holds it.
+//! - The *holder* is the current recipient. A transfer changes the holder, the link and the code.
+//! - A *nonce* of a page is a keyed hash that ties its forms to the current holder.
 
 mod backfill;
 mod calendar;
@@ -27,13 +34,13 @@ use node::error::Error;
 use node::partition::Partition;
 
 pub(crate) use backfill::run as complete_index;
-pub(crate) use convert::shown_channel;
+pub(crate) use convert::channel_to_proto;
 pub(crate) use link::{code_hash, split_namespace};
-pub use people::Directory;
+pub use people::KakaoDirectory;
 pub(crate) use people::{Contact, contact};
 pub(crate) use privacy::retention::run as delete_ended;
-pub(crate) use reserve::gift_id;
-pub use restored::former_draw;
+pub(crate) use reserve::check_gift_id;
+pub use restored::former_secrets;
 pub(crate) use sending::prepare::run as prepare_bursts;
 pub(crate) use sending::settle::run as settle_sent;
 pub use summary::write_gauges;
@@ -45,7 +52,7 @@ use crate::product::ProductHandler;
 pub(crate) struct GiftHandler {
     pub node: Node,
     /// The directory that resolves Kakao ids. It is empty without `gift.key_file`.
-    pub(crate) directory: Directory,
+    pub(crate) directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
     pub(crate) last_turn: sending::settle::LastTurn,
 }
@@ -54,16 +61,16 @@ rpc::handler! {
     GiftHandler: GiftService, GiftDeliveryService;
 
     fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
-        Ok(self.node.partition_of_slot(link::token(self.node.gift_vault()?, namespace, token)?.slot))
+        Ok(self.node.partition_of_slot(link::parse_token(self.node.gift_vault()?, namespace, token)?.slot))
     }
 }
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    rpc::pagination::serve::<list::Search>(node);
-    rpc::pagination::serve::<list::Attention>(node);
-    rpc::pagination::serve::<find::OfPhone>(node);
-    rpc::pagination::serve::<find::OfEmail>(node);
-    node.serve::<find::ByHash>();
-    node.serve::<summary::Count>();
+    rpc::pagination::serve::<list::GiftSearch>(node);
+    rpc::pagination::serve::<list::GiftsInReview>(node);
+    rpc::pagination::serve::<find::GiftsByPhone>(node);
+    rpc::pagination::serve::<find::GiftsByEmail>(node);
+    node.serve::<find::GiftByHashQuery>();
+    node.serve::<summary::CountGiftsQuery>();
 }

@@ -13,11 +13,11 @@ use parking_lot::RwLock;
 use proto::gift::v1;
 
 /// The default language.
-const LANGUAGE: &str = "ko";
+const DEFAULT_LANGUAGE: &str = "ko";
 
 /// A map from Kakao ids to the addresses that messages are sent to. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Directory(Option<Arc<DirectoryFile>>);
+pub struct KakaoDirectory(Option<Arc<DirectoryFile>>);
 
 #[derive(Debug)]
 struct DirectoryFile {
@@ -25,22 +25,23 @@ struct DirectoryFile {
     entries: RwLock<BTreeMap<String, String>>,
 }
 
-impl Directory {
+impl KakaoDirectory {
     /// Reads a TOML file of `id = "address"` lines. Without a path, every Kakao id is rejected. Fails if the file is
     /// unreadable or malformed.
-    pub fn open(path: Option<&Path>) -> anyhow::Result<Directory> {
+    pub fn open(path: Option<&Path>) -> anyhow::Result<KakaoDirectory> {
         let file = path.map(|path| Arc::new(DirectoryFile { path: path.into(), entries: RwLock::default() }));
-        let directory = Directory(file);
+        let directory = KakaoDirectory(file);
         directory.reload().map(|()| directory)
     }
 
     /// Reads the file again. After an error, the previous entries stay in use.
     pub(crate) fn reload(&self) -> anyhow::Result<()> {
         let Some(DirectoryFile { path, entries }) = self.0.as_deref() else { return Ok(()) };
-        let told = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
-        let text = input::file::read(path).map_err(|error| told(error.to_string()))?;
-        let read = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| told(error.to_string()))?;
-        *entries.write() = read;
+        let with_path = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
+        let text = input::file::read(path).map_err(|error| with_path(error.to_string()))?;
+        let parsed =
+            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| with_path(error.to_string()))?;
+        *entries.write() = parsed;
         Ok(())
     }
 
@@ -54,9 +55,15 @@ impl Directory {
 }
 
 /// Validates a sender or recipient, and returns the normalized form that is stored.
-pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Zones, directory: &Directory) -> Party {
+pub(crate) fn check_party(
+    v: &mut Violations,
+    field: &str,
+    given: v1::Party,
+    zones: &Zones,
+    directory: &KakaoDirectory,
+) -> Party {
     let path = |name: &str| format!("{field}.{name}");
-    let phone = match phone(&given.phone) {
+    let phone = match normalize_phone(&given.phone) {
         Some(phone) => phone,
         None => {
             let expected = "expected a Korean number such as 010-1234-5678, with 8 digits after 010, or E.164 such as +821012345678";
@@ -71,7 +78,7 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
             String::new()
         }),
     };
-    let email = email(&given.email).unwrap_or_else(|| {
+    let email = normalize_email(&given.email).unwrap_or_else(|| {
         v.push(&path("email"), "expected an address such as kim@example.com, or none");
         String::new()
     });
@@ -88,7 +95,7 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
     };
     let language = Some(input::contact::language(&given.language))
         .filter(|tag| !tag.is_empty())
-        .unwrap_or_else(|| LANGUAGE.into());
+        .unwrap_or_else(|| DEFAULT_LANGUAGE.into());
     v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
     let party = Party {
         id: given.id,
@@ -109,33 +116,34 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
 /// Applies the changes in `given` to a stored person. Empty fields keep their values, except that all addresses are
 /// replaced together. A new phone number means a different person, whose gift must not fall back to the old e-mail
 /// address.
-pub(crate) fn changed(
+pub(crate) fn apply_changes(
     v: &mut Violations,
     field: &str,
     given: v1::Party,
-    known: Party,
+    stored: Party,
     zones: &Zones,
-    directory: &Directory,
+    directory: &KakaoDirectory,
 ) -> Party {
-    let or = |given: String, known: String| if plain(&given).is_empty() { known } else { given };
-    let stays = [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|one| plain(one).is_empty());
+    let or_stored = |given: String, stored: String| if plain(&given).is_empty() { stored } else { given };
+    let keeps_addresses =
+        [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|address| plain(address).is_empty());
     // A caller may send back the value from a response. That is a resolved address and not an id, so do not resolve it
     // again.
-    let kakao = if stays || given.kakao == known.kakao { known.kakao } else { String::new() };
+    let kakao = if keeps_addresses || given.kakao == stored.kakao { stored.kakao } else { String::new() };
     let given = v1::Party {
-        id: or(given.id, known.id),
-        name: or(given.name, known.name),
+        id: or_stored(given.id, stored.id),
+        name: or_stored(given.name, stored.name),
         phone: given.phone,
         kakao: if kakao.is_empty() { given.kakao } else { String::new() },
         email: given.email,
-        push_token: if stays { String::new() } else { given.push_token },
-        time_zone: or(given.time_zone, known.zone),
-        language: or(given.language, known.language),
+        push_token: if keeps_addresses { String::new() } else { given.push_token },
+        time_zone: or_stored(given.time_zone, stored.zone),
+        language: or_stored(given.language, stored.language),
     };
-    let party = party(v, field, given, zones, directory);
+    let party = check_party(v, field, given, zones, directory);
     // Unchanged addresses are not validated again, because they may predate the current rules.
-    let party = if stays {
-        Party { phone: known.phone, email: known.email, push_token: known.push_token, ..party }
+    let party = if keeps_addresses {
+        Party { phone: stored.phone, email: stored.email, push_token: stored.push_token, ..party }
     } else {
         party
     };
@@ -144,12 +152,12 @@ pub(crate) fn changed(
 
 /// Normalizes a phone number to E.164, or returns `None` if it is invalid. The default country is Korea. Empty input
 /// stays empty.
-fn phone(given: &str) -> Option<String> {
+fn normalize_phone(given: &str) -> Option<String> {
     input::contact::phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
 }
 
 /// Normalizes an e-mail address, or returns `None` if it is invalid. Empty input stays empty.
-fn email(given: &str) -> Option<String> {
+fn normalize_email(given: &str) -> Option<String> {
     input::contact::email(given).filter(|email| email.is_empty() || is_email(email))
 }
 
@@ -163,13 +171,13 @@ pub(crate) enum Contact {
 }
 
 /// Parses a phone number or an e-mail address. Returns `None` if the input is neither.
-pub(crate) fn contact(typed: &str) -> Option<Contact> {
-    let email = email(typed).filter(|email| !email.is_empty()).map(Contact::Email);
-    email.or_else(|| phone(typed).filter(|phone| !phone.is_empty()).map(Contact::Phone))
+pub(crate) fn contact(text: &str) -> Option<Contact> {
+    let email = normalize_email(text).filter(|email| !email.is_empty()).map(Contact::Email);
+    email.or_else(|| normalize_phone(text).filter(|phone| !phone.is_empty()).map(Contact::Phone))
 }
 
 /// Converts a person to the protocol's type.
-pub(crate) fn shown(party: Party) -> v1::Party {
+pub(crate) fn party_to_proto(party: Party) -> v1::Party {
     v1::Party {
         id: party.id,
         name: party.name,
@@ -197,7 +205,7 @@ mod tests {
             ("+1 (212) 555-0100", "+12125550100"),
             ("", ""),
         ] {
-            assert_eq!(phone(given).as_deref(), Some(expected), "{given}");
+            assert_eq!(normalize_phone(given).as_deref(), Some(expected), "{given}");
         }
         for given in [
             "1234",
@@ -210,7 +218,7 @@ mod tests {
             "++8210",
             "+",
         ] {
-            assert_eq!(phone(given), None, "{given}");
+            assert_eq!(normalize_phone(given), None, "{given}");
         }
     }
 
@@ -236,7 +244,7 @@ mod tests {
             ..v1::Party::default()
         };
         let mut v = Violations::new();
-        party(&mut v, "recipient", given, &Zones::bundled(), &Directory::default());
+        check_party(&mut v, "recipient", given, &Zones::bundled(), &KakaoDirectory::default());
         let error = v.finish(()).expect_err("refused").to_string();
         for field in ["name", "phone", "kakao", "email", "push_token", "time_zone", "language"] {
             assert!(error.contains(&format!("recipient.{field}")), "{field}: {error}");
@@ -248,7 +256,7 @@ mod tests {
     /// recipient.
     #[test]
     fn omitted_fields_of_a_person_are_unchanged() {
-        let known = Party {
+        let stored = Party {
             name: "김보신".into(),
             phone: "+821012345678".into(),
             kakao: "kakao-uid-1".into(),
@@ -259,35 +267,46 @@ mod tests {
         };
         let change = |given: v1::Party| {
             let mut v = Violations::new();
-            let party = changed(&mut v, "recipient", given, known.clone(), &Zones::bundled(), &Directory::default());
+            let party = apply_changes(
+                &mut v,
+                "recipient",
+                given,
+                stored.clone(),
+                &Zones::bundled(),
+                &KakaoDirectory::default(),
+            );
             v.finish(()).map(|()| party).expect("allowed")
         };
         let name = "이종각".to_owned();
-        assert_eq!(change(v1::Party { name: name.clone(), ..v1::Party::default() }), Party { name, ..known.clone() });
+        assert_eq!(change(v1::Party { name: name.clone(), ..v1::Party::default() }), Party { name, ..stored.clone() });
         // Sending a response back changes nothing.
-        assert_eq!(change(shown(known.clone())), known);
+        assert_eq!(change(party_to_proto(stored.clone())), stored);
         let phone = "+821055556666".to_owned();
         let somebody = change(v1::Party { phone: phone.clone(), ..v1::Party::default() });
-        assert_eq!(somebody, Party { phone, kakao: String::new(), email: String::new(), ..known.clone() });
+        assert_eq!(somebody, Party { phone, kakao: String::new(), email: String::new(), ..stored.clone() });
     }
 
     #[test]
     fn an_address_of_the_first_release_does_not_stop_a_change_of_the_name() {
-        let known = Party { email: "hana..park@example.com".into(), ..Party::default() };
-        let (mut v, given) = (Violations::new(), v1::Party { name: "하나".into(), ..v1::Party::default() });
-        let party = changed(&mut v, "recipient", given, known.clone(), &Zones::bundled(), &Directory::default());
-        assert_eq!(v.finish(party).expect("allowed").email, known.email);
+        let stored = Party { email: "hana..park@example.com".into(), ..Party::default() };
+        let mut v = Violations::new();
+        let given = v1::Party { name: "하나".into(), ..v1::Party::default() };
+        let party =
+            apply_changes(&mut v, "recipient", given, stored.clone(), &Zones::bundled(), &KakaoDirectory::default());
+        assert_eq!(v.finish(party).expect("allowed").email, stored.email);
     }
 
     #[test]
     fn a_directory_resolves_known_ids() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), "ryan = \"kakao-uid-1\"\n").expect("written");
-        let directory = Directory::open(Some(file.path())).expect("a directory");
+        let directory = KakaoDirectory::open(Some(file.path())).expect("a directory");
         assert_eq!(directory.resolve("ryan").as_deref(), Ok("kakao-uid-1"));
         assert!(directory.resolve("apeach").is_err());
         std::fs::write(file.path(), "ryan = 7").expect("written");
-        assert!(Directory::open(Some(file.path())).expect_err("no text").to_string().contains("gift.kakao_directory"));
+        assert!(
+            KakaoDirectory::open(Some(file.path())).expect_err("no text").to_string().contains("gift.kakao_directory")
+        );
         assert!(directory.reload().is_err() && directory.resolve("ryan").is_ok());
         std::fs::write(file.path(), "apeach = \"kakao-uid-2\"\n").expect("written");
         directory.reload().expect("reloaded");

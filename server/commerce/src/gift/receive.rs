@@ -18,52 +18,54 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_5;
 
-use super::link::{self, Token};
+use super::link::{self, LinkToken};
 use super::{GiftHandler, convert, people, terminal};
 use crate::collisions;
+use crate::times::proto_time;
 
 impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::OpenGiftRequest,
     ) -> Result<v1::OpenGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = at;
+        let LeaderContext { partition, namespace, .. } = leader;
         let vault = self.node.gift_vault()?;
-        let token = link::token(vault, namespace, &message.token)?;
-        let found = partition.read(|rows| {
+        let token = link::parse_token(vault, namespace, &message.token)?;
+        let stored = partition.read(|rows| {
             let gift = gift::by_link(rows, namespace, &token.hash)?;
             Ok((gift, scheduler::read::status(rows)?.watermark()))
         });
-        let (Some(mut gift), now) = found.await? else { return Err(not_found(partition.number(), "link")) };
+        let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The caller has the link, so it was sent. Accepting or transferring the gift records that.
         if gift.state() == State::SendUnknown && gift.is_valid_at(now) && partition.writes_at() >= LEVEL_0_5 {
             gift.state = State::Sent.into();
         }
-        let passed_on = !gift.is_current_link(&token.hash);
-        let code = match passed_on || gift.state() != State::Accepted || !gift.is_valid_at(now) {
+        let was_transferred = !gift.is_current_link(&token.hash);
+        let code = match was_transferred || gift.state() != State::Accepted || !gift.is_valid_at(now) {
             true => String::new(),
-            false => code_of(vault, namespace, &gift)?,
+            false => decrypt_code(vault, namespace, &gift)?,
         };
-        let nonce = if passed_on { String::new() } else { nonce_of(vault, namespace, &gift) };
-        let used = gift.events.iter().rev().take_while(|event| event.state() == State::Used).last();
-        let used_at = used.map(|event| moment(Timestamp::from_millis(event.at)));
-        let (gift, now) = (Some(seen_at(gift, now)), Some(moment(now)));
-        Ok(v1::OpenGiftResponse { gift, passed_on, code, nonce, now, used_at })
+        let nonce = if was_transferred { String::new() } else { holder_nonce(vault, namespace, &gift) };
+        let redemption = gift.events.iter().rev().take_while(|event| event.state() == State::Used).last();
+        let used_at = redemption.map(|event| proto_time(event.at));
+        let gift = Some(recipient_view_at(gift, now));
+        let now = Some(moment(now));
+        Ok(v1::OpenGiftResponse { gift, passed_on: was_transferred, code, nonce, now, used_at })
     }
 }
 
 impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::AcceptGiftRequest,
     ) -> Result<v1::AcceptGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = at;
+        let LeaderContext { partition, namespace, .. } = leader;
         let vault = self.node.gift_vault()?;
-        let token = link::token(vault, namespace, &message.token)?;
-        let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
-        let reply = match gift.state() {
+        let token = link::parse_token(vault, namespace, &message.token)?;
+        let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
+        let accepted = match gift.state() {
             // A duplicate request, such as a double click.
             State::Accepted => gift,
             _ => {
@@ -71,25 +73,26 @@ impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
                 partition.commit(namespace, command).await?.gift.unwrap_or_default()
             }
         };
-        let (code, nonce) = (code_of(vault, namespace, &reply)?, nonce_of(vault, namespace, &reply));
-        Ok(v1::AcceptGiftResponse { gift: Some(convert::shown_to_recipient(reply)), code, nonce })
+        let code = decrypt_code(vault, namespace, &accepted)?;
+        let nonce = holder_nonce(vault, namespace, &accepted);
+        Ok(v1::AcceptGiftResponse { gift: Some(convert::recipient_view(accepted)), code, nonce })
     }
 }
 
 impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::TransferGiftRequest,
     ) -> Result<v1::TransferGiftResponse, Error> {
-        let LeaderContext { partition, namespace, .. } = at;
+        let LeaderContext { partition, namespace, .. } = leader;
         let vault = self.node.gift_vault()?;
-        let token = link::token(vault, namespace, &message.token)?;
+        let token = link::parse_token(vault, namespace, &message.token)?;
         let to = Violations::check(|v| {
-            people::party(v, "to", message.to.unwrap_or_default(), self.node.zones(), &self.directory)
+            people::check_party(v, "to", message.to.unwrap_or_default(), self.node.zones(), &self.directory)
         })?;
-        let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
-        if is_same(&to, gift.recipient()) {
+        let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
+        if share_address(&to, gift.recipient()) {
             // The error names the whole person and not an address field. The page recognizes this case by that name.
             return Err(Error::invalid("to", "expected a person other than the gift's current holder"));
         }
@@ -98,12 +101,12 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
                 link: token.hash.clone(),
                 request: Bytes::new(),
                 to: Some(to.clone()),
-                secrets: Some(drawn(vault, namespace, &gift)),
+                secrets: Some(random_secrets(vault, namespace, &gift)),
             });
             partition.commit(namespace, command)
         };
         let gift = collisions::retry(attempt).await?.gift.unwrap_or_default();
-        Ok(v1::TransferGiftResponse { gift: Some(convert::shown_to_recipient(gift)) })
+        Ok(v1::TransferGiftResponse { gift: Some(convert::recipient_view(gift)) })
     }
 }
 
@@ -120,8 +123,8 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
-        let (shop, terminal_secret) =
-            (v.name("shop", &shop, 1..=SHOP_CHARS_MAX), input::text::plain(&message.terminal_secret));
+        let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
+        let terminal_secret = input::text::plain(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {
@@ -136,14 +139,14 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
             terminal_secret,
             ..message
         };
-        let counted = terminal::check(&mut v, vault, &message, &code);
+        let is_counted = terminal::check_fields(&mut v, vault, &message, &code);
         v.finish(())?;
         let at_terminal = !message.terminal.is_empty();
         if !at_terminal && code.form == CodeForm::Digits {
             let partition = self.node.partition_of_slot(code.slot).number();
             return Err(Error::Domain { partition, refusal: domain::Refusal::not_authenticated() });
         }
-        match at_terminal && !counted {
+        match at_terminal && !is_counted {
             true => self.redeem_at_terminal(message, namespace, request, code, call).await,
             false => self.redeem_code(message, namespace, request, code, call).await,
         }
@@ -162,36 +165,40 @@ impl GiftHandler {
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = self.node.gift_vault()?;
         let partition = self.node.partition_of_slot(code.slot);
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         let hash = link::code_hash(vault, namespace, &code.text);
-        let (shop, terminal) = (message.shop, message.terminal);
+        let shop = message.shop;
+        let terminal = message.terminal;
         let shop_key = self.node.keys().shop_key(call.key_id())?;
         let command = gift::Redeem { code: hash, request, shop, terminal, shop_key };
         let reply = super::restored::redeem(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
             receipt: Some(convert::receipt(partition.number(), &reply)),
             replayed: reply.replayed,
-            gift: reply.gift.map(convert::shown_to_shop),
+            gift: reply.gift.map(convert::shop_view),
         })
     }
 
     /// Returns the gift of a link, if both the link and the nonce belong to its current holder.
-    async fn with_nonce(
+    async fn read_as_holder(
         &self,
         partition: &Partition,
         namespace: &str,
-        token: &Token,
+        token: &LinkToken,
         nonce: &str,
     ) -> Result<Gift, Error> {
-        let found = partition.read(|rows| gift::by_link(rows, namespace, &token.hash)).await?;
-        let gift = found.ok_or_else(|| not_found(partition.number(), "link"))?;
+        let stored = partition.read(|rows| gift::by_link(rows, namespace, &token.hash)).await?;
+        let gift = stored.ok_or_else(|| not_found(partition.number(), "link"))?;
         let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale(what) };
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
-        if !self.node.gift_vault()?.is_nonce(&nonce_names(namespace, &gift.id, gift.holder.to_string().as_str()), nonce)
+        if !self
+            .node
+            .gift_vault()?
+            .is_nonce(&nonce_context(namespace, &gift.id, gift.holder.to_string().as_str()), nonce)
         {
             return Err(stale("nonce"));
         }
@@ -200,44 +207,44 @@ impl GiftHandler {
 }
 
 /// Returns whether two people share an address.
-fn is_same(one: &Party, other: &Party) -> bool {
+fn share_address(one: &Party, other: &Party) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)
 }
 
 /// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not
 /// fired yet.
-fn seen_at(gift: Gift, now: Timestamp) -> v1::Gift {
+fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
     let expired = gift.state().is_held() && !gift.is_valid_at(now);
-    let mut shown = convert::shown_to_recipient(gift);
+    let mut view = convert::recipient_view(gift);
     if expired {
-        shown.state = v1::GiftState::Expired.into();
+        view.state = v1::GiftState::Expired.into();
     }
-    shown
+    view
 }
 
-fn code_of(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
-    let code = gift.secrets.as_ref().and_then(|draw| draw.code.as_ref());
-    link::open(vault, "code", namespace, &gift.id, code)
+fn decrypt_code(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
+    let code = gift.secrets.as_ref().and_then(|secrets| secrets.code.as_ref());
+    link::decrypt(vault, "code", namespace, &gift.id, code)
 }
 
-fn nonce_names<'a>(namespace: &'a str, gift: &'a str, holder: &'a str) -> [&'a str; 3] {
+fn nonce_context<'a>(namespace: &'a str, gift: &'a str, holder: &'a str) -> [&'a str; 3] {
     [namespace, gift, holder]
 }
 
 /// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
 /// working.
-fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
-    vault.nonce(&nonce_names(namespace, &gift.id, &gift.holder.to_string()))
+fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
+    vault.nonce(&nonce_context(namespace, &gift.id, &gift.holder.to_string()))
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.
-pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
+pub(super) fn random_secrets(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
     let code = rpc::codes::generate(form, slot);
     GiftSecrets {
-        link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
-        code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
+        link: Some(link::encrypt_token(vault, namespace, &gift.id, &link::generate(slot))),
+        code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),
     }
 }

@@ -13,50 +13,51 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people, warnings};
-use crate::payment::{PROVIDER, settled};
+use crate::payment::{PROVIDER, await_payment};
 
 impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ReserveRequest,
     ) -> Result<v1::ReserveResponse, Error> {
-        let LeaderContext { partition, namespace, call } = at;
+        let LeaderContext { partition, namespace, call } = leader;
         self.node.gift_vault()?;
         let mut v = Violations::new();
-        id_of_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
+        check_id_with_min_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
         v.id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.id("sender.id", &sender.id);
-        let sender = people::party(&mut v, "sender", sender, self.node.zones(), &self.directory);
+        let sender = people::check_party(&mut v, "sender", sender, self.node.zones(), &self.directory);
         let recipient = message.recipient.clone().unwrap_or_default();
-        let recipient = people::party(&mut v, "recipient", recipient, self.node.zones(), &self.directory);
-        let words = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
-        let (send_at, local) = convert::send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
-        let asked = message.payment.clone().unwrap_or_default();
-        v.require(!asked.payment_key.is_empty(), "payment.payment_key", || {
+        let recipient = people::check_party(&mut v, "recipient", recipient, self.node.zones(), &self.directory);
+        let greeting = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
+        let (send_at, local) =
+            convert::resolve_send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
+        let authorization = message.payment.clone().unwrap_or_default();
+        v.require(!authorization.payment_key.is_empty(), "payment.payment_key", || {
             "expected the payment key that the provider returned".into()
         });
-        v.require(asked.provider.is_empty() || asked.provider == PROVIDER, "payment.provider", || {
+        v.require(authorization.provider.is_empty() || authorization.provider == PROVIDER, "payment.provider", || {
             format!("expected {PROVIDER}, or none")
         });
         if let Err(error) = v.finish(()) {
             // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
-            let found = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
-            found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
+            let stored = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            stored.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
         let payment = payment::PaymentAuthorization {
             provider: PROVIDER.to_owned(),
-            order_id: if asked.order_id.is_empty() { message.gift_id.clone() } else { asked.order_id },
-            payment_key: asked.payment_key,
-            amount_won: asked.amount_won,
+            order_id: if authorization.order_id.is_empty() { message.gift_id.clone() } else { authorization.order_id },
+            payment_key: authorization.payment_key,
+            amount_won: authorization.amount_won,
         };
         let command = gift::Reserve {
             gift: message.gift_id.clone(),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: words,
+            message: greeting,
             product: Some(product),
             send_at,
             local,
@@ -64,18 +65,18 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             payment: Some(payment),
         };
         // Subscribe before proposing, so that no change is missed.
-        let waiting = partition.feed().records().wait_for(namespace, &gift::watch_id(&message.gift_id));
-        let reply = self.reserve_once(at, command).await?;
+        let changes = partition.feed().records().wait_for(namespace, &gift::watch_id(&message.gift_id));
+        let reply = self.reserve_once(leader, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
-        let look = || read(partition, namespace, &message.gift_id);
+        let read = || read_gift_and_payment(partition, namespace, &message.gift_id);
         let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
-        let (Some(gift), payment) = settled(partition, call, waiting, look, is_unpaid).await? else {
+        let (Some(gift), payment) = await_payment(partition, call, changes, read, is_unpaid).await? else {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {
-            warnings: Vec::from_iter(warnings::of_refund(self.node.zones(), &gift, payment.as_ref())),
-            gift: Some(convert::shown(gift)),
-            payment: payment.map(crate::payment::shown),
+            warnings: Vec::from_iter(warnings::refund_warning(self.node.zones(), &gift, payment.as_ref())),
+            gift: Some(convert::gift_to_proto(gift)),
+            payment: payment.map(crate::payment::payment_to_proto),
             receipt: Some(receipt),
             replayed: reply.replayed,
         })
@@ -85,31 +86,39 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
 impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
     /// written differently is recognized here, by comparing it with the stored gift.
-    async fn reserve_once(&self, at: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
-        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+    async fn reserve_once(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
         let _admission =
-            intake.admit(|rows| Ok(gift::get(rows, at.namespace, &command.gift)?.is_none().into())).await?;
-        let answer = at.partition.commit(at.namespace, Kind::Reserve(command.clone())).await;
-        if matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
-            && let (Some(gift), Some(payment)) = read(at.partition, at.namespace, &command.gift)?
-            && asks_for(&command, &gift, &payment)
+            intake.admit(|rows| Ok(gift::get(rows, leader.namespace, &command.gift)?.is_none().into())).await?;
+        let result = leader.partition.commit(leader.namespace, Kind::Reserve(command.clone())).await;
+        if matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
+            && let (Some(gift), Some(payment)) =
+                read_gift_and_payment(leader.partition, leader.namespace, &command.gift)?
+            && matches_stored(&command, &gift, &payment)
         {
             command.fingerprint = gift.fingerprint;
-            return at.partition.commit(at.namespace, Kind::Reserve(command)).await;
+            return leader.partition.commit(leader.namespace, Kind::Reserve(command)).await;
         }
-        answer
+        result
     }
 }
 
-fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
+fn matches_stored(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
     let paid = (&payment.payment_key, &payment.order_id, payment.amount_won);
     (&command.sender, &command.recipient, &command.message, command.send_at)
         == (&gift.sender, &gift.recipient, &gift.message, gift.send_at)
         && command.product.as_ref().is_some_and(|product| product.id == gift.product().id)
-        && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
+        && command
+            .payment
+            .as_ref()
+            .is_some_and(|requested| (&requested.payment_key, &requested.order_id, requested.amount_won) == paid)
 }
 
-fn read(partition: &Replica, namespace: &str, id: &str) -> Result<(Option<Gift>, Option<Payment>), Error> {
+fn read_gift_and_payment(
+    partition: &Replica,
+    namespace: &str,
+    id: &str,
+) -> Result<(Option<Gift>, Option<Payment>), Error> {
     partition.find_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 
@@ -120,11 +129,11 @@ fn fingerprint(request: &v1::ReserveRequest) -> u64 {
 }
 
 /// Validates the id of a gift.
-pub(crate) fn gift_id(v: &mut Violations, id: &str) {
-    id_of_length(v, id, 1);
+pub(crate) fn check_gift_id(v: &mut Violations, id: &str) {
+    check_id_with_min_length(v, id, 1);
 }
 
-fn id_of_length(v: &mut Violations, id: &str, min: usize) {
+fn check_id_with_min_length(v: &mut Violations, id: &str, min: usize) {
     let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     v.require(allowed && (min..=64).contains(&id.len()), "gift_id", || {
         format!("expected {min} to 64 characters of [A-Za-z0-9_-]")

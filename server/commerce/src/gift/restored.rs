@@ -1,5 +1,8 @@
 //! Lets gifts survive a restore from a backup. The restored cluster generates the same link and code, and gives
 //! executors the keys to look up messages that were sent after the backup.
+//!
+//! The *lost cluster* is the one that was backed up. It went on working after the backup, so it may have sent gifts
+//! that the restored rows still show as unsent.
 
 use bytes::Bytes;
 use domain::gift::{self, Gift, GiftSecrets, State};
@@ -11,22 +14,21 @@ use node::partition::Partition;
 use node::security::api_keys::SHOP_CHARS_MAX;
 use node::security::vault::Vault;
 use node::validate::Violations;
-use node::wire::moment;
 use proto::gift::v1;
 use rpc::calls::LeaderContext;
 use scheduler::store::{Read, StoreError};
-use scheduler::time::Timestamp;
 
 use super::convert;
-use super::derivation::{derive, fingerprint_in_seed, first_draw, key_prefix};
-use crate::collisions::DRAWS_MAX;
+use super::derivation::{derive_secrets, fingerprint_in_seed, first_secrets, key_prefix};
+use crate::collisions::ATTEMPTS_MAX;
+use crate::times::proto_time;
 
 /// Returns the link and code that a lost cluster may have derived from the fingerprint of an unsent gift. `rows` are
 /// its last known rows, and `level` is their feature level.
 ///
 /// The rows cannot show whether an erasure or an upgrade came before the gift was sent, so a restore lets these work
 /// beside the ones that it derives without the fingerprint.
-pub fn former_draw(
+pub fn former_secrets(
     vault: &Vault,
     rows: &dyn Read,
     level: u32,
@@ -36,17 +38,17 @@ pub fn former_draw(
     let Some((gift, prepared)) = gift::get_with_preparation(rows, namespace, id)? else { return Ok(None) };
     if let Some(prepared) = prepared {
         // It may have been prepared before the level rose.
-        let link = |draw: &GiftSecrets| draw.link.as_ref().map(|link| link.hash.clone());
-        return Ok((link(&prepared) != link(&derive(vault, namespace, &gift, 0, 1))).then_some(prepared));
+        let link = |secrets: &GiftSecrets| secrets.link.as_ref().map(|link| link.hash.clone());
+        return Ok((link(&prepared) != link(&derive_secrets(vault, namespace, &gift, 0, 1))).then_some(prepared));
     }
     if gift.secrets.is_some() || fingerprint_in_seed(&gift, level) == 0 {
         return Ok(None);
     }
-    for number in 1..=DRAWS_MAX {
-        let draw = first_draw(vault, namespace, &gift, level, number);
-        let code = draw.code.as_ref().map_or(&[][..], |code| &code.hash);
+    for number in 1..=ATTEMPTS_MAX {
+        let secrets = first_secrets(vault, namespace, &gift, level, number);
+        let code = secrets.code.as_ref().map_or(&[][..], |code| &code.hash);
         if gift::by_code(rows, namespace, code)?.is_none() {
-            return Ok(Some(draw));
+            return Ok(Some(secrets));
         }
     }
     Ok(None)
@@ -54,20 +56,20 @@ pub fn former_draw(
 
 /// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
 /// `begun_ms`.
-pub(super) fn begun(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
-    moment(Timestamp::from_millis(if gift.restored_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) }))
+pub(super) fn earliest_send_time(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
+    proto_time(if gift.restored_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) })
 }
 
 /// Describes the send attempts that the lost cluster may have made. Returns `None` if the gift was not restored.
 pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<v1::LostSends> {
     let keys = |channel: Channel| v1::lost_sends::Keys {
-        channel: convert::shown_channel(channel).into(),
+        channel: convert::channel_to_proto(channel).into(),
         prefix: key_prefix(namespace, gift, channel.name()),
     };
     (gift.restored_at != 0).then(|| v1::LostSends {
         keys: gift.recipient().gift_channels().into_iter().map(keys).collect(),
         last_round: domain::gift::rounds_within(gift.restored_at.saturating_sub(gift.send_at)),
-        restored_at: Some(moment(Timestamp::from_millis(gift.restored_at))),
+        restored_at: Some(proto_time(gift.restored_at)),
         resumed,
     })
 }
@@ -75,26 +77,25 @@ pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<
 /// Redeems a code. A restored cluster first accepts a SENT gift: only an acceptance reveals the code, so the restore
 /// has lost it.
 pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift::Redeem) -> Result<Reply, Error> {
-    let answer = partition.commit(namespace, Kind::Redeem(command.clone())).await;
-    if !matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::WrongState) {
-        return answer;
+    let result = partition.commit(namespace, Kind::Redeem(command.clone())).await;
+    if !matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::WrongState) {
+        return result;
     }
     let unaccepted_link = |rows: &dyn Read| {
         let is_restored = is_restored(rows)?;
         let gift = gift::by_code(rows, namespace, &command.code)?;
         Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.secrets?.link))
     };
-    let Some(link) = partition.find(unaccepted_link).await? else { return answer };
+    let Some(link) = partition.find(unaccepted_link).await? else { return result };
     partition.commit(namespace, Kind::Accept(gift::Accept { link: link.hash, request: Bytes::new() })).await?;
     partition.commit(namespace, Kind::Redeem(command)).await
 }
 
-/// Records a redemption that a restore has lost. `v` has the violations of the request's other fields, and `by` is the
-/// operator's name.
-pub(super) async fn record_use(
+/// Records a redemption that a restore has lost. `v` has the violations of the request's other fields.
+pub(super) async fn record_lost_use(
     LeaderContext { partition, namespace, .. }: LeaderContext<'_>,
     mut v: Violations,
-    by: String,
+    operator: String,
     message: v1::ResolveGiftRequest,
 ) -> Result<v1::ResolveGiftResponse, Error> {
     let shop = v.name("shop", &message.shop, 1..=SHOP_CHARS_MAX);
@@ -103,11 +104,11 @@ pub(super) async fn record_use(
         "expected none, because the cluster was never restored: redeem the gift's code".into()
     });
     v.finish(())?;
-    let lost_use = Some(LostUse { shop, by });
+    let lost_use = Some(LostUse { shop, by: operator });
     let command = recovery::Command { gift: message.gift_id.clone(), lost_use, ..Default::default() };
     partition.commit_as::<Recovery>(namespace, command).await?;
     let gift = partition.find(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
-    Ok(v1::ResolveGiftResponse { gift: gift.map(convert::shown) })
+    Ok(v1::ResolveGiftResponse { gift: gift.map(convert::gift_to_proto) })
 }
 
 fn is_restored(rows: &dyn Read) -> Result<bool, StoreError> {

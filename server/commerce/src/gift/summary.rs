@@ -18,7 +18,7 @@ use scheduler::time::Timestamp;
 use super::GiftHandler;
 
 /// The number of gifts per read.
-const CHUNK: usize = 1_000;
+const GIFTS_PER_READ: usize = 1_000;
 
 impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
     async fn handle_on_any_node(
@@ -28,46 +28,38 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::SummarizeGiftsResponse, Error> {
         let mut v = Violations::new();
-        let from = message.send_from.map_or(0, |at| moment_of(&mut v, "send_from", &at).as_millis());
-        let to = message.send_to.map_or(u64::MAX, |at| moment_of(&mut v, "send_to", &at).as_millis());
-        let mut at = PageStart::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
+        let from_ms = message.send_from.map_or(0, |time| moment_of(&mut v, "send_from", &time).as_millis());
+        let to_ms = message.send_to.map_or(u64::MAX, |time| moment_of(&mut v, "send_to", &time).as_millis());
+        let mut page = PageStart::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
         node::peers::read_index::catch_up(&self.node, call).await;
-        let (mut summary, reserve) = (v1::SummarizeGiftsResponse::default(), call.left() / 2);
-        while let Some(partition) = self.node.partitions().get(at.partition as usize) {
-            if call.left() < reserve {
-                summary.next_page_token = page_token_of(&at);
+        let mut summary = v1::SummarizeGiftsResponse::default();
+        let time_reserve = call.left() / 2;
+        while let Some(partition) = self.node.partitions().get(page.partition as usize) {
+            if call.left() < time_reserve {
+                summary.next_page_token = page_token_of(&page);
                 break;
             }
-            let query = Count { namespace: namespace.to_owned(), after: at.after, from_ms: from, to_ms: to };
+            let query = CountGiftsQuery { namespace: namespace.to_owned(), after: page.after, from_ms, to_ms };
             let part = self.node.at(partition, &query, call).await?;
-            let v1::SummarizeGiftsResponse {
-                due,
-                waiting,
-                sent,
-                unknown,
-                failed,
-                cancelled,
-                pending_payment,
-                next_page_token: after,
-            } = part;
-            summary.due += due;
-            summary.waiting += waiting;
-            summary.sent += sent;
-            summary.unknown += unknown;
-            summary.failed += failed;
-            summary.cancelled += cancelled;
-            summary.pending_payment += pending_payment;
-            at = PageStart { partition: at.partition + u32::from(after.is_empty()), after };
+            let after = part.next_page_token;
+            summary.due += part.due;
+            summary.waiting += part.waiting;
+            summary.sent += part.sent;
+            summary.unknown += part.unknown;
+            summary.failed += part.failed;
+            summary.cancelled += part.cancelled;
+            summary.pending_payment += part.pending_payment;
+            page = PageStart { partition: page.partition + u32::from(after.is_empty()), after };
         }
         Ok(summary)
     }
 }
 
-/// Counts the next `CHUNK` gifts of a partition. The `next_page_token` of the response is the `after` of the next
-/// query, or empty at the end of the partition.
+/// Counts the next `GIFTS_PER_READ` gifts of a partition. The `next_page_token` of the response is the `after` of the
+/// next query, or empty at the end of the partition.
 #[derive(prost::Message)]
-pub(super) struct Count {
+pub(super) struct CountGiftsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -78,29 +70,31 @@ pub(super) struct Count {
     to_ms: u64,
 }
 
-impl Query for Count {
+impl Query for CountGiftsQuery {
     const NAME: &'static str = "gifts.count";
     type Response = v1::SummarizeGiftsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::SummarizeGiftsResponse, Error> {
         let now = replica.log_time();
-        let (namespace, period) = (&self.namespace, self.from_ms..self.to_ms);
-        let gifts = replica.read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after, CHUNK))?;
-        let next_page_token = gifts.get(CHUNK - 1).map(|(id, _)| id.clone()).unwrap_or_default();
+        let namespace = &self.namespace;
+        let period = self.from_ms..self.to_ms;
+        let gifts =
+            replica.read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after, GIFTS_PER_READ))?;
+        let next_page_token = gifts.get(GIFTS_PER_READ - 1).map(|(id, _)| id.clone()).unwrap_or_default();
         let mut summary = v1::SummarizeGiftsResponse { next_page_token, ..Default::default() };
         for gift in gifts.iter().filter_map(|(_, gift)| gift.as_ref()) {
-            count(&mut summary, gift, now);
+            add_to_summary(&mut summary, gift, now);
         }
         Ok(summary)
     }
 }
 
-fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) {
+fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) {
     let states = || gift.events.iter().rev().map(gift::Event::state);
     // REFUNDED can follow several final states and does not show which, so use the state before it.
     let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
     let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
-    *match state {
+    let counter = match state {
         State::PendingPayment if !gift.is_cancel_requested => &mut summary.pending_payment,
         State::Reserved if gift.send_at > now.as_millis() => &mut summary.due,
         State::Reserved | State::Sending => &mut summary.waiting,
@@ -112,7 +106,8 @@ fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) 
         State::Unspecified | State::PendingPayment | State::Cancelled | State::Failed | State::Refunded => {
             &mut summary.cancelled
         }
-    } += 1;
+    };
+    *counter += 1;
 }
 
 pub fn write_gauges(page: &mut gauges::Page, node: &Node) {
@@ -125,7 +120,8 @@ pub fn write_gauges(page: &mut gauges::Page, node: &Node) {
             for (state, count) in
                 partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()
             {
-                let (number, namespace) = (partition.number().to_string(), topic.namespace.clone());
+                let number = partition.number().to_string();
+                let namespace = topic.namespace.clone();
                 page.value(
                     &[("namespace", namespace), ("partition", number), ("state", state.name().into())],
                     count as f64,

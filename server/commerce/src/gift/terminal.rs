@@ -28,7 +28,7 @@ use crate::shop::secret::secret_hash;
 const SECRET_BYTES_MAX: usize = 64;
 
 /// Validates the terminal fields of a request. Returns whether it carries a node's proof that the attempt was counted.
-pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
+pub(crate) fn check_fields(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
     if message.terminal.is_empty() {
         let expected = || "expected no value unless terminal is set".to_owned();
         v.require(message.terminal_secret.is_empty(), "terminal_secret", expected);
@@ -40,17 +40,18 @@ pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftR
             v.push(field, format!("expected {}", refusal.expected));
         }
     }
-    let secret = (1..=SECRET_BYTES_MAX).contains(&message.terminal_secret.len()) || !message.counted.is_empty();
-    v.require(secret, "terminal_secret", || "expected the secret that AddTerminal returned".to_owned());
-    let counted = !message.counted.is_empty() && vault.is_nonce(&names(message, code), &message.counted);
-    v.require(counted || message.counted.is_empty(), "counted", || {
+    let has_credentials =
+        (1..=SECRET_BYTES_MAX).contains(&message.terminal_secret.len()) || !message.counted.is_empty();
+    v.require(has_credentials, "terminal_secret", || "expected the secret that AddTerminal returned".to_owned());
+    let is_counted = !message.counted.is_empty() && vault.is_nonce(&proof_inputs(message, code), &message.counted);
+    v.require(is_counted || message.counted.is_empty(), "counted", || {
         "expected no value: only nodes set this field".to_owned()
     });
-    counted
+    is_counted
 }
 
 /// Returns the inputs of the proof that an attempt was counted. None of them contains a zero byte.
-fn names<'a>(message: &'a v1::RedeemGiftRequest, code: &'a Code) -> [&'a str; 6] {
+fn proof_inputs<'a>(message: &'a v1::RedeemGiftRequest, code: &'a Code) -> [&'a str; 6] {
     ["counted", &message.namespace, &message.shop, &message.terminal, &code.text, &message.request_id]
 }
 
@@ -67,34 +68,37 @@ impl GiftHandler {
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = self.node.gift_vault()?;
         let partition = self.node.partition_of(namespace, &message.shop);
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(result) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(result);
         }
-        let number = self.admitted(partition, vault, namespace, &message, &request, &code).await?;
+        let attempt_number =
+            self.authenticate_and_count(partition, vault, namespace, &message, &request, &code).await?;
         // The gift's leader gets the proof instead of the secret.
-        let (shop, terminal) = (message.shop.clone(), message.terminal.clone());
-        let passed = v1::RedeemGiftRequest {
-            counted: vault.nonce(&names(&message, &code)),
+        let shop = message.shop.clone();
+        let terminal = message.terminal.clone();
+        let with_proof = v1::RedeemGiftRequest {
+            counted: vault.nonce(&proof_inputs(&message, &code)),
             terminal_secret: String::new(),
             ..message
         };
         // Start a new call, so that it can be forwarded even if the request was already forwarded to this node.
-        let answer =
-            self.redeem_code(passed, namespace, request, code, Call::within(call.left()).by(call.key_id())).await;
-        let failed = answer.as_ref().is_err_and(is_no_such_code);
-        metrics::attempted(if failed { Attempt::WrongCode } else { Attempt::Right });
-        if let Some(number) = number.filter(|_| !failed) {
-            let forget = Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number });
+        let result =
+            self.redeem_code(with_proof, namespace, request, code, Call::within(call.left()).by(call.key_id())).await;
+        let is_wrong_code = result.as_ref().is_err_and(is_no_such_code);
+        metrics::attempted(if is_wrong_code { Attempt::WrongCode } else { Attempt::Right });
+        if let Some(attempt_number) = attempt_number.filter(|_| !is_wrong_code) {
+            let forget =
+                Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number: attempt_number });
             if let Err(error) = partition.commit(namespace, forget).await {
                 tracing::warn!(shop, terminal, %error, "a valid attempt stays counted as a failure for an hour");
             }
         }
-        answer
+        result
     }
 
     /// Authenticates the terminal, and counts the attempt if the code is numeric. Returns the number by which a counted
     /// attempt can be removed. Fails if the credentials are wrong or the terminal is locked.
-    async fn admitted(
+    async fn authenticate_and_count(
         &self,
         partition: &Partition,
         vault: &Vault,
@@ -103,20 +107,21 @@ impl GiftHandler {
         request: &Bytes,
         code: &Code,
     ) -> Result<Option<u64>, Error> {
-        let (shop, terminal) = (&message.shop, &message.terminal);
+        let shop = &message.shop;
+        let terminal = &message.terminal;
         let secret = secret_hash(vault, namespace, shop, terminal, &message.terminal_secret);
-        let refused = |refusal| Err(Error::Domain { partition: partition.number(), refusal });
+        let reject = |refusal| Err(Error::Domain { partition: partition.number(), refusal });
         if code.form != CodeForm::Digits {
-            let (found, now) = partition
+            let (stored, now) = partition
                 .read(|rows| {
-                    let found = shop::terminal(rows, namespace, shop, terminal)?;
-                    Ok((found, scheduler::read::status(rows)?.watermark()))
+                    let stored = shop::terminal(rows, namespace, shop, terminal)?;
+                    Ok((stored, scheduler::read::status(rows)?.watermark()))
                 })
                 .await?;
-            if let Some(found) = found.filter(|found| found.is_proven_by(&secret)) {
-                let Some(until) = found.locked_until(now) else { return Ok(None) };
+            if let Some(stored) = stored.filter(|stored| stored.is_proven_by(&secret)) {
+                let Some(until) = stored.locked_until(now) else { return Ok(None) };
                 metrics::attempted(Attempt::Locked);
-                return refused(Refusal::locked(until, now));
+                return reject(Refusal::locked(until, now));
             }
             // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
         }
@@ -127,15 +132,15 @@ impl GiftHandler {
             code: code_hash(vault, namespace, &code.text),
             request: request.clone(),
         };
-        let answer = partition.commit(namespace, Kind::Count(count)).await;
-        let answer = answer.inspect_err(|error| match error {
+        let result = partition.commit(namespace, Kind::Count(count)).await;
+        let result = result.inspect_err(|error| match error {
             Error::Domain { refusal, .. } if refusal.reason() == Reason::Locked => metrics::attempted(Attempt::Locked),
             Error::Domain { refusal, .. } if refusal.reason() == Reason::NotAuthenticated => {
                 metrics::attempted(Attempt::WrongSecret);
             }
             _ => {}
         });
-        let verdict = answer?.verdict.unwrap_or_default();
+        let verdict = result?.verdict.unwrap_or_default();
         if verdict.locks {
             metrics::count(metrics::TERMINALS_LOCKED);
             tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");
@@ -144,7 +149,7 @@ impl GiftHandler {
             VerdictKind::Admitted => Ok(Some(verdict.number)),
             VerdictKind::Wrong => {
                 metrics::attempted(Attempt::WrongSecret);
-                refused(Refusal::not_authenticated())
+                reject(Refusal::not_authenticated())
             }
         }
     }
@@ -170,9 +175,9 @@ mod tests {
         let used = Refusal::wrong_state(domain::gift::State::Used, domain::gift::State::Used);
         assert!(is_no_such_code(&of(Refusal::not_found("code"))));
         assert!(!is_no_such_code(&of(used.clone())));
-        for (refusal, failed) in [(Refusal::not_found("code"), true), (used, false)] {
-            let passed = Error::Passed(Box::new(tonic::Status::from(of(refusal))));
-            assert_eq!(is_no_such_code(&passed), failed, "from another node");
+        for (refusal, is_wrong_code) in [(Refusal::not_found("code"), true), (used, false)] {
+            let with_proof = Error::Passed(Box::new(tonic::Status::from(of(refusal))));
+            assert_eq!(is_no_such_code(&with_proof), is_wrong_code, "from another node");
         }
         assert!(!is_no_such_code(&Error::OutcomeUnknown { reason: "x".into() }));
         assert!(!is_no_such_code(&Error::ShuttingDown));

@@ -3,29 +3,29 @@
 use domain::gift::{Gift, State};
 use domain::payment::Payment;
 use node::time::zones::Zones;
-use node::wire::moment;
 use scheduler::time::Timestamp;
 
 use super::calendar;
 use crate::payment::with_deadline;
+use crate::times::proto_time;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
-pub(super) fn of_refund(zones: &Zones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
+pub(super) fn refund_warning(zones: &Zones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
     let Payment { refundable_until, method, .. } = with_deadline(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
-    let expires_at = calendar::moments(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;
+    let expires_at = calendar::expiry_times(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;
     if gift.state() != State::Reserved || !(1..=expires_at).contains(&refundable_until) {
         return None;
     }
-    let time = |ms| moment(Timestamp::from_millis(ms));
+
     let risk = if gift.send_at >= refundable_until {
         "the gift is sent after that, so not even a failure to send it can be refunded there".to_owned()
     } else {
-        format!("the gift is valid until {}", time(expires_at))
+        format!("the gift is valid until {}", proto_time(expires_at))
     };
     Some(format!(
         "the provider refunds this payment ({method}) only until {}, but {risk}; an operator must pay a later refund \
          by other means",
-        time(refundable_until)
+        proto_time(refundable_until)
     ))
 }

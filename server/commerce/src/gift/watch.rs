@@ -13,13 +13,13 @@ use proto::gift::v1;
 use rpc::calls::LeaderHandler;
 use rpc::grpc::watch_router;
 
-use super::manage::of_sender;
+use super::manage::require_sender;
 use super::{GiftHandler, convert};
 use crate::subscription::Subscription;
-use crate::watch::{Watched, changes};
+use crate::watch::{WatchedRecord, stream_changes};
 
-impl Watched for v1::Gift {
-    fn follows(&self, previous: &Self) -> bool {
+impl WatchedRecord for v1::Gift {
+    fn supersedes(&self, previous: &Self) -> bool {
         // A version that came from the leader may be newer than this replica's next one.
         self.version > previous.version
     }
@@ -37,26 +37,27 @@ impl GiftHandler {
             async move {
                 caller.check_namespace(&message.namespace)?;
                 caller.bind_user_id(&mut message.sender_id)?;
-                Ok(handler.gifts(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
+                Ok(handler.watch_gift(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
             }
             .boxed()
         })
     }
 
     /// Returns a stream of the gift's current state and each change, until the gift has ended.
-    pub(crate) fn gifts(
+    pub(crate) fn watch_gift(
         &self,
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
-        let (namespace, partition) = self.place(&message.namespace, &message.gift_id)?;
-        let (record, key) = (gift::watch_id(&message.gift_id), keys::gift(&namespace, &message.gift_id));
+        let (namespace, partition) = self.locate(&message.namespace, &message.gift_id)?;
+        let record = gift::watch_id(&message.gift_id);
+        let key = keys::gift(&namespace, &message.gift_id);
         let subscription = Subscription::new(&self.node, partition, &namespace, record, key)
             .with_row(keys::prepared(&namespace, &message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
-        let (partition, reason) =
-            (partition.number(), "this node does not have the gift, and the leader does not answer");
+        let partition = partition.number();
+        let reason = "this node does not have the gift, and the leader does not answer";
         let timed_out = move || Error::NoQuorum { partition, reason: reason.into() };
-        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, _| {
             handler.read_gift(request.clone(), call)
         }))
     }
@@ -65,9 +66,9 @@ impl GiftHandler {
     async fn read_gift(self, request: v1::GetGiftRequest, call: Call) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
         if let Some(replica) = partition.complete() {
-            let found = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
-            if let Ok(gift) = of_sender(partition, found, &request.sender_id) {
-                return Ok(convert::shown(gift));
+            let stored = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
+            if let Ok(gift) = require_sender(partition, stored, &request.sender_id) {
+                return Ok(convert::gift_to_proto(gift));
             }
         }
         // The future is boxed because it takes kilobytes, and an idle stream does not need it.

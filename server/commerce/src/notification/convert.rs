@@ -6,27 +6,27 @@ use node::wire::moment;
 use proto::notification::v1;
 use scheduler::read::TriggerView;
 use scheduler::reply::Outcome;
-use scheduler::time::Timestamp;
 
-use super::Known;
-use crate::gift::shown_channel;
+use super::NotificationWithTrigger;
+use crate::gift::channel_to_proto;
+use crate::times::proto_time;
 
-pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
-    let Known { notification, trigger } = known;
-    let (state, ended) = state(&notification, trigger.as_ref());
-    let at = |millis: u64| Some(moment(Timestamp::from_millis(millis)));
+pub(super) fn notification_to_proto(gift: &str, stored: NotificationWithTrigger) -> v1::Notification {
+    let NotificationWithTrigger { notification, trigger } = stored;
+    let (state, ended) = state_and_end(&notification, trigger.as_ref());
+
     v1::Notification {
         id: triggers::id(gift, Purpose::Notify, notification.number),
         gift_id: gift.to_owned(),
-        news: news(notification.news()).into(),
+        news: kind_to_proto(notification.news()).into(),
         state: state.into(),
-        created: at(notification.at),
-        ended: ended.and_then(at),
-        channel: shown_channel(notification.channel()).into(),
+        created: Some(proto_time(notification.at)),
+        ended: ended.map(proto_time),
+        channel: channel_to_proto(notification.channel()).into(),
         ways: notification
             .addresses
             .into_iter()
-            .map(|way| v1::Way { channel: shown_channel(way.channel()).into(), address: way.address })
+            .map(|address| v1::Way { channel: channel_to_proto(address.channel()).into(), address: address.address })
             .collect(),
         to: notification.to,
         provider_id: notification.provider_id,
@@ -39,7 +39,7 @@ pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
 /// Returns a notification's state, and the time at which it ended. A result that an executor reported is final.
 /// Otherwise the trigger is more current than the record: it may have been requeued from the dead letters, and older
 /// executors report no result.
-fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
+fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
     use v1::NotificationState as State;
     let since = Some(notification.since);
     match notification.status() {
@@ -61,8 +61,8 @@ fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::Not
     }
 }
 
-fn news(news: NotificationKind) -> v1::News {
-    same_variant!(news, NotificationKind => v1::News, [
+fn kind_to_proto(kind: NotificationKind) -> v1::News {
+    same_variant!(kind, NotificationKind => v1::News, [
         Unspecified, Reserved, Sent, Received, Failed, PassOn, Refunded, Arrived, ExpiresSoon, Attention, Declined,
         Withdrawn, TerminalLocked,
     ])
@@ -71,11 +71,12 @@ fn news(news: NotificationKind) -> v1::News {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use scheduler::time::Timestamp;
 
-    fn kept(fate: NotificationStatus) -> Known {
+    fn kept(fate: NotificationStatus) -> NotificationWithTrigger {
         let since = if fate == NotificationStatus::Open { 0 } else { 7 };
         let notification = Notification { number: 9, at: 3, status: fate.into(), since, ..Notification::default() };
-        Known { notification, trigger: None }
+        NotificationWithTrigger { notification, trigger: None }
     }
 
     /// `server/tests` covers notifications that still have their triggers.
@@ -89,7 +90,7 @@ mod tests {
             (NotificationStatus::Obsolete, State::Moot, at(7)),
             (NotificationStatus::Dead, State::Dead, at(7)),
         ] {
-            let shown = shown("g", kept(fate));
+            let shown = notification_to_proto("g", kept(fate));
             assert_eq!((shown.state(), shown.ended, shown.created), (state, ended, at(3)), "{fate:?}");
             assert_eq!(shown.id, "bosingak.gift.{g}.notify.9");
         }
@@ -99,7 +100,7 @@ mod tests {
     fn every_kind_of_notification_has_its_number() {
         for number in 0..=11 {
             let of = NotificationKind::try_from(number).expect("known to the domain");
-            assert_eq!(news(of) as i32, number);
+            assert_eq!(kind_to_proto(of) as i32, number);
         }
     }
 }

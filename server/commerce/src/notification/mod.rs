@@ -15,7 +15,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
 use scheduler::store::{Read, StoreError};
 
-use crate::gift::gift_id;
+use crate::gift::check_gift_id;
 
 /// The handler of the calls about notifications.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ pub(crate) struct NotificationHandler {
 rpc::handler!(NotificationHandler: NotificationService);
 
 /// A notification, with its trigger while that is retained.
-struct Known {
+struct NotificationWithTrigger {
     notification: Notification,
     trigger: Option<TriggerView>,
 }
@@ -34,22 +34,23 @@ struct Known {
 impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ListNotificationsRequest,
     ) -> Result<v1::ListNotificationsResponse, Error> {
-        let (id, sender) = (&message.gift_id, &message.sender_id);
-        Violations::check(|v| gift_id(v, id))?;
-        let found = at.partition.read(|rows| {
-            let gift = gift::get(rows, at.namespace, id)?;
+        let id = &message.gift_id;
+        let sender = &message.sender_id;
+        Violations::check(|v| check_gift_id(v, id))?;
+        let stored = leader.partition.read(|rows| {
+            let gift = gift::get(rows, leader.namespace, id)?;
             if gift.is_none_or(|gift| !sender.is_empty() && gift.sender().id != *sender) {
                 return Ok(None);
             }
-            let news = notification::list(rows, at.namespace, id)?.into_iter();
-            let known = |notification| with_trigger(rows, at.namespace, id, notification);
-            news.map(known).collect::<Result<Vec<Known>, StoreError>>().map(Some)
+            let all = notification::list(rows, leader.namespace, id)?.into_iter();
+            let add_trigger = |notification| with_trigger(rows, leader.namespace, id, notification);
+            all.map(add_trigger).collect::<Result<Vec<NotificationWithTrigger>, StoreError>>().map(Some)
         });
-        let found = found.await?.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
-        let notifications = found.into_iter().map(|known| convert::shown(id, known)).collect();
+        let stored = stored.await?.ok_or_else(|| not_found(leader.partition.number(), "gift"))?;
+        let notifications = stored.into_iter().map(|entry| convert::notification_to_proto(id, entry)).collect();
         Ok(v1::ListNotificationsResponse { notifications })
     }
 }
@@ -57,10 +58,10 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
 impl LeaderHandler<v1::GetNotificationRequest> for NotificationHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetNotificationRequest,
     ) -> Result<v1::GetNotificationResponse, Error> {
-        let notification = Some(known(at, &named(&message.id)?).await?);
+        let notification = Some(read_notification(leader, &parse_id(&message.id)?).await?);
         Ok(v1::GetNotificationResponse { notification })
     }
 }
@@ -68,18 +69,18 @@ impl LeaderHandler<v1::GetNotificationRequest> for NotificationHandler {
 impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RetryNotificationRequest,
     ) -> Result<v1::RetryNotificationResponse, Error> {
-        let named = named(&message.id)?;
+        let parsed_id = parse_id(&message.id)?;
         let mut v = Violations::new();
-        v.require(domain::subject::parse_order(&named.subject).is_none(), "id", || {
+        v.require(domain::subject::parse_order(&parsed_id.subject).is_none(), "id", || {
             "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
         });
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let requeue = Requeue { namespace: at.namespace.to_owned(), id: message.id, request, ..Requeue::default() };
-        match at.partition.decide(Kind::Requeue(requeue)).await {
+        let requeue = Requeue { namespace: leader.namespace.to_owned(), id: message.id, request, ..Requeue::default() };
+        match leader.partition.decide(Kind::Requeue(requeue)).await {
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected("Requeue", other)),
             Err(Error::Refused { partition, refusal: Refused::NotFound }) => {
@@ -87,33 +88,38 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
             }
             Err(error) => return Err(error),
         }
-        let notification = Some(known(at, &named).await?);
+        let notification = Some(read_notification(leader, &parsed_id).await?);
         Ok(v1::RetryNotificationResponse { notification })
     }
 }
 
 /// Parses the id of a notification.
-fn named(id: &str) -> Result<ParsedTriggerId, Error> {
-    let named = triggers::parse(id).filter(|named| named.purpose == Purpose::Notify);
-    named.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))
+fn parse_id(id: &str) -> Result<ParsedTriggerId, Error> {
+    let parsed_id = triggers::parse(id).filter(|parsed_id| parsed_id.purpose == Purpose::Notify);
+    parsed_id.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))
 }
 
 /// Reads the current state of one notification.
-async fn known(at: LeaderContext<'_>, named: &ParsedTriggerId) -> Result<v1::Notification, Error> {
-    let found = at
+async fn read_notification(leader: LeaderContext<'_>, parsed_id: &ParsedTriggerId) -> Result<v1::Notification, Error> {
+    let stored = leader
         .partition
         .read(|rows| {
-            let news = notification::list(rows, at.namespace, &named.subject)?.into_iter();
-            let one = news.into_iter().find(|one| one.number == named.number);
-            one.map(|one| with_trigger(rows, at.namespace, &named.subject, one)).transpose()
+            let all = notification::list(rows, leader.namespace, &parsed_id.subject)?.into_iter();
+            let candidate = all.into_iter().find(|candidate| candidate.number == parsed_id.number);
+            candidate.map(|candidate| with_trigger(rows, leader.namespace, &parsed_id.subject, candidate)).transpose()
         })
         .await?;
-    let found = found.ok_or_else(|| not_found(at.partition.number(), "notification"))?;
-    Ok(convert::shown(&named.subject, found))
+    let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "notification"))?;
+    Ok(convert::notification_to_proto(&parsed_id.subject, stored))
 }
 
-fn with_trigger(rows: &dyn Read, namespace: &str, gift: &str, notification: Notification) -> Result<Known, StoreError> {
+fn with_trigger(
+    rows: &dyn Read,
+    namespace: &str,
+    gift: &str,
+    notification: Notification,
+) -> Result<NotificationWithTrigger, StoreError> {
     let id = triggers::id(gift, Purpose::Notify, notification.number);
     let trigger = read::get(rows, namespace, &id)?;
-    Ok(Known { notification, trigger })
+    Ok(NotificationWithTrigger { notification, trigger })
 }

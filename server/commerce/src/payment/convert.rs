@@ -5,9 +5,9 @@ use domain::payment::{Payment, PaymentState, RefundState};
 use proto::payment::v1;
 
 use super::deadline::with_deadline;
-use crate::times::maybe_at;
+use crate::times::optional_proto_time;
 
-pub(crate) fn shown(payment: Payment) -> v1::Payment {
+pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
     let payment = with_deadline(payment);
     let state = same_variant!(payment.state(), PaymentState => v1::PaymentState, [
         Ready, InProgress, Done, Fail, Unknown,
@@ -21,13 +21,13 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
     v1::Payment {
         state: state.into(),
         refund: refund.into(),
-        captured_at: maybe_at(payment.captured_at),
-        refunded_at: maybe_at(payment.refunded_at),
+        captured_at: optional_proto_time(payment.captured_at),
+        refunded_at: optional_proto_time(payment.refunded_at),
         refunded_won: payment.refunded_won(),
         owed_won: payment.refunding_won().saturating_sub(payment.next_part_won),
         owed_next_won: payment.next_part_won,
         whole_refund_only: payment.rejects_parts(),
-        refundable_until: maybe_at(payment.refundable_until),
+        refundable_until: optional_proto_time(payment.refundable_until),
         refunded_manually: payment.refunded_manually,
         id: payment.id,
         provider: payment.provider,
@@ -40,9 +40,9 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
     }
 }
 
-pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::ReconcileResponse {
+pub(crate) fn report_to_proto(as_of: prost_types::Timestamp, report: Report) -> v1::ReconcileResponse {
     let day = |day: &DayReport| v1::DayBalance {
-        date: date(day),
+        date: format_day(day),
         change: Some(v1::Balance {
             captured_won: day.captured,
             held_won: day.held,
@@ -68,8 +68,8 @@ pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::R
 }
 
 /// Formats a day of the ledger, which counts days from 1970-01-01.
-fn date(day: &DayReport) -> String {
-    let first = jiff::civil::date(1970, 1, 1);
-    let date = first.checked_add(jiff::Span::new().try_days(i64::from(day.day.0)).unwrap_or_default());
+fn format_day(day: &DayReport) -> String {
+    let epoch = jiff::civil::date(1970, 1, 1);
+    let date = epoch.checked_add(jiff::Span::new().try_days(i64::from(day.day.0)).unwrap_or_default());
     date.map_or_else(|_| String::new(), |date| date.to_string())
 }

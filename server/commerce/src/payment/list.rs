@@ -8,7 +8,7 @@ use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::{PaymentHandler, shown};
+use super::{PaymentHandler, payment_to_proto};
 
 impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
     async fn handle_on_any_node(
@@ -22,7 +22,7 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
         if !message.sale_id.is_empty() {
             sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         }
-        let list = Payments { namespace: namespace.to_owned(), sale: message.sale_id, state: message.state };
+        let list = PaymentList { namespace: namespace.to_owned(), sale: message.sale_id, state: message.state };
         let (payments, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListPaymentsResponse { payments, next_page_token })
@@ -31,7 +31,7 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
 
 /// The payments of a namespace.
 #[derive(Clone, prost::Message)]
-pub(super) struct Payments {
+pub(super) struct PaymentList {
     #[prost(string, tag = "1")]
     namespace: String,
     /// Empty for the payments of all gifts and sales.
@@ -42,18 +42,18 @@ pub(super) struct Payments {
     state: i32,
 }
 
-impl PagedList for Payments {
+impl PagedList for PaymentList {
     const NAME: &'static str = "payments.list";
     type Item = v1::Payment;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Payment>, StoreError> {
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Payment>, StoreError> {
         let sale = Some(self.sale.as_str()).filter(|sale| !sale.is_empty());
         let list = match v1::PaymentState::try_from(self.state) {
             Ok(v1::PaymentState::Unknown) => payment::list_possibly_unknown,
             _ => payment::list,
         };
         let matches = |payment: &v1::Payment| self.state == 0 || payment.state == self.state;
-        let found = list(from.rows, &self.namespace, sale, after, most)?.into_iter();
-        Ok(found.map(|payment| (payment.id.clone(), Some(shown(payment)).filter(matches))).collect())
+        let payments = list(source.rows, &self.namespace, sale, after, limit)?.into_iter();
+        Ok(payments.map(|payment| (payment.id.clone(), Some(payment_to_proto(payment)).filter(matches))).collect())
     }
 }

@@ -1,5 +1,5 @@
-//! Requests the full refunds that orders were left without before feature level 4: a partial refund had failed, and the
-//! rest of the price waited behind it. From that level on, apply requests them itself.
+//! Repairs refunds from before feature level 4. If a partial refund of an order had failed, the refund of the rest
+//! waited behind it. This task replaces both with one full refund. From level 4 on, apply does that itself.
 
 use std::time::Duration;
 
@@ -35,16 +35,16 @@ async fn pass(replica: &Replica) -> Result<(), Error> {
             let Some(last) = orders.last() else { break };
             after = last.subject();
             for order in &orders {
-                merge(replica, namespace, order.subject()).await?;
+                merge_refunds_of(replica, namespace, order.subject()).await?;
             }
         }
     }
     Ok(())
 }
 
-async fn merge(replica: &Replica, namespace: &str, id: String) -> Result<(), Error> {
-    let found = replica.find_local(|rows| payment::get(rows, namespace, &id))?;
-    if found.is_some_and(|payment| payment.can_merge_refunds()) {
+async fn merge_refunds_of(replica: &Replica, namespace: &str, id: String) -> Result<(), Error> {
+    let stored = replica.find_local(|rows| payment::get(rows, namespace, &id))?;
+    if stored.is_some_and(|payment| payment.can_merge_refunds()) {
         let command = RetryRefund { payment: id.clone(), by: "the cluster".to_owned(), ..RetryRefund::default() };
         replica.commit(namespace, Kind::RetryRefund(command)).await?;
         tracing::info!(namespace, payment = id, "one full refund replaces a partial refund that failed");

@@ -16,10 +16,10 @@ use proto::payment::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 
-pub(crate) use convert::shown;
+pub(crate) use convert::payment_to_proto;
 pub(crate) use deadline::with_deadline;
 pub(crate) use merge::run as merge_refunds;
-pub(crate) use wait::settled;
+pub(crate) use wait::await_payment;
 
 /// The only external payment provider that executors support.
 pub(crate) const PROVIDER: &str = "toss";
@@ -34,24 +34,24 @@ rpc::handler!(PaymentHandler: PaymentService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    rpc::pagination::serve::<list::Payments>(node);
-    node.serve::<reconcile::Watermark>();
-    node.serve::<reconcile::Ledger>();
+    rpc::pagination::serve::<list::PaymentList>(node);
+    node.serve::<reconcile::WatermarkQuery>();
+    node.serve::<reconcile::LedgerQuery>();
 }
 
 impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetPaymentRequest,
     ) -> Result<v1::GetPaymentResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
-        let read = |rows: &dyn Read| match payment::get(rows, at.namespace, &message.id)? {
-            None => payment::archived(rows, at.namespace, &message.id),
-            found => Ok(found),
+        let read = |rows: &dyn Read| match payment::get(rows, leader.namespace, &message.id)? {
+            None => payment::archived(rows, leader.namespace, &message.id),
+            stored => Ok(stored),
         };
-        let found = at.partition.find(read).await?;
-        let found = found.ok_or_else(|| not_found(at.partition.number(), "payment"))?;
-        Ok(v1::GetPaymentResponse { payment: Some(shown(found)) })
+        let stored = leader.partition.find(read).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "payment"))?;
+        Ok(v1::GetPaymentResponse { payment: Some(payment_to_proto(stored)) })
     }
 }

@@ -9,13 +9,14 @@ use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;
-use node::wire::{moment, moment_of};
+use node::wire::moment_of;
 use prost::Message;
 use proto::payment::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
 use super::{PaymentHandler, convert};
+use crate::times::proto_time;
 
 impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
     async fn handle_on_any_node(
@@ -24,31 +25,31 @@ impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
         message: v1::ReconcileRequest,
         call: Call,
     ) -> Result<v1::ReconcileResponse, Error> {
-        let asked = Violations::check(|v| message.as_of.map(|as_of| moment_of(v, "as_of", &as_of).as_millis()))?;
+        let requested_ms = Violations::check(|v| message.as_of.map(|as_of| moment_of(v, "as_of", &as_of).as_millis()))?;
         node::peers::read_index::catch_up(&self.node, call).await;
-        let reached = self.node.at_all(&Watermark {}, call).await?.into_iter().min().unwrap_or_default();
-        if asked.is_some_and(|asked| asked > reached) {
-            let reached = node::wire::moment(scheduler::time::Timestamp::from_millis(reached));
+        let reached = self.node.at_all(&WatermarkQuery {}, call).await?.into_iter().min().unwrap_or_default();
+        if requested_ms.is_some_and(|requested_ms| requested_ms > reached) {
+            let reached = proto_time(reached);
             return Err(Error::invalid(
                 "as_of",
                 format!("expected a time that every partition has reached, at most {reached}"),
             ));
         }
         // More entries may still arrive in the watermark's own millisecond.
-        let as_of_ms = asked.unwrap_or(reached.saturating_sub(1));
+        let as_of_ms = requested_ms.unwrap_or(reached.saturating_sub(1));
         let mut total = Report::default();
-        for part in self.node.at_all(&Ledger { namespace: namespace.to_owned(), as_of_ms }, call).await? {
+        for part in self.node.at_all(&LedgerQuery { namespace: namespace.to_owned(), as_of_ms }, call).await? {
             total.merge(Report { days: part.days.into_iter().map(DayReport::from).collect(), ..Report::default() });
         }
-        Ok(convert::reconciled(moment(Timestamp::from_millis(as_of_ms)), total))
+        Ok(convert::report_to_proto(proto_time(as_of_ms), total))
     }
 }
 
 /// Asks for a partition's watermark, in milliseconds.
 #[derive(Message)]
-pub(super) struct Watermark {}
+pub(super) struct WatermarkQuery {}
 
-impl Query for Watermark {
+impl Query for WatermarkQuery {
     const NAME: &'static str = "payments.watermark";
     type Response = u64;
 
@@ -59,18 +60,18 @@ impl Query for Watermark {
 
 /// Asks for the daily changes in a partition's ledger up to a time.
 #[derive(Message)]
-pub(super) struct Ledger {
+pub(super) struct LedgerQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(uint64, tag = "2")]
     as_of_ms: u64,
 }
 
-impl Query for Ledger {
+impl Query for LedgerQuery {
     const NAME: &'static str = "payments.ledger";
-    type Response = Days;
+    type Response = LedgerDays;
 
-    async fn run(&self, replica: &Replica) -> Result<Days, Error> {
+    async fn run(&self, replica: &Replica) -> Result<LedgerDays, Error> {
         let as_of = Timestamp::from_millis(self.as_of_ms);
         // Another replica may have reported the watermark.
         if replica.feed().watermark() < as_of {
@@ -78,19 +79,19 @@ impl Query for Ledger {
             return Err(Error::NoQuorum { partition: replica.number(), reason });
         }
         let report = replica.read_local(|rows| ledger::report(rows, &self.namespace, as_of))?;
-        Ok(Days { days: report.days.into_iter().map(Change::from).collect() })
+        Ok(LedgerDays { days: report.days.into_iter().map(LedgerDay::from).collect() })
     }
 }
 
 #[derive(Message)]
-pub(super) struct Days {
+pub(super) struct LedgerDays {
     #[prost(message, repeated, tag = "1")]
-    days: Vec<Change>,
+    days: Vec<LedgerDay>,
 }
 
 /// A [`DayReport`] as a message.
 #[derive(Message)]
-struct Change {
+struct LedgerDay {
     #[prost(uint32, tag = "1")]
     day: u32,
     #[prost(sint64, tag = "2")]
@@ -107,14 +108,14 @@ struct Change {
     refunded: i64,
 }
 
-impl From<DayReport> for Change {
-    fn from(DayReport { day, captured, held, in_transit, delivered, wallet, refunded }: DayReport) -> Change {
-        Change { day: day.0, captured, held, in_transit, delivered, wallet, refunded }
+impl From<DayReport> for LedgerDay {
+    fn from(DayReport { day, captured, held, in_transit, delivered, wallet, refunded }: DayReport) -> LedgerDay {
+        LedgerDay { day: day.0, captured, held, in_transit, delivered, wallet, refunded }
     }
 }
 
-impl From<Change> for DayReport {
-    fn from(Change { day, captured, held, in_transit, delivered, wallet, refunded }: Change) -> DayReport {
+impl From<LedgerDay> for DayReport {
+    fn from(LedgerDay { day, captured, held, in_transit, delivered, wallet, refunded }: LedgerDay) -> DayReport {
         DayReport { day: Day(day), captured, held, in_transit, delivered, wallet, refunded }
     }
 }

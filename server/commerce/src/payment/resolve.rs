@@ -6,18 +6,18 @@ use node::validate::Violations;
 use proto::payment::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::{PaymentHandler, shown};
+use super::{PaymentHandler, payment_to_proto};
 
 impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ResolvePaymentRequest,
     ) -> Result<v1::ResolvePaymentResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
-        found(&mut v, &message);
-        let by = operator(&mut v, &message.operator);
+        check_finding(&mut v, &message);
+        let operator = check_operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
         let command = Kind::ResolvePayment(payment::Resolve {
@@ -25,66 +25,66 @@ impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
             captured: message.was_captured,
             payment_key: message.payment_key,
             captured_won: message.captured_won,
-            by,
+            by: operator,
             request,
         });
-        Ok(v1::ResolvePaymentResponse { payment: self.decide_payment(at, command).await? })
+        Ok(v1::ResolvePaymentResponse { payment: self.decide_payment(leader, command).await? })
     }
 }
 
 impl LeaderHandler<v1::ResolveRefundRequest> for PaymentHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ResolveRefundRequest,
     ) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
         let note = v.name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
-        let by = operator(&mut v, &message.operator);
+        let operator = check_operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, by, request });
-        Ok(v1::ResolveRefundResponse { payment: self.decide_payment(at, command).await? })
+        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, by: operator, request });
+        Ok(v1::ResolveRefundResponse { payment: self.decide_payment(leader, command).await? })
     }
 }
 
 impl LeaderHandler<v1::RetryRefundRequest> for PaymentHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RetryRefundRequest,
     ) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
-        let by = operator(&mut v, &message.operator);
+        let operator = check_operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, by, request });
-        Ok(v1::RetryRefundResponse { payment: self.decide_payment(at, command).await? })
+        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, by: operator, request });
+        Ok(v1::RetryRefundResponse { payment: self.decide_payment(leader, command).await? })
     }
 }
 
 impl PaymentHandler {
-    async fn decide_payment(&self, at: LeaderContext<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
-        Ok(at.partition.commit(at.namespace, command).await?.payment.map(shown))
+    async fn decide_payment(&self, leader: LeaderContext<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
+        Ok(leader.partition.commit(leader.namespace, command).await?.payment.map(payment_to_proto))
     }
 }
 
 /// Validates an operator's finding. A captured payment needs its payment key; any other may have neither a key nor an
 /// amount.
-fn found(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
+fn check_finding(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     let has_key = !message.payment_key.is_empty();
     v.require(has_key == message.was_captured, "payment_key", || {
         let expected =
             if has_key { "no key, because the payment was not captured" } else { "the provider's key for the payment" };
         format!("expected {expected}")
     });
-    let most = if message.was_captured { payment::WON_MAX } else { 0 };
-    v.require(message.captured_won <= most, "captured_won", || format!("expected at most {most} won"));
+    let won_max = if message.was_captured { payment::WON_MAX } else { 0 };
+    v.require(message.captured_won <= won_max, "captured_won", || format!("expected at most {won_max} won"));
 }
 
-fn operator(v: &mut Violations, name: &str) -> String {
+fn check_operator(v: &mut Violations, name: &str) -> String {
     v.name("operator", name, 1..=payment::NAME_CHARS_MAX)
 }
 
@@ -96,7 +96,7 @@ mod tests {
         let payment_key = payment_key.to_owned();
         let message = v1::ResolvePaymentRequest { was_captured, payment_key, captured_won, ..Default::default() };
         let mut v = Violations::new();
-        found(&mut v, &message);
+        check_finding(&mut v, &message);
         match v.finish(()) {
             Ok(()) => Vec::new(),
             Err(Error::Invalid(violations)) => violations.into_iter().map(|one| one.field).collect(),

@@ -9,32 +9,33 @@ use node::partition::Partition;
 use node::replica::record_watchers::Waiting;
 
 /// The time before the call's deadline at which waiting ends, so that the response still arrives.
-const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
 
 /// Waits until the payment of a gift or an order is no longer in progress, and returns both. The result may be UNKNOWN.
 /// Near the call's deadline it returns their current state: the payment continues, and a retry gets its result.
-pub(crate) async fn settled<T>(
+pub(crate) async fn await_payment<T>(
     partition: &Partition,
     call: Call,
-    mut waiting: Waiting,
+    mut changes: Waiting,
     read: impl Fn() -> Result<(T, Option<Payment>), Error>,
     is_unpaid: impl Fn(&T) -> bool,
 ) -> Result<(T, Option<Payment>), Error> {
     // The command is committed. If the replica has moved away since, neither its rows nor its error may suggest that
     // nothing happened.
     let read = || {
-        let found = read();
-        let moved = || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
-        partition.complete().ok_or_else(moved).and(found)
+        let current = read();
+        let moved_away =
+            || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
+        partition.complete().ok_or_else(moved_away).and(current)
     };
     let wait = async {
         loop {
             match read()? {
                 (record, Some(payment)) if is_unpaid(&record) && payment.state() == PaymentState::InProgress => {}
-                found => return Ok(found),
+                current => return Ok(current),
             }
-            waiting.changed().await;
+            changes.changed().await;
         }
     };
-    tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), wait).await.unwrap_or_else(|_| read())
+    tokio::time::timeout(call.left().saturating_sub(RESPONSE_MARGIN), wait).await.unwrap_or_else(|_| read())
 }

@@ -4,18 +4,18 @@ use domain::product::{CodeForm, Product};
 use proto::product::v1;
 
 /// The default number of days for which a gift is valid.
-const VALID_DAYS: u32 = 30;
+const DEFAULT_VALID_DAYS: u32 = 30;
 /// The default reminder days, counted back from a gift's last valid day.
-const REMIND_DAYS: [u32; 2] = [3, 1];
+const DEFAULT_REMIND_DAYS: [u32; 2] = [3, 1];
 /// The default local hour of reminders.
-const REMIND_HOUR: u32 = 10;
+const DEFAULT_REMIND_HOUR: u32 = 10;
 
 /// Returns the stored form of a product, with defaults filled in.
-pub(crate) fn stored(product: v1::Product) -> Product {
-    let valid_days = if product.valid_days == 0 { VALID_DAYS } else { product.valid_days };
+pub(crate) fn product_from_proto(product: v1::Product) -> Product {
+    let valid_days = if product.valid_days == 0 { DEFAULT_VALID_DAYS } else { product.valid_days };
     let remind_days = match product.remind_days[..] {
         // A product with a version is a response that the caller sends back. There an empty list means no reminders.
-        [] if product.version == 0 => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
+        [] if product.version == 0 => DEFAULT_REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
         [proto::NONE] => Vec::new(),
         _ => product.remind_days,
     };
@@ -36,13 +36,13 @@ pub(crate) fn stored(product: v1::Product) -> Product {
         code_form,
         on_sale: product.on_sale,
         remind_days,
-        remind_hour: product.remind_hour.unwrap_or(REMIND_HOUR),
+        remind_hour: product.remind_hour.unwrap_or(DEFAULT_REMIND_HOUR),
         topic: product.topic,
     }
 }
 
 /// Converts a product to the protocol's type.
-pub(crate) fn shown(product: Product) -> v1::Product {
+pub(crate) fn product_to_proto(product: Product) -> v1::Product {
     let code_form = match product.code_form() {
         CodeForm::Base32 => v1::CodeForm::Base32,
         CodeForm::Digits => v1::CodeForm::Digits,

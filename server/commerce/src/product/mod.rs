@@ -12,7 +12,7 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-pub(crate) use convert::{shown, stored};
+pub(crate) use convert::{product_from_proto, product_to_proto};
 
 /// The handler of the calls about products.
 #[derive(Clone)]
@@ -25,10 +25,10 @@ rpc::handler!(ProductHandler: ProductService);
 impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PutProductRequest,
     ) -> Result<v1::PutProductResponse, Error> {
-        let mut product = stored(message.product.unwrap_or_default());
+        let mut product = product_from_proto(message.product.unwrap_or_default());
         let mut v = Violations::new();
         product.name = v.name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
         product.brand = v.name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
@@ -41,21 +41,21 @@ impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
         }
         let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
-        let reply = at.partition.commit(at.namespace, Kind::PutProduct(command)).await?;
-        Ok(v1::PutProductResponse { product: reply.product.map(shown) })
+        let reply = leader.partition.commit(leader.namespace, Kind::PutProduct(command)).await?;
+        Ok(v1::PutProductResponse { product: reply.product.map(product_to_proto) })
     }
 }
 
 impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetProductRequest,
     ) -> Result<v1::GetProductResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
-        let found = at.partition.find(|rows| product::get(rows, at.namespace, &message.id)).await?;
-        let found = found.ok_or_else(|| not_found(at.partition.number(), "product"))?;
-        Ok(v1::GetProductResponse { product: Some(shown(found)) })
+        let stored = leader.partition.find(|rows| product::get(rows, leader.namespace, &message.id)).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "product"))?;
+        Ok(v1::GetProductResponse { product: Some(product_to_proto(stored)) })
     }
 }
 
@@ -66,7 +66,7 @@ impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
         message: v1::ListProductsRequest,
         call: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
-        let list = Products { namespace: namespace.to_owned() };
+        let list = ProductList { namespace: namespace.to_owned() };
         let (products, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListProductsResponse { products, next_page_token })
@@ -75,18 +75,18 @@ impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
 
 /// The products of a namespace.
 #[derive(Clone, prost::Message)]
-pub(crate) struct Products {
+pub(crate) struct ProductList {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for Products {
+impl PagedList for ProductList {
     const NAME: &'static str = "products.list";
     type Item = v1::Product;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Product>, StoreError> {
-        let found = product::list(from.rows, &self.namespace, after, most)?.into_iter();
-        Ok(found.map(|product| (product.id.clone(), Some(shown(product)))).collect())
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Product>, StoreError> {
+        let products = product::list(source.rows, &self.namespace, after, limit)?.into_iter();
+        Ok(products.map(|product| (product.id.clone(), Some(product_to_proto(product)))).collect())
     }
 }
 
@@ -100,15 +100,15 @@ impl ProductHandler {
         call: Call,
     ) -> Result<product::Product, Error> {
         if let Some(replica) = self.node.partition_of(namespace, id).complete()
-            && let Ok(Some(found)) = replica.find_local(|rows| product::get(rows, namespace, id))
-            && found.on_sale
+            && let Ok(Some(stored)) = replica.find_local(|rows| product::get(rows, namespace, id))
+            && stored.on_sale
         {
-            return Ok(found);
+            return Ok(stored);
         }
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
         // Start a new call. The reservation may already have been forwarded, and the product may have a different
         // leader.
-        let found = self.call_leader(message, Call::within(call.left())).await?;
-        Ok(stored(found.product.unwrap_or_default()))
+        let stored = self.call_leader(message, Call::within(call.left())).await?;
+        Ok(product_from_proto(stored.product.unwrap_or_default()))
     }
 }

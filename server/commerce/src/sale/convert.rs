@@ -5,18 +5,19 @@ use domain::sale::{self, Event, Order, VoucherState};
 use node::error::Error;
 use node::security::vault::Vault;
 use proto::sale::v1;
+use rpc::pagination::ListSource;
 use scheduler::time::Timestamp;
 
-use crate::times::{at, maybe_at};
+use crate::times::{optional_proto_time, proto_time};
 
 /// Converts an order for a list, which shows no codes.
-pub(super) fn order_without_codes(order: Order, now: Timestamp, level: u32) -> v1::Order {
-    // Only an index beyond the vouchers can fail.
-    self::order(order, now, level, "", None).unwrap_or_default()
+pub(super) fn order_without_codes(order: Order, source: ListSource<'_>) -> v1::Order {
+    // The conversion fails only for an invalid index of a voucher, and it uses none.
+    order_to_proto(order, source.now, source.replica.level_here(), "", None).unwrap_or_default()
 }
 
 /// Converts an order as of `now` and this feature level. Voucher codes are included if `vault` is given.
-pub(super) fn order(
+pub(super) fn order_to_proto(
     order: Order,
     now: Timestamp,
     level: u32,
@@ -25,22 +26,22 @@ pub(super) fn order(
 ) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
-    let vouchers = vouchers.map(|place| {
+    let vouchers = vouchers.map(|index| {
         // The buyer reads the order, and must not learn the code of a voucher that was passed on.
-        let holder_id = order.vouchers[place].holder.clone();
-        let shown = voucher(&order, place, now, level, namespace, vault.filter(|_| holder_id.is_empty()));
-        shown.map(|shown| v1::Voucher { holder_id, ..shown })
+        let holder_id = order.vouchers[index].holder.clone();
+        let converted = voucher_to_proto(&order, index, now, level, namespace, vault.filter(|_| holder_id.is_empty()));
+        converted.map(|converted| v1::Voucher { holder_id, ..converted })
     });
     Ok(v1::Order {
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
         price_won: order.price_won,
         payment_order_id: if order.price_won == 0 { String::new() } else { order.subject() },
-        expires_at: maybe_at(order.expires_at),
-        events: order.events.iter().map(event).collect(),
+        expires_at: optional_proto_time(order.expires_at),
+        events: order.events.iter().map(event_to_proto).collect(),
         attention: order.attention,
         version: order.version,
-        placed: Some(at(order.placed)),
+        placed: Some(proto_time(order.placed)),
         number: order.number,
         units: order.units,
         cancelled_units: order.cancelled_units(),
@@ -62,14 +63,18 @@ fn order_state(state: sale::OrderState) -> v1::OrderState {
     ])
 }
 
-fn event(event: &Event) -> v1::OrderEvent {
-    v1::OrderEvent { at: Some(at(event.at)), state: order_state(event.state()).into(), what: event.what.clone() }
+fn event_to_proto(event: &Event) -> v1::OrderEvent {
+    v1::OrderEvent {
+        at: Some(proto_time(event.at)),
+        state: order_state(event.state()).into(),
+        what: event.what.clone(),
+    }
 }
 
-/// Converts the order's voucher at index `place`.
-pub(super) fn voucher(
+/// Converts the order's voucher at `index`.
+pub(super) fn voucher_to_proto(
     order: &Order,
-    place: usize,
+    index: usize,
     now: Timestamp,
     level: u32,
     namespace: &str,
@@ -77,26 +82,26 @@ pub(super) fn voucher(
 ) -> Result<v1::Voucher, Error> {
     let voucher = order
         .vouchers
-        .get(place)
-        .ok_or_else(|| Error::Internal(format!("order {} has no voucher {place}", order.id)))?;
+        .get(index)
+        .ok_or_else(|| Error::Internal(format!("order {} has no voucher {index}", order.id)))?;
     let state = order.voucher_state(voucher, now, level);
     let has_no_expiry = state == VoucherState::Issued && order.is_postponed(level);
     let state = same_variant!(state, VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
-    let sealed = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
-    let code = vault.map(|vault| code(vault, namespace, &order.sale, &order.id, sealed));
+    let ciphertext = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
+    let code = vault.map(|vault| decrypt_code(vault, namespace, &order.sale, &order.id, ciphertext));
     // Refunds before feature level 3 were recorded for the order only.
-    let are_refunds_known = order.vouchers.iter().map(|one| one.refunded_won).sum::<u64>() == order.refund_won;
+    let are_refunds_known = order.vouchers.iter().map(|other| other.refunded_won).sum::<u64>() == order.refund_won;
     Ok(v1::Voucher {
         spent_won: voucher.spent_won,
         refunded_won: voucher.refunded_won,
         forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
         code: code.unwrap_or_default(),
         state: state.into(),
-        expires_at: (!has_no_expiry).then(|| at(voucher.expires_at)),
-        seat: order.seats.get(place).cloned().unwrap_or_default(),
+        expires_at: (!has_no_expiry).then(|| proto_time(voucher.expires_at)),
+        seat: order.seats.get(index).cloned().unwrap_or_default(),
         value_won: voucher.value_won,
         balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },
-        used_at: voucher.used().map(|used| at(used.at)),
+        used_at: voucher.used().map(|used| proto_time(used.at)),
         shop: voucher.used().map(|used| used.shop.clone()).unwrap_or_default(),
         // Shops read vouchers too, and get no user ids.
         holder_id: String::new(),
@@ -104,31 +109,31 @@ pub(super) fn voucher(
 }
 
 /// Decrypts a code. After the loss of its key it is empty, so that the order can still be read, refunded or reissued.
-pub(super) fn code(vault: &Vault, namespace: &str, sale: &str, order: &str, sealed: &[u8]) -> String {
-    vault.open_sealed(&names_of_code(namespace, sale, order), sealed).unwrap_or_else(|error| {
+pub(super) fn decrypt_code(vault: &Vault, namespace: &str, sale: &str, order: &str, ciphertext: &[u8]) -> String {
+    vault.open_sealed(&code_context(namespace, sale, order), ciphertext).unwrap_or_else(|error| {
         tracing::error!(namespace, sale, order, %error, "cannot decrypt the code of a voucher; reissue the voucher");
         String::new()
     })
 }
 
 /// Returns the context under which the codes of an order are encrypted.
-pub fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
+pub fn code_context<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
     ["voucher", namespace, sale, order]
 }
 
 /// Returns the receipt for the log entry that produced a reply.
-pub(super) fn receipt<A>(partition: u32, answered: &CommandOutcome<A>) -> v1::Receipt {
-    v1::Receipt { partition, log_index: answered.log_index, decided: Some(at(answered.time)) }
+pub(super) fn receipt<A>(partition: u32, outcome: &CommandOutcome<A>) -> v1::Receipt {
+    v1::Receipt { partition, log_index: outcome.log_index, decided: Some(proto_time(outcome.time)) }
 }
 
 /// Narrows a count. The limits of a sale keep counts far below `u32::MAX`.
-pub(super) fn count(count: u64) -> u32 {
+pub(super) fn saturating_u32(count: u64) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 /// Normalizes the name of a seat. Input may have leading zeros (`A-03-12`), spaces, full-width characters, or the
 /// decomposed Hangul of macOS.
-pub(super) fn seat(given: String) -> String {
+pub(super) fn normalize_seat(given: String) -> String {
     let given = input::text::plain(&input::text::line(&given));
     let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
     let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
@@ -151,7 +156,7 @@ mod tests {
             ("\u{1100}\u{1161}-1", "가-1"),
             ("", ""),
         ] {
-            assert_eq!(super::seat(given.to_owned()), stored);
+            assert_eq!(super::normalize_seat(given.to_owned()), stored);
         }
     }
 }

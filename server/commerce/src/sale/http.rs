@@ -20,10 +20,10 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::SaleHandler;
-use crate::watch::Watched;
+use crate::watch::WatchedRecord;
 
 /// The id of the last event. EventSource reconnects with this id when the stream ends, and gets 204, which stops it.
-const LAST: &str = "last";
+const LAST_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
 /// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
@@ -74,9 +74,9 @@ async fn watch_order(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     api.handler.check_buyer(&caller, &sale_id, &order_id).await?;
-    let orders = api.handler.orders(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
+    let orders = api.handler.watch_order(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
     let started = api.watch_permit()?.start(orders).await?;
-    Ok(events(&api, "order", &uri, &headers, started))
+    Ok(event_response(&api, "order", &uri, &headers, started))
 }
 
 /// Watches a place in a line.
@@ -108,8 +108,8 @@ async fn watch_place(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let started = places(&api, &caller, sale, query, &uri, &headers).await?;
-    Ok(events(&api, "place", &uri, &headers, started))
+    let started = start_place_watch(&api, &caller, sale, query, &uri, &headers).await?;
+    Ok(event_response(&api, "place", &uri, &headers, started))
 }
 
 /// Watches a place in a line over WebSocket.
@@ -141,12 +141,12 @@ async fn place_socket(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let config = api.gateway.node.config();
-    let upgrade =
-        upgrade.map_err(|wrong| Problem::field("Upgrade", format!("expected a WebSocket handshake: {wrong}")))?;
+    let upgrade = upgrade
+        .map_err(|rejection| Problem::field("Upgrade", format!("expected a WebSocket handshake: {rejection}")))?;
     if !origins::is_allowed(&headers, &config.allowed_origins) {
         return Err(Problem::field("Origin", "expected a site that is listed in api.allowed_origins"));
     }
-    let (first, rest) = places(&api, &caller, sale, query, &uri, &headers).await?;
+    let (first, rest) = start_place_watch(&api, &caller, sale, query, &uri, &headers).await?;
     let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
     if let Some(revoked) = api.gateway.revocation(&caller) {
         changes = end_with(changes, revoked.map(Err)).boxed();
@@ -156,14 +156,15 @@ async fn place_socket(
         .read_buffer_size(INCOMING_BYTES_MAX)
         .max_frame_size(INCOMING_BYTES_MAX)
         .max_message_size(INCOMING_BYTES_MAX);
-    let (heartbeat, open) = (config.event_heartbeat, api.sockets.token());
+    let heartbeat = config.event_heartbeat;
+    let socket_guard = api.sockets.token();
     Ok(upgrade.on_upgrade(move |upgraded| async move {
         socket::serve(upgraded, messages, heartbeat).await;
-        drop(open);
+        drop(socket_guard);
     }))
 }
 
-async fn places(
+async fn start_place_watch(
     api: &Api<SaleHandler>,
     caller: &Caller,
     (namespace, sale_id): (String, String),
@@ -175,9 +176,10 @@ async fn places(
         return Err(sse::too_many_watches());
     }
     let token = WaitingLineToken::of(headers, uri).0.or(query.token).unwrap_or_default();
-    let (mut user_id, seen) = (query.user_id.unwrap_or_default(), query.seen);
+    let mut user_id = query.user_id.unwrap_or_default();
+    let seen = query.seen;
     caller.bind_user_id(&mut user_id)?;
-    let places = api.handler.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
+    let places = api.handler.watch_place(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
     api.watch_permit()?.start(places).await
 }
 
@@ -198,18 +200,18 @@ fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
 }
 
 /// Responds with events called `name`, or with 204 if the client has already received the last one.
-fn events<T: Watched + prost::Name>(
+fn event_response<T: WatchedRecord + prost::Name>(
     api: &Api<SaleHandler>,
     name: &'static str,
     uri: &Uri,
     headers: &HeaderMap,
     (first, rest): StartedWatch<T>,
 ) -> Response {
-    if headers.get("last-event-id").is_some_and(|id| id == LAST) {
+    if headers.get("last-event-id").is_some_and(|id| id == LAST_EVENT_ID) {
         return StatusCode::NO_CONTENT.into_response();
     }
     api.events(uri.path().to_owned(), first, rest, move |record| {
         let event = sse::event(name, &protojson::response(&record).unwrap_or_default());
-        if record.is_last() { event.id(LAST) } else { event }
+        if record.is_last() { event.id(LAST_EVENT_ID) } else { event }
     })
 }

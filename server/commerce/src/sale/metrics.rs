@@ -24,7 +24,7 @@ const COUNTDOWN: &str = "bosingak_sale_countdown_seconds";
 /// Payments of orders, by `namespace`, `partition`, `provider` and `outcome`.
 const PAYMENTS: &str = "bosingak_payments_total";
 /// Payments of orders that are UNKNOWN, by `partition`.
-const UNKNOWN: &str = "bosingak_payments_unknown";
+const UNKNOWN_PAYMENTS: &str = "bosingak_payments_unknown";
 /// The age of the oldest UNKNOWN payment, by `partition`.
 const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
 
@@ -32,53 +32,51 @@ const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
 /// chosen.
 pub(super) const SALES_MAX: usize = 100;
 /// The time for which a sale has metrics before it or its line opens, and after it closes.
-const AROUND: Delay = Delay::from_secs(3_600);
+const REPORT_MARGIN: Delay = Delay::from_secs(3_600);
 
 /// Writes the metrics of the sales that are open, open soon or closed recently.
-pub fn write_gauges(page: &mut Page, led: &[Replica]) {
-    let mut found = Vec::new();
+pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
+    let mut sales = Vec::new();
     page.gauge(
         COUNTDOWN,
         "Time until a sale opens or closes, negative afterwards. Labels: namespace, sale, partition, event.",
     );
-    for partition in led {
+    for partition in led_replicas {
         let now = partition.present();
         let is_near = |sale: &sale::Sale| {
             let opens = sale.line.as_ref().map_or(sale.opens_at, |line| line.opens_at.min(sale.opens_at));
-            let (opens, closes) = (Timestamp::from_millis(opens), Timestamp::from_millis(sale.ends_at()));
-            now.after(AROUND) >= opens && now < closes.after(AROUND)
+            let opens = Timestamp::from_millis(opens);
+            let closes = Timestamp::from_millis(sale.ends_at());
+            now.after(REPORT_MARGIN) >= opens && now < closes.after(REPORT_MARGIN)
         };
-        let look = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
-            let near = sale::find_in_all_namespaces(rows, is_near, SALES_MAX - found.len())?;
-            let whole = near
+        let read = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
+            let near = sale::find_in_all_namespaces(rows, is_near, SALES_MAX - sales.len())?;
+            let with_items = near
                 .into_iter()
                 .map(|(namespace, id)| Ok(sale::get(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
-            Ok(whole.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
+            Ok(with_items.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
         };
         // A replica that is being opened cannot be read, and is skipped.
-        let near = partition.read_local(look).unwrap_or_default();
-        countdowns(page, partition, &near);
-        found.extend(near);
+        let near = partition.read_local(read).unwrap_or_default();
+        write_countdowns(page, partition, &near);
+        sales.extend(near);
     }
-    lines(page, &found);
+    write_lines(page, &sales);
     page.counter(REQUESTS, "Requests to place an order. Labels: namespace, sale, item, result.");
-    each(&found, |labels, item| {
-        let counts = item.counts.clone().unwrap_or_default();
+    for_each_item(&sales, |labels, _, counts| {
         let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
         for (result, count) in [("placed", counts.orders), ("repeated", counts.repeated)].into_iter().chain(refused) {
-            page.value(&with(labels, "result", result), count as f64);
+            page.value(&with_label(labels, "result", result), count as f64);
         }
     });
     page.gauge(UNITS, "Units that are free, held for unpaid orders, or sold. Labels: namespace, sale, item, state.");
-    each(&found, |labels, item| {
-        let counts = item.counts.clone().unwrap_or_default();
+    for_each_item(&sales, |labels, item, counts| {
         for (state, count) in [("free", item.free()), ("held", counts.held), ("sold", counts.sold)] {
-            page.value(&with(labels, "state", state), f64::from(count));
+            page.value(&with_label(labels, "state", state), f64::from(count));
         }
     });
     page.gauge(ORDERS, "Orders of a sale. Labels: namespace, sale, item, state.");
-    each(&found, |labels, item| {
-        let counts = item.counts.clone().unwrap_or_default();
+    for_each_item(&sales, |labels, _, counts| {
         for (state, count) in [
             ("pending", counts.pending.saturating_sub(counts.paying)),
             ("paying", counts.paying),
@@ -86,35 +84,38 @@ pub fn write_gauges(page: &mut Page, led: &[Replica]) {
             ("failed", counts.failed),
             ("cancelled", counts.cancelled),
         ] {
-            page.value(&with(labels, "state", state), count as f64);
+            page.value(&with_label(labels, "state", state), count as f64);
         }
     });
 }
 
-fn countdowns(page: &mut Page, partition: &Replica, found: &[(String, Answer)]) {
-    for (namespace, sale) in found.iter().filter_map(|(namespace, answer)| Some((namespace, answer.sale.as_ref()?))) {
+fn write_countdowns(page: &mut Page, partition: &Replica, sales: &[(String, Answer)]) {
+    for (namespace, sale) in sales.iter().filter_map(|(namespace, details)| Some((namespace, details.sale.as_ref()?))) {
         let labels = [
             ("namespace", namespace.clone()),
             ("sale", sale.id.clone()),
             ("partition", partition.number().to_string()),
         ];
         for (event, at) in [("opens", sale.opens_at), ("closes", sale.ends_at())] {
-            page.value(&with(&labels, "event", event), (at as f64 - partition.present().as_millis() as f64) / 1_000.0);
+            page.value(
+                &with_label(&labels, "event", event),
+                (at as f64 - partition.present().as_millis() as f64) / 1_000.0,
+            );
         }
     }
 }
 
-fn lines(page: &mut Page, found: &[(String, Answer)]) {
-    let line_of = |(namespace, answer): &(String, Answer)| {
-        let sale = answer.sale.as_ref()?;
+fn write_lines(page: &mut Page, sales: &[(String, Answer)]) {
+    let line_of = |(namespace, details): &(String, Answer)| {
+        let sale = details.sale.as_ref()?;
         let labels = [("namespace", namespace.clone()), ("sale", sale.id.clone())];
-        Some((labels, sale.line.as_ref()?.active_max, answer.line.clone().unwrap_or_default()))
+        Some((labels, sale.line.as_ref()?.active_max, details.line.clone().unwrap_or_default()))
     };
-    let lines: Vec<_> = found.iter().filter_map(line_of).collect();
+    let lines: Vec<_> = sales.iter().filter_map(line_of).collect();
     page.gauge(PLACES, "Users in a line who wait, may enter, or are active. Labels: namespace, sale, state.");
     for (labels, _, line) in &lines {
         for (state, count) in [("waiting", line.waiting()), ("offered", line.offers()), ("active", line.active)] {
-            page.value(&with(labels, "state", state), count as f64);
+            page.value(&with_label(labels, "state", state), count as f64);
         }
     }
     page.gauge(ACTIVE_MAX, "Maximum number of active users of a line. Labels: namespace, sale.");
@@ -124,13 +125,13 @@ fn lines(page: &mut Page, found: &[(String, Answer)]) {
 }
 
 /// Writes the outcomes of order payments, across all sales.
-pub fn payments(page: &mut Page, led: &[Replica]) {
+pub fn write_payment_metrics(page: &mut Page, led_replicas: &[Replica]) {
     page.counter(
         PAYMENTS,
         "Order payments; an unknown one counts again once resolved. Labels: namespace, partition, provider, outcome.",
     );
     let mut unknown = Vec::new();
-    for partition in led {
+    for partition in led_replicas {
         let label = ("partition", partition.number().to_string());
         for ([namespace, provider, outcome], count) in partition.read_local(sale::payment_outcomes).unwrap_or_default()
         {
@@ -139,29 +140,33 @@ pub fn payments(page: &mut Page, led: &[Replica]) {
                 count as f64,
             );
         }
-        if let Ok(found) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
-            let age_ms = found.since.map_or(0, |since| partition.present().as_millis().saturating_sub(since));
-            unknown.push(([label], found.count, age_ms));
+        if let Ok(totals) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
+            let age_ms = totals.since.map_or(0, |since| partition.present().as_millis().saturating_sub(since));
+            unknown.push(([label], totals.count, age_ms));
         }
     }
-    page.gauge(UNKNOWN, "Order payments whose outcome is unknown. Labels: partition.");
+    page.gauge(UNKNOWN_PAYMENTS, "Order payments whose outcome is unknown. Labels: partition.");
     unknown.iter().for_each(|(labels, count, _)| page.value(labels, *count as f64));
     page.gauge(UNKNOWN_AGE, "Age of the oldest order payment whose outcome is unknown. Labels: partition.");
     unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
 }
 
-type Labels = [(&'static str, String); 3];
+type ItemLabels = [(&'static str, String); 3];
 
-fn each(found: &[(String, Answer)], mut write: impl FnMut(&Labels, &sale::ItemStock)) {
-    for (namespace, answer) in found {
-        let sale = answer.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
-        for item in &answer.items {
+fn for_each_item(sales: &[(String, Answer)], mut write: impl FnMut(&ItemLabels, &sale::ItemStock, sale::Counts)) {
+    for (namespace, details) in sales {
+        let sale = details.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
+        for item in &details.items {
             let id = item.item.as_ref().map(|item| item.id.clone()).unwrap_or_default();
-            write(&[("namespace", namespace.clone()), ("sale", sale.clone()), ("item", id)], item);
+            write(
+                &[("namespace", namespace.clone()), ("sale", sale.clone()), ("item", id)],
+                item,
+                item.counts.clone().unwrap_or_default(),
+            );
         }
     }
 }
 
-fn with(labels: &[(&'static str, String)], name: &'static str, value: &str) -> Vec<(&'static str, String)> {
+fn with_label(labels: &[(&'static str, String)], name: &'static str, value: &str) -> Vec<(&'static str, String)> {
     labels.iter().cloned().chain([(name, value.to_owned())]).collect()
 }

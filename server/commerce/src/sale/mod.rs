@@ -25,6 +25,7 @@ use node::Node;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
+use node::security::vault::Vault;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -32,9 +33,9 @@ use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
-pub use convert::names_of_code;
-pub use metrics::{payments, write_gauges};
-pub use readiness::readiness;
+pub use convert::code_context;
+pub use metrics::{write_gauges, write_payment_metrics};
+pub use readiness::write_readiness_metrics;
 pub(crate) use settings::normalized;
 pub(crate) use watch::routes as watch_routes;
 
@@ -42,63 +43,80 @@ pub(crate) use watch::routes as watch_routes;
 #[derive(Clone)]
 pub(crate) struct SaleHandler {
     pub node: Node,
-    pub memory: Arc<Memory>,
+    pub memory: Arc<SaleMemory>,
 }
 
 rpc::handler!(SaleHandler: SaleService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    pagination::serve::<AllSales>(node);
-    pagination::serve::<order::Orders>(node);
-    pagination::serve::<order::Attention>(node);
-    pagination::serve::<order::WithId>(node);
-    pagination::serve::<voucher::lists::Usable>(node);
-    node.serve::<line::FindPlace>();
-    node.serve::<shows::Shows>();
-    node.serve::<stock::CountLeft>();
-    node.serve::<stock::Seats>();
-    node.serve::<voucher::reissue::UserExists>();
+    pagination::serve::<SaleList>(node);
+    pagination::serve::<order::OrderList>(node);
+    pagination::serve::<order::OrdersInReview>(node);
+    pagination::serve::<order::OrdersById>(node);
+    pagination::serve::<voucher::lists::UsableVouchers>(node);
+    node.serve::<line::PlaceQuery>();
+    node.serve::<shows::ShowsQuery>();
+    node.serve::<stock::RemainingStockQuery>();
+    node.serve::<stock::SeatPlanQuery>();
+    node.serve::<voucher::reissue::UserExistsQuery>();
 }
 
 /// A node's in-memory state for sales: counters, caches and rate limits.
 #[derive(Default)]
-pub(crate) struct Memory {
+pub(crate) struct SaleMemory {
     tallies: tally::Tallies,
-    stock: stock::Stock,
-    polls: line::Polls,
-    shows: recent::Recent<v1::ListShowsResponse>,
+    stock: stock::StockCaches,
+    place_limit: line::PlaceRateLimit,
+    shows: recent::RecentCache<v1::ListShowsResponse>,
     /// Whether the line of a sale restricts reads.
-    restricted: recent::Recent<bool>,
+    restricted: recent::RecentCache<bool>,
 }
 
 impl SaleHandler {
-    async fn sale(&self, at: LeaderContext<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
-        at.partition.commit_as::<Sales>(at.namespace, Command { kind: Some(kind) }).await
+    async fn commit_sale(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
+        leader.partition.commit_as::<Sales>(leader.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
-    async fn change_order(&self, at: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
+    async fn change_order(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
         let vault = self.node.gift_vault()?;
-        let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
-        convert::order(order, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))
+        let order = self.commit_sale(leader, kind).await?.answer.order.unwrap_or_default();
+        order_with_codes(leader, order, vault)
     }
+}
+
+/// Returns an order, with a linearizable read.
+async fn find_order(leader: LeaderContext<'_>, sale_id: &str, order_id: &str) -> Result<sale::Order, Error> {
+    let stored = leader.partition.find(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
+    stored.ok_or_else(|| not_found(leader.partition.number(), "order"))
+}
+
+/// Converts an order as the leader sees it now, with the codes of its vouchers.
+fn order_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
+    convert::order_to_proto(
+        order,
+        leader.partition.present(),
+        leader.partition.level_here(),
+        leader.namespace,
+        Some(vault),
+    )
 }
 
 impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PutSaleRequest,
     ) -> Result<v1::PutSaleResponse, Error> {
         let (sale, items) =
-            Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
+            Violations::check(|v| settings::sale_from_proto(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
-        let answered = self.sale(at, Kind::Put(command)).await?;
-        let warnings = warnings::of_change(&answered.answer);
-        let sale = settings::shown(answered.answer, at.partition.present());
+        let outcome = self.commit_sale(leader, Kind::Put(command)).await?;
+        let warnings = warnings::change_warnings(&outcome.answer);
+        let sale = settings::sale_to_proto(outcome.answer, leader.partition.present());
         Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
     }
 }
@@ -106,47 +124,49 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
 impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::OpenSaleRequest,
     ) -> Result<v1::OpenSaleResponse, Error> {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
-        let (closes_at, closes_local) = settings::moment_of_sale(&mut v, "closes_at", closes, self.node.zones());
+        let (closes_at, closes_local) = settings::resolve_time(&mut v, "closes_at", closes, self.node.zones());
         v.finish(())?;
         let command = OpenSale { sale: message.sale_id, closes_at, closes_local };
-        let answered = self.sale(at, Kind::Open(command)).await?;
-        Ok(v1::OpenSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+        let outcome = self.commit_sale(leader, Kind::Open(command)).await?;
+        Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.present()) })
     }
 }
 
 impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::CloseSaleRequest,
     ) -> Result<v1::CloseSaleResponse, Error> {
-        let answered = self.sale(at, Kind::Close(CloseSale { sale: message.sale_id })).await?;
-        Ok(v1::CloseSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+        let outcome = self.commit_sale(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
+        Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.present()) })
     }
 }
 
 impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetSaleRequest,
     ) -> Result<v1::GetSaleResponse, Error> {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
-        let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
-        let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
-        let reader = line::readers::Reader { user: &message.user_id, token: &message.token };
+        let stored = leader.partition.read(|rows| sale::get(rows, leader.namespace, &message.sale_id)).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "sale"))?;
+        let reader = line::readers::SaleReader { user: &message.user_id, token: &message.token };
         // A buyer still needs the date and the description of the show.
-        let state = self.hidden_from(at.namespace, &message.sale_id, reader, at.call).await?;
+        let state = self.blocking_place_state(leader.namespace, &message.sale_id, reader, leader.call).await?;
         let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
-        let unknown =
-            at.partition.read_local(|rows| sale::unknown_payments(rows, Some((at.namespace, &message.sale_id))))?;
-        let (unknown_payments, unknown_since) = (convert::count(unknown.count), unknown.since.map(crate::times::at));
-        let sale = settings::shown(found, at.partition.present()).map(|sale| v1::Sale {
+        let unknown = leader
+            .partition
+            .read_local(|rows| sale::unknown_payments(rows, Some((leader.namespace, &message.sale_id))))?;
+        let unknown_payments = convert::saturating_u32(unknown.count);
+        let unknown_since = unknown.since.map(crate::times::proto_time);
+        let sale = settings::sale_to_proto(stored, leader.partition.present()).map(|sale| v1::Sale {
             unknown_payments,
             unknown_since,
             items: if is_hidden { Vec::new() } else { sale.items },
@@ -163,7 +183,7 @@ impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
         message: v1::ListSalesRequest,
         call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
-        let list = AllSales { namespace: namespace.to_owned() };
+        let list = SaleList { namespace: namespace.to_owned() };
         let (sales, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
@@ -172,26 +192,26 @@ impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
 
 /// The sales of a namespace.
 #[derive(Clone, prost::Message)]
-struct AllSales {
+struct SaleList {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for AllSales {
+impl PagedList for SaleList {
     const NAME: &'static str = "sales.list";
     type Item = v1::Sale;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Sale>, StoreError> {
-        let shown = |sale: sale::Sale| {
-            let now = time_of_list(from.replica, from.now, &sale);
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Sale>, StoreError> {
+        let to_row = |sale: sale::Sale| {
+            let now = time_of_list(source.replica, source.now, &sale);
             let items = match sale.state(now) {
                 sale::State::Closed => Vec::new(),
-                _ => sale::item_stocks(from.rows, &self.namespace, &sale.id)?,
+                _ => sale::item_stocks(source.rows, &self.namespace, &sale.id)?,
             };
             let availability = settings::availability_of_sale(&sale, &items, now).into();
             Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::without_items(sale, now) })))
         };
-        sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(shown).collect()
+        sale::list(source.rows, &self.namespace, after, limit)?.into_iter().map(to_row).collect()
     }
 }
 

@@ -16,23 +16,26 @@ const HAS_LEADER: &str = "bosingak_sale_has_leader";
 /// Executors of `payment.confirm` for a sale with a price, by `namespace` and `sale`.
 const EXECUTORS: &str = "bosingak_sale_payment_executors";
 /// The time before a sale opens from which it has these metrics.
-const BEFORE: Delay = Delay::from_secs(600);
+const REPORT_AHEAD: Delay = Delay::from_secs(600);
 
 /// Writes the metrics of sales that are open, or open within ten minutes.
-pub async fn readiness(page: &mut Page, node: &Node) {
-    let (mut room, mut priced) = (SALES_MAX, Vec::new());
+pub async fn write_readiness_metrics(page: &mut Page, node: &Node) {
+    let mut sales_left = SALES_MAX;
+    let mut priced = Vec::new();
     page.gauge(
         HAS_LEADER,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
     for partition in node.partitions().iter().filter_map(Partition::complete).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
-        let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
-        room -= near.len();
-        let executors = if near.is_empty() { None } else { executors(&partition).await };
+        let near = partition.read_local(|rows| upcoming_sales(rows, node.present(), sales_left)).unwrap_or_default();
+        sales_left -= near.len();
+        let executors = if near.is_empty() { None } else { payment_executors(&partition).await };
         for (namespace, sale, has_price) in near {
-            let count =
-                executors.as_ref().filter(|_| has_price).map(|all| all.iter().filter(|one| **one == namespace).count());
+            let count = executors
+                .as_ref()
+                .filter(|_| has_price)
+                .map(|namespaces| namespaces.iter().filter(|served| **served == namespace).count());
             let labels = [("namespace", namespace), ("sale", sale)];
             page.value(&labels, f64::from(u8::from(partition.has_leader())));
             priced.extend(count.map(|count| (labels, count)));
@@ -46,17 +49,18 @@ pub async fn readiness(page: &mut Page, node: &Node) {
 }
 
 /// Returns the namespace and id of each sale that is open or opens soon, and whether it has an item with a price.
-fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
-    let is_near = |sale: &Sale| now.after(BEFORE).as_millis() >= sale.opens_at && now.as_millis() < sale.ends_at();
+fn upcoming_sales(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
+    let is_near =
+        |sale: &Sale| now.after(REPORT_AHEAD).as_millis() >= sale.opens_at && now.as_millis() < sale.ends_at();
     let with_price = |(namespace, id): (String, String)| {
         let items = sale::get(rows, &namespace, &id)?.unwrap_or_default().items;
-        Ok((namespace, id, items.iter().filter_map(|one| one.item.as_ref()).any(|item| item.price_won > 0)))
+        Ok((namespace, id, items.iter().filter_map(|stock| stock.item.as_ref()).any(|item| item.price_won > 0)))
     };
     sale::find_in_all_namespaces(rows, is_near, max)?.into_iter().map(with_price).collect()
 }
 
 /// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.
-async fn executors(partition: &Partition) -> Option<Vec<String>> {
+async fn payment_executors(partition: &Partition) -> Option<Vec<String>> {
     let sessions = backlog::standing(partition).await?.status.sessions.into_iter();
     let confirming = sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM));
     Some(confirming.map(|session| session.namespace.to_string()).collect())

@@ -9,79 +9,80 @@ use domain::sale::{
 };
 use node::time::zones::Zones;
 use node::validate::Violations;
-use node::wire::{Range, delay, delay_of, local_time, local_time_of, moment, moment_of};
+use node::wire::{Range, delay, delay_of, local_time, local_time_of, moment_of};
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
-use super::convert::count;
+use super::convert::saturating_u32;
 use crate::payment::PROVIDER;
-use crate::times::{at, maybe_at};
+use crate::times::{optional_proto_time, proto_time};
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
-const PAY_WITHIN: Range = Range(10_000, 86_400_000);
+const TIME_LIMIT_RANGE: Range = Range(10_000, 86_400_000);
 /// The allowed running time of a show, in milliseconds.
-const DURATION: Range = Range(60_000, 30 * 86_400_000);
+const DURATION_RANGE: Range = Range(60_000, 30 * 86_400_000);
 /// The default time for which an unpaid order holds its units.
-const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
+const DEFAULT_PAY_WITHIN: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
-const APPROVE_WITHIN_USUALLY: Delay = Delay::from_secs(60);
+const DEFAULT_APPROVE_WITHIN: Delay = Delay::from_secs(60);
 /// The default number of days for which a voucher is valid.
-const VALID_DAYS: u32 = 30;
+const DEFAULT_VALID_DAYS: u32 = 30;
 /// The default number of days for which a gift card is valid.
-const CARD_VALID_DAYS: u32 = 365;
+const DEFAULT_CARD_VALID_DAYS: u32 = 365;
 /// The default terms of gift cards.
-const CARD: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
+const DEFAULT_CARD_TERMS: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
 /// The default number of seats in a block without a section or rows.
-const SEATS: u32 = 50;
+const DEFAULT_SEATS: u32 = 50;
 
 /// Returns the stored form of a sale and its items, with defaults filled in.
-pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
+pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
     let opens = (given.opens_at, given.opens_at_local);
-    let (opens_at, opens_local) = moment_of_sale(v, "sale.opens_at", opens, zones);
+    let (opens_at, opens_local) = resolve_time(v, "sale.opens_at", opens, zones);
     let closes = (given.closes_at, given.closes_at_local);
-    let (closes_at, closes_local) = moment_of_sale(v, "sale.closes_at", closes, zones);
-    let line = given.line.map(|line| stored_line(v, line, zones));
-    let item = |(place, item)| stored_item(v, &format!("sale.items[{place}]"), item, zones);
+    let (closes_at, closes_local) = resolve_time(v, "sale.closes_at", closes, zones);
+    let line = given.line.map(|line| line_from_proto(v, line, zones));
+    let item = |(index, item)| item_from_proto(v, &format!("sale.items[{index}]"), item, zones);
     let items = given.items.into_iter().enumerate().map(item).collect();
     let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
-    let (id, title) = (given.id, v.name("sale.title", &given.title, 0..=100));
+    let id = given.id;
+    let title = v.name("sale.title", &given.title, 0..=100);
     let sale = Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() };
     (Sale { close_when_sold_out: given.close_when_sold_out, rejection_topic: given.rejection_topic, ..sale }, items)
 }
 
-fn stored_line(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
-    let (opens_at, opens_local) =
-        moment_of_sale(v, "sale.line.opens_at", (given.opens_at, given.opens_at_local), zones);
-    let active_for = given.active_for.map(|given| delay_of(v, "sale.line.active_for", &given, PAY_WITHIN).as_millis());
-    let usual = LineTerms::USUAL;
+fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
+    let (opens_at, opens_local) = resolve_time(v, "sale.line.opens_at", (given.opens_at, given.opens_at_local), zones);
+    let active_for =
+        given.active_for.map(|given| delay_of(v, "sale.line.active_for", &given, TIME_LIMIT_RANGE).as_millis());
+    let default = LineTerms::USUAL;
     LineTerms {
         opens_at,
         opens_local,
-        active_max: or(given.active_max, usual.active_max),
-        active_for: active_for.unwrap_or(usual.active_for),
-        waiting_max: or(given.waiting_max, usual.waiting_max),
+        active_max: nonzero_or(given.active_max, default.active_max),
+        active_for: active_for.unwrap_or(default.active_for),
+        waiting_max: nonzero_or(given.waiting_max, default.waiting_max),
         rejoin_max: given.rejoin_max,
         restrict_reads: given.restrict_reads,
     }
 }
 
-fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -> Item {
+fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -> Item {
     let valid = (item.valid_until, item.valid_until_local);
-    let (valid_until, valid_local) = moment_of_sale(v, &format!("{field}.valid_until"), valid, zones);
+    let (valid_until, valid_local) = resolve_time(v, &format!("{field}.valid_until"), valid, zones);
     let (starts_at, starts_local) =
-        moment_of_sale(v, &format!("{field}.starts_at"), (item.starts_at, item.starts_at_local), zones);
+        resolve_time(v, &format!("{field}.starts_at"), (item.starts_at, item.starts_at_local), zones);
     let pay_within = match &item.pay_within {
-        Some(given) => delay_of(v, &format!("{field}.pay_within"), given, PAY_WITHIN).as_millis(),
-        None if item.price_won > 0 => PAY_WITHIN_USUALLY.as_millis(),
+        Some(given) => delay_of(v, &format!("{field}.pay_within"), given, TIME_LIMIT_RANGE).as_millis(),
+        None if item.price_won > 0 => DEFAULT_PAY_WITHIN.as_millis(),
         None => 0,
     };
     let approve_within = match &item.approve_within {
-        Some(given) => delay_of(v, &format!("{field}.approve_within"), given, PAY_WITHIN).as_millis(),
-        None if item.price_won == 0 && !item.approval_topic.is_empty() => APPROVE_WITHIN_USUALLY.as_millis(),
+        Some(given) => delay_of(v, &format!("{field}.approve_within"), given, TIME_LIMIT_RANGE).as_millis(),
+        None if item.price_won == 0 && !item.approval_topic.is_empty() => DEFAULT_APPROVE_WITHIN.as_millis(),
         None => 0,
     };
-    let duration = item.duration.map(|given| delay_of(v, &format!("{field}.duration"), &given, DURATION));
+    let duration = item.duration.map(|given| delay_of(v, &format!("{field}.duration"), &given, DURATION_RANGE));
     let mut providers = item.providers;
     providers.sort();
     providers.dedup();
@@ -89,8 +90,8 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
         format!("expected {PROVIDER}, {WALLET} or both")
     });
     let cancel = item.cancel_terms.filter(|terms| *terms != v1::CancelTerms::default());
-    let usual_days = if item.gift_card.is_some() { CARD_VALID_DAYS } else { VALID_DAYS };
-    let seats: Vec<Block> = item.seats.into_iter().map(stored_block).collect();
+    let default_days = if item.gift_card.is_some() { DEFAULT_CARD_VALID_DAYS } else { DEFAULT_VALID_DAYS };
+    let seats: Vec<Block> = item.seats.into_iter().map(block_from_proto).collect();
     let steps =
         item.refund_steps.iter().map(|step| RefundStep { days_before: step.days_before, percent: step.percent });
     let mut refund_steps: Vec<RefundStep> = steps.collect();
@@ -101,11 +102,11 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
         stock: if seats.is_empty() {
             item.stock
         } else {
-            count(seats.iter().map(Block::count).fold(0, u64::saturating_add))
+            saturating_u32(seats.iter().map(Block::count).fold(0, u64::saturating_add))
         },
         user_limit: item.user_limit.max(1),
         on_sale: item.on_sale.unwrap_or(true),
-        valid_days: if valid_until == 0 { or(item.valid_days, usual_days) } else { item.valid_days },
+        valid_days: if valid_until == 0 { nonzero_or(item.valid_days, default_days) } else { item.valid_days },
         valid_until,
         valid_local,
         price_won: item.price_won,
@@ -116,9 +117,9 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
         starts_local,
         refund_steps,
         card: item.gift_card.map(|card| CardTerms {
-            full_within_days: card.full_within_days.unwrap_or(CARD.full_within_days),
-            spent_percent: card.spent_percent.unwrap_or(CARD.spent_percent),
-            expired_percent: card.expired_percent.unwrap_or(CARD.expired_percent),
+            full_within_days: card.full_within_days.unwrap_or(DEFAULT_CARD_TERMS.full_within_days),
+            spent_percent: card.spent_percent.unwrap_or(DEFAULT_CARD_TERMS.spent_percent),
+            expired_percent: card.expired_percent.unwrap_or(DEFAULT_CARD_TERMS.expired_percent),
         }),
         show: item.show,
         providers,
@@ -137,28 +138,28 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
 }
 
 /// Normalizes the name of a section in the same way as the name of a seat: without spaces around a hyphen.
-fn section(given: &str) -> String {
+fn normalize_section(given: &str) -> String {
     input::text::plain(&input::text::line(given)).split('-').map(str::trim).collect::<Vec<_>>().join("-")
 }
 
-fn stored_block(given: v1::SeatBlock) -> Block {
+fn block_from_proto(given: v1::SeatBlock) -> Block {
     let is_plain = given.section.is_empty() && given.rows == 0;
     Block {
-        section: section(&given.section),
+        section: normalize_section(&given.section),
         rows: given.rows,
-        seats_per_row: or(given.seats_per_row, if is_plain { SEATS } else { 0 }),
-        first_row: or(given.first_row, given.rows.min(1)),
+        seats_per_row: nonzero_or(given.seats_per_row, if is_plain { DEFAULT_SEATS } else { 0 }),
+        first_row: nonzero_or(given.first_row, given.rows.min(1)),
     }
 }
 
-/// Returns `given`, or the default `usual` if the field was omitted and so is 0.
-fn or(given: u32, usual: u32) -> u32 {
-    if given == 0 { usual } else { given }
+/// Returns `given`, or `default` if the field was omitted and so is 0.
+fn nonzero_or(given: u32, default: u32) -> u32 {
+    if given == 0 { default } else { given }
 }
 
 /// Resolves a time that is given as a timestamp, as a local time, or as both if they agree. Returns 0 if neither is
 /// given.
-pub(super) fn moment_of_sale(
+pub(super) fn resolve_time(
     v: &mut Violations,
     field: &str,
     (at, local): (Option<prost_types::Timestamp>, Option<proto::v1::LocalTime>),
@@ -166,41 +167,45 @@ pub(super) fn moment_of_sale(
 ) -> (u64, Option<LocalTime>) {
     let at = at.map(|at| moment_of(v, field, &at).as_millis());
     let Some(local) = local else { return (at.unwrap_or_default(), None) };
-    let Some((meant, local)) = local_time_of(v, &format!("{field}_local"), &local, zones) else { return (0, None) };
-    v.require(at.is_none_or(|at| at == meant), field, || {
-        let shown = moment(Timestamp::from_millis(meant));
-        format!("expected {shown} to match {field}_local, or only one of the two fields")
+    let Some((resolved, local)) = local_time_of(v, &format!("{field}_local"), &local, zones) else { return (0, None) };
+    v.require(at.is_none_or(|at| at == resolved), field, || {
+        let expected = proto_time(resolved);
+        format!("expected {expected} to match {field}_local, or only one of the two fields")
     });
-    (meant, Some(local))
+    (resolved, Some(local))
 }
 
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
 pub(crate) fn normalized(given: v1::Sale, zones: &Zones) -> Option<v1::Sale> {
-    let (sale, items) = Violations::check(|v| stored(v, given, zones)).ok()?;
-    let item = |it| v1::Item { free: 0, results: None, ..item(ItemStock { item: Some(it), ..ItemStock::default() }) };
+    let (sale, items) = Violations::check(|v| sale_from_proto(v, given, zones)).ok()?;
+    let item = |stored| v1::Item {
+        free: 0,
+        results: None,
+        ..item_to_proto(ItemStock { item: Some(stored), ..ItemStock::default() })
+    };
     let items = items.into_iter().map(item).collect();
     Some(v1::Sale { items, state: 0, ..without_items(sale, Timestamp::from_millis(0)) })
 }
 
 /// Converts a sale and its items as of `now`.
-pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
+pub(super) fn sale_to_proto(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
     let sale = answer.sale?;
-    let of_sale = availability_of_sale(&sale, &answer.items, now).into();
-    let item = |one: ItemStock| {
-        let availability = availability(one.availability(&sale, now)).into();
-        v1::Item { availability, ..item(one) }
+    let sale_availability = availability_of_sale(&sale, &answer.items, now).into();
+    let item = |stock: ItemStock| {
+        let availability = availability_to_proto(stock.availability(&sale, now)).into();
+        v1::Item { availability, ..item_to_proto(stock) }
     };
     let items = answer.items.into_iter().map(item).collect();
-    let line = sale.line.clone().map(|terms| line(terms, &answer.line.unwrap_or_default()));
-    Some(v1::Sale { items, line, availability: of_sale, ..without_items(sale, now) })
+    let line = sale.line.clone().map(|terms| line_to_proto(terms, &answer.line.unwrap_or_default()));
+    Some(v1::Sale { items, line, availability: sale_availability, ..without_items(sale, now) })
 }
 
 /// Returns the availability of a sale's most available item. A closed sale needs no `items`.
 pub(super) fn availability_of_sale(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Availability {
-    availability(items.iter().map(|one| one.availability(sale, now)).min().unwrap_or(Availability::Closed))
+    availability_to_proto(items.iter().map(|stock| stock.availability(sale, now)).min().unwrap_or(Availability::Closed))
 }
 
-pub(super) fn availability(availability: Availability) -> v1::Availability {
+pub(super) fn availability_to_proto(availability: Availability) -> v1::Availability {
     same_variant!(availability, Availability => v1::Availability, [OnSale, SoldOut, NotOpen, OffSale, Begun, Closed])
 }
 
@@ -216,50 +221,51 @@ pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
         id: sale.id,
         title: sale.title,
         state: state.into(),
-        opens_at: Some(at(sale.opens_at)),
+        opens_at: Some(proto_time(sale.opens_at)),
         opens_at_local: sale.opens_local.map(local_time),
-        closes_at: Some(at(sale.closes_at)),
+        closes_at: Some(proto_time(sale.closes_at)),
         closes_at_local: sale.closes_local.map(local_time),
         version: sale.version,
-        line: sale.line.map(|terms| line(terms, &Line::default())),
-        keep_days: or(sale.keep_days, KEEP_DAYS),
+        line: sale.line.map(|terms| line_to_proto(terms, &Line::default())),
+        keep_days: nonzero_or(sale.keep_days, KEEP_DAYS),
         close_when_sold_out: sale.close_when_sold_out,
         rejection_topic: sale.rejection_topic,
         ..v1::Sale::default()
     }
 }
 
-fn line(terms: LineTerms, line: &Line) -> v1::Line {
+fn line_to_proto(terms: LineTerms, line: &Line) -> v1::Line {
     v1::Line {
-        opens_at: maybe_at(terms.opens_at),
+        opens_at: optional_proto_time(terms.opens_at),
         opens_at_local: terms.opens_local.map(local_time),
         active_max: terms.active_max,
         active_for: Some(delay(Delay::from_millis(terms.active_for))),
         waiting_max: terms.waiting_max,
-        waiting: count(line.waiting()),
-        offered: count(line.offers()),
-        active: count(line.active),
+        waiting: saturating_u32(line.waiting()),
+        offered: saturating_u32(line.offers()),
+        active: saturating_u32(line.active),
         entered: line.entered,
         rejoin_max: terms.rejoin_max,
         restrict_reads: terms.restrict_reads,
     }
 }
 
-pub(super) fn block(block: Block) -> v1::SeatBlock {
+pub(super) fn block_to_proto(block: Block) -> v1::SeatBlock {
     let Block { section, rows, seats_per_row, first_row } = block;
     v1::SeatBlock { section, rows, seats_per_row, first_row }
 }
 
-fn item(stocked: ItemStock) -> v1::Item {
-    let free = stocked.free();
-    let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
+fn item_to_proto(item_stock: ItemStock) -> v1::Item {
+    let free = item_stock.free();
+    let item = item_stock.item.unwrap_or_default();
+    let counts = item_stock.counts.unwrap_or_default();
     v1::Item {
         free,
         used: counts.used,
         spent_won: counts.spent_won,
         sold: counts.sold,
         held: counts.held,
-        results: Some(results(counts)),
+        results: Some(counts_to_proto(counts)),
         id: item.id,
         name: item.name,
         description: item.description,
@@ -269,13 +275,13 @@ fn item(stocked: ItemStock) -> v1::Item {
         user_limit: item.user_limit,
         on_sale: Some(item.on_sale),
         valid_days: item.valid_days,
-        valid_until: maybe_at(item.valid_until),
+        valid_until: optional_proto_time(item.valid_until),
         valid_until_local: item.valid_local.map(local_time),
         price_won: item.price_won,
         pay_within: (item.price_won != 0).then(|| delay(Delay::from_millis(item.pay_within))),
         topic: item.topic,
-        seats: item.seats.into_iter().map(block).collect(),
-        starts_at: maybe_at(item.starts_at),
+        seats: item.seats.into_iter().map(block_to_proto).collect(),
+        starts_at: optional_proto_time(item.starts_at),
         starts_at_local: item.starts_local.map(local_time),
         refund_steps: item
             .refund_steps
@@ -299,7 +305,7 @@ fn item(stocked: ItemStock) -> v1::Item {
     }
 }
 
-fn results(counts: Counts) -> v1::Results {
+fn counts_to_proto(counts: Counts) -> v1::Results {
     let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
     v1::Results {
         requests: counts.orders + counts.repeated + refusals,

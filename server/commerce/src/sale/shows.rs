@@ -12,9 +12,9 @@ use proto::sale::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::time::Timestamp;
 
-use super::line::readers::Reader;
+use super::line::readers::SaleReader;
 use super::{SaleHandler, settings, time_of_list};
-use crate::times::maybe_at;
+use crate::times::optional_proto_time;
 
 impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
     async fn handle_on_any_node(
@@ -25,10 +25,10 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
     ) -> Result<v1::ListShowsResponse, Error> {
         let id = message.sale_id.as_str();
         sale::check_id("sale_id", id).map_err(invalid)?;
-        self.check_reader(namespace, id, Reader { user: &message.user_id, token: &message.token }, call).await?;
+        self.check_reader(namespace, id, SaleReader { user: &message.user_id, token: &message.token }, call).await?;
         let partition = self.node.partition_of(namespace, id);
         let read = || async move {
-            self.node.at(partition, &Shows { namespace: namespace.to_owned(), sale: id.to_owned() }, call).await
+            self.node.at(partition, &ShowsQuery { namespace: namespace.to_owned(), sale: id.to_owned() }, call).await
         };
         let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
             Ok(listed) => listed,
@@ -48,58 +48,58 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
 
 /// Asks for all shows of a sale.
 #[derive(prost::Message)]
-pub(super) struct Shows {
+pub(super) struct ShowsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     sale: String,
 }
 
-impl Query for Shows {
+impl Query for ShowsQuery {
     const NAME: &'static str = "sales.shows";
     type Response = v1::ListShowsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListShowsResponse, Error> {
         let now = replica.log_time();
-        let found = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale))?;
-        let Some(Answer { sale: Some(sale), items, .. }) = found else {
+        let stored = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale))?;
+        let Some(Answer { sale: Some(sale), items, .. }) = stored else {
             return Err(not_found(replica.number(), "sale"));
         };
-        Ok(shown(&sale, &items, time_of_list(replica, now, &sale)))
+        Ok(group_into_shows(&sale, &items, time_of_list(replica, now, &sale)))
     }
 }
 
-fn shown(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::ListShowsResponse {
+fn group_into_shows(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::ListShowsResponse {
     // An item without a show forms its own group, even if a show has the same name.
     let mut groups: BTreeMap<_, Vec<(&Item, &ItemStock)>> = BTreeMap::new();
-    for stocked in items {
-        if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {
+    for item_stock in items {
+        if let Some(item) = item_stock.item.as_ref().filter(|item| item.is_ticket()) {
             let id = if item.show.is_empty() { &item.id } else { &item.show };
-            groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, stocked));
+            groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, item_stock));
         }
     }
-    let shows = groups.into_iter().map(|((_, id, _), classes)| show(sale, id, &classes, now)).collect();
+    let shows = groups.into_iter().map(|((_, id, _), classes)| show_to_proto(sale, id, &classes, now)).collect();
     v1::ListShowsResponse { title: sale.title.clone(), shows }
 }
 
-fn show(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Timestamp) -> v1::Show {
-    let is_offered = |one: &&ItemStock| one.availability(sale, now) <= Availability::SoldOut;
-    let offered: Vec<&ItemStock> = classes.iter().map(|(_, one)| *one).filter(is_offered).collect();
-    let class = |(item, stocked): &(&Item, &ItemStock)| v1::PriceClass {
+fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Timestamp) -> v1::Show {
+    let is_offered = |stock: &&ItemStock| stock.availability(sale, now) <= Availability::SoldOut;
+    let offered: Vec<&ItemStock> = classes.iter().map(|(_, stock)| *stock).filter(is_offered).collect();
+    let class = |(item, item_stock): &(&Item, &ItemStock)| v1::PriceClass {
         item_id: item.id.clone(),
         name: item.name.clone(),
         price_won: item.price_won,
-        free: stocked.free(),
-        on_sale: stocked.availability(sale, now) == Availability::OnSale,
-        availability: settings::availability(stocked.availability(sale, now)).into(),
+        free: item_stock.free(),
+        on_sale: item_stock.availability(sale, now) == Availability::OnSale,
+        availability: settings::availability_to_proto(item_stock.availability(sale, now)).into(),
     };
     let first = classes.first().map(|(item, _)| *item);
     v1::Show {
         id: id.to_owned(),
-        starts_at: first.and_then(|item| maybe_at(item.starts_at)),
+        starts_at: first.and_then(|item| optional_proto_time(item.starts_at)),
         starts_at_local: first.and_then(|item| item.starts_local.clone()).map(local_time),
         free: sale::free_units(&offered),
-        held: offered.iter().filter_map(|one| one.counts.as_ref()).map(|counts| counts.held).sum(),
+        held: offered.iter().filter_map(|stock| stock.counts.as_ref()).map(|counts| counts.held).sum(),
         classes: classes.iter().map(class).collect(),
         // The classes that set these agree.
         description: classes.iter().map(|(item, _)| &item.description).max().cloned().unwrap_or_default(),

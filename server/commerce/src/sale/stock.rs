@@ -16,21 +16,21 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
 
-use super::line::readers::Reader;
-use super::recent::Recent;
+use super::line::readers::SaleReader;
+use super::recent::RecentCache;
 use super::{SaleHandler, settings, time_of_list};
 
 /// The caches of recent stock reads.
 #[derive(Debug, Default)]
-pub(super) struct Stock {
-    returns: Recent<Option<Timestamp>>,
-    left: Recent<Left>,
-    plans: Recent<v1::ListSeatsResponse>,
+pub(super) struct StockCaches {
+    earliest_returns: RecentCache<Option<Timestamp>>,
+    left: RecentCache<RemainingStock>,
+    seat_plans: RecentCache<v1::ListSeatsResponse>,
 }
 
 /// The totals over all items that are on sale.
 #[derive(Clone, Copy, Message)]
-pub(super) struct Left {
+pub(super) struct RemainingStock {
     #[prost(uint32, tag = "1")]
     pub free: u32,
     #[prost(uint32, tag = "2")]
@@ -42,7 +42,7 @@ pub(super) struct Left {
     pub availability: i32,
 }
 
-impl Stock {
+impl StockCaches {
     /// Adds `earliestReturn` to a SOLD_OUT rejection if some units are only held, and so may become free.
     pub async fn add_return_time(&self, at: LeaderContext<'_>, sale: &str, item: &str, mut error: Error) -> Error {
         if let Error::Domain { refusal, .. } = &mut error
@@ -54,7 +54,7 @@ impl Stock {
                 ready(at.partition.read_local(|rows| sale::earliest_hold_end(rows, at.namespace, sale, item, now)))
             };
             // If this read fails, still return the rejection.
-            let earliest = self.returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
+            let earliest = self.earliest_returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
             refusal.details.extend(earliest.map(|at| Detail::at("earliestReturn", at.as_millis())));
         }
         error
@@ -63,9 +63,16 @@ impl Stock {
 
 impl SaleHandler {
     /// Returns the remaining stock of a sale.
-    pub(super) async fn left(&self, namespace: &str, sale: &str, now: Timestamp, call: Call) -> Result<Left, Error> {
+    pub(super) async fn remaining_stock(
+        &self,
+        namespace: &str,
+        sale: &str,
+        now: Timestamp,
+        call: Call,
+    ) -> Result<RemainingStock, Error> {
         let read = || async move {
-            let query = CountLeft { namespace: namespace.to_owned(), sale: sale.to_owned(), now_ms: now.as_millis() };
+            let query =
+                RemainingStockQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), now_ms: now.as_millis() };
             self.node.at(self.node.partition_of(namespace, sale), &query, call).await
         };
         self.memory.stock.left.get(&[namespace, sale], read).await
@@ -74,7 +81,7 @@ impl SaleHandler {
 
 /// Asks for the remaining stock of a sale.
 #[derive(prost::Message)]
-pub(super) struct CountLeft {
+pub(super) struct RemainingStockQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -83,34 +90,36 @@ pub(super) struct CountLeft {
     now_ms: u64,
 }
 
-impl Query for CountLeft {
+impl Query for RemainingStockQuery {
     const NAME: &'static str = "sales.left";
-    type Response = Left;
+    type Response = RemainingStock;
 
-    async fn run(&self, replica: &Replica) -> Result<Left, Error> {
-        replica.read_local(|rows| left(rows, &self.namespace, &self.sale, Timestamp::from_millis(self.now_ms)))
+    async fn run(&self, replica: &Replica) -> Result<RemainingStock, Error> {
+        replica
+            .read_local(|rows| count_remaining(rows, &self.namespace, &self.sale, Timestamp::from_millis(self.now_ms)))
     }
 }
 
-fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Left, StoreError> {
-    let mut left = Left::default();
-    let found = sale::get(rows, namespace, id)?.unwrap_or_default();
-    let mut items = found.items;
-    if let Some(sale) = &found.sale {
-        left.availability = settings::availability_of_sale(sale, &items, now).into();
+fn count_remaining(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<RemainingStock, StoreError> {
+    let mut remaining = RemainingStock::default();
+    let stored = sale::get(rows, namespace, id)?.unwrap_or_default();
+    let mut items = stored.items;
+    if let Some(sale) = &stored.sale {
+        remaining.availability = settings::availability_of_sale(sale, &items, now).into();
     }
-    items.retain(|stocked| stocked.item.as_ref().is_some_and(|item| item.on_sale && !item.has_begun(now)));
-    left.free = sale::free_units(&items.iter().collect::<Vec<_>>());
-    for stocked in items {
-        let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
-        left.held += counts.held;
+    items.retain(|item_stock| item_stock.item.as_ref().is_some_and(|item| item.on_sale && !item.has_begun(now)));
+    remaining.free = sale::free_units(&items.iter().collect::<Vec<_>>());
+    for item_stock in items {
+        let item = item_stock.item.unwrap_or_default();
+        let counts = item_stock.counts.unwrap_or_default();
+        remaining.held += counts.held;
         if counts.held > 0 {
             let earliest = sale::earliest_hold_end(rows, namespace, id, &item.id, now)?;
-            left.earliest_return_ms =
-                left.earliest_return_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
+            remaining.earliest_return_ms =
+                remaining.earliest_return_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
         }
     }
-    Ok(left)
+    Ok(remaining)
 }
 
 impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
@@ -123,15 +132,17 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
         let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
         sale::check_id("sale_id", sale_id).map_err(invalid)?;
         Violations::check(|v| v.id("item_id", item_id))?;
-        self.check_reader(namespace, sale_id, Reader { user: &message.user_id, token: &message.token }, call).await?;
+        self.check_reader(namespace, sale_id, SaleReader { user: &message.user_id, token: &message.token }, call)
+            .await?;
         let partition = self.node.partition_of(namespace, sale_id);
         let names = message.names;
         let read = || async move {
-            let query = Seats { namespace: namespace.to_owned(), sale: sale_id.clone(), item: item_id.clone(), names };
+            let query =
+                SeatPlanQuery { namespace: namespace.to_owned(), sale: sale_id.clone(), item: item_id.clone(), names };
             self.node.at(partition, &query, call).await
         };
         let form = if names { "names" } else { "plan" };
-        match self.memory.stock.plans.get(&[namespace, sale_id, form, item_id], read).await {
+        match self.memory.stock.seat_plans.get(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet.
             Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
@@ -147,7 +158,7 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
 
 /// Asks for the seat plan of an item.
 #[derive(prost::Message)]
-pub(super) struct Seats {
+pub(super) struct SeatPlanQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -159,37 +170,38 @@ pub(super) struct Seats {
     names: bool,
 }
 
-impl Query for Seats {
+impl Query for SeatPlanQuery {
     const NAME: &'static str = "sales.seats";
     type Response = v1::ListSeatsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListSeatsResponse, Error> {
         let now = replica.log_time();
-        let (plan, found) = replica.read_local(|rows| {
+        let (plan, stored) = replica.read_local(|rows| {
             let plan = sale::seat_occupancy(rows, &self.namespace, &self.sale, &self.item, now)?;
             Ok((plan, sale::get(rows, &self.namespace, &self.sale)?.unwrap_or_default()))
         })?;
-        let item = found.items.iter().find(|one| one.item.as_ref().is_some_and(|item| item.id == self.item));
-        let (Some(plan), Some(sale), Some(item)) = (plan, &found.sale, item) else {
+        let item = stored.items.iter().find(|stock| stock.item.as_ref().is_some_and(|item| item.id == self.item));
+        let (Some(plan), Some(sale), Some(item)) = (plan, &stored.sale, item) else {
             return Err(not_found(replica.number(), "item"));
         };
-        let availability = settings::availability(item.availability(sale, time_of_list(replica, now, sale))).into();
-        Ok(v1::ListSeatsResponse { availability, ..shown(plan, self.names) })
+        let availability =
+            settings::availability_to_proto(item.availability(sale, time_of_list(replica, now, sale))).into();
+        Ok(v1::ListSeatsResponse { availability, ..seats_to_proto(plan, self.names) })
     }
 }
 
-fn shown(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsResponse {
-    let mut shown = v1::ListSeatsResponse::default();
+fn seats_to_proto(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsResponse {
+    let mut response = v1::ListSeatsResponse::default();
     if with_names {
         for (name, state) in plan.blocks.iter().flat_map(sale::Block::names).zip(plan.seats.chars()) {
             match state {
-                '.' => shown.free_seats.push(name),
-                'h' => shown.held_seats.push(name),
-                _ => shown.sold_seats.push(name),
+                '.' => response.free_seats.push(name),
+                'h' => response.held_seats.push(name),
+                _ => response.sold_seats.push(name),
             }
         }
     }
-    shown.blocks = plan.blocks.into_iter().map(settings::block).collect();
-    shown.seats = plan.seats;
-    v1::ListSeatsResponse { etag: hex::encode(&Sha256::digest(shown.encode_to_vec())[..12]), ..shown }
+    response.blocks = plan.blocks.into_iter().map(settings::block_to_proto).collect();
+    response.seats = plan.seats;
+    v1::ListSeatsResponse { etag: hex::encode(&Sha256::digest(response.encode_to_vec())[..12]), ..response }
 }

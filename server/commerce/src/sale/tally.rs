@@ -20,31 +20,31 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const TRIES_MAX: u32 = 5;
 
 /// A namespace and a sale id.
-type Name = (String, String);
+type SaleKey = (String, String);
 /// Counts by item and result.
-type Counts = BTreeMap<(String, String), u64>;
+type ResultCounts = BTreeMap<(String, String), u64>;
 
 /// The responses for one sale since its last tally.
 #[derive(Debug, Default, PartialEq)]
-struct Counted {
-    counts: Counts,
+struct PendingTally {
+    counts: ResultCounts,
     rejections: Vec<Rejection>,
     closed_as_sold_out: u64,
 }
 
 /// The counts that have not been committed yet. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counted>>>);
+pub(crate) struct Tallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
 
 impl Tallies {
     /// Counts one response. `result` is `repeated`, or the reason of a rejection.
-    pub fn count(&self, at: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
-        let name = (at.namespace.to_owned(), order.sale.clone());
-        let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(at, &order.sale);
+    pub fn count(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
+        let key = (leader.namespace.to_owned(), order.sale.clone());
+        let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(leader, &order.sale);
         let reason = if is_sold_out { "SOLD_OUT" } else { result };
-        let mut waiting = self.0.lock();
-        let is_first = !waiting.contains_key(&name);
-        let counted = waiting.entry(name.clone()).or_default();
+        let mut by_sale = self.0.lock();
+        let is_first = !by_sale.contains_key(&key);
+        let counted = by_sale.entry(key.clone()).or_default();
         *counted.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
         counted.closed_as_sold_out += u64::from(is_sold_out);
         if counted.rejections.len() < REJECTIONS_MAX && sale::is_announced(reason) {
@@ -54,55 +54,58 @@ impl Tallies {
                 user: order.user.clone(),
                 units: order.units,
                 reason: reason.to_owned(),
-                at: at.partition.present().as_millis(),
+                at: leader.partition.present().as_millis(),
             });
         }
-        drop(waiting);
+        drop(by_sale);
         if is_first {
             // The first count starts the task that commits it and all later counts.
-            tokio::spawn(commit_counts(self.clone(), at.partition.clone(), name));
+            tokio::spawn(commit_counts(self.clone(), leader.partition.clone(), key));
         }
     }
 
     /// Takes the counts since the previous call. If there are none, it removes the sale, so that the next count starts
     /// a new task.
-    fn take(&self, name: &Name) -> Option<Counted> {
-        let mut waiting = self.0.lock();
-        let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
+    fn take(&self, key: &SaleKey) -> Option<PendingTally> {
+        let mut by_sale = self.0.lock();
+        let counted = by_sale.get_mut(key).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
         if counted.is_none() {
-            waiting.remove(name);
+            by_sale.remove(key);
         }
         counted
     }
 }
 
 /// Returns whether a sale would still be open if it had not sold out.
-fn is_closed_as_sold_out(at: LeaderContext<'_>, id: &str) -> bool {
-    let found = at.partition.find_local(|rows| sale::line_status(rows, at.namespace, id, "")).ok().flatten();
-    found.is_some_and(|found| found.sale.sold_out_at != 0 && at.partition.present().as_millis() < found.sale.closes_at)
+fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
+    let status = leader.partition.find_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
+    status.is_some_and(|status| {
+        status.sale.sold_out_at != 0 && leader.partition.present().as_millis() < status.sale.closes_at
+    })
 }
 
 /// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
-async fn commit_counts(tallies: Tallies, partition: Replica, name: Name) {
+async fn commit_counts(tallies: Tallies, partition: Replica, key: SaleKey) {
+    let (namespace, sale_id) = &key;
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
-        let Some(Counted { counts, mut rejections, closed_as_sold_out }) = tallies.take(&name) else { return };
-        let found = partition.read_local(|rows| sale::line_status(rows, &name.0, &name.1, "")).ok().flatten();
-        if found.is_none_or(|found| found.sale.rejection_topic.is_empty()) {
+        let Some(PendingTally { counts, mut rejections, closed_as_sold_out }) = tallies.take(&key) else { return };
+        let status = partition.read_local(|rows| sale::line_status(rows, namespace, sale_id, "")).ok().flatten();
+        if status.is_none_or(|status| status.sale.rejection_topic.is_empty()) {
             rejections.clear();
         }
         let term = partition.group().leadership().borrow().term;
         let number = next_number(partition.present().as_millis());
         let tally =
-            Tally { sale: name.1.clone(), term, number, items: by_item(counts), rejections, closed_as_sold_out };
+            Tally { sale: sale_id.clone(), term, number, items: by_item(counts), rejections, closed_as_sold_out };
         for _ in 0..TRIES_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
-            match partition.commit_as::<Sales>(&name.0, command).await {
+            match partition.commit_as::<Sales>(namespace, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => {
                     tokio::time::sleep(COMMIT_INTERVAL).await
                 }
                 Err(error) => {
-                    tracing::debug!(sale = name.1, %error, "the sale's request counts of the last second were lost");
+                    tracing::debug!(sale = sale_id, %error, "the sale's request counts of the last second were lost");
                     break;
                 }
                 Ok(_) => break,
@@ -119,7 +122,7 @@ fn next_number(now_ms: u64) -> u64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-fn by_item(counted: Counts) -> Vec<TallyOfItem> {
+fn by_item(counted: ResultCounts) -> Vec<TallyOfItem> {
     let mut items: Vec<TallyOfItem> = Vec::new();
     for ((item, result), count) in counted {
         if items.last().is_none_or(|last| last.item != item) {
@@ -141,11 +144,12 @@ mod tests {
     /// Fails if a quiet second after a rejection blocks all later counts.
     #[test]
     fn a_sale_is_forgotten_after_a_quiet_second() {
-        let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));
-        let counts = Counts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
-        let counted = || Counted { counts: counts.clone(), ..Counted::default() };
-        tallies.0.lock().insert(name.clone(), counted());
-        assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counted()), None]);
+        let tallies = Tallies::default();
+        let key = ("shop".to_owned(), "spring".to_owned());
+        let counts = ResultCounts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
+        let counted = || PendingTally { counts: counts.clone(), ..PendingTally::default() };
+        tallies.0.lock().insert(key.clone(), counted());
+        assert_eq!([tallies.take(&key), tallies.take(&key)], [Some(counted()), None]);
         assert!(tallies.0.lock().is_empty());
     }
 

@@ -13,16 +13,16 @@ use proto::sale::v1;
 use rpc::calls::LeaderHandler;
 use rpc::grpc::watch_router;
 
-use super::line::Asked;
+use super::line::LineCall;
 use super::{SaleHandler, convert};
 use crate::subscription::Subscription;
-use crate::watch::{Watched, changes};
+use crate::watch::{WatchedRecord, stream_changes};
 
 /// One user must not take all streams of a node.
 const STREAMS_PER_PLACE_MAX: usize = 4;
 
-impl Watched for v1::Order {
-    fn follows(&self, previous: &Self) -> bool {
+impl WatchedRecord for v1::Order {
+    fn supersedes(&self, previous: &Self) -> bool {
         // A version that came from the leader may be newer than this replica's next one.
         self.version > previous.version
     }
@@ -36,8 +36,8 @@ impl Watched for v1::Order {
     }
 }
 
-impl Watched for v1::Place {
-    fn follows(&self, previous: &Self) -> bool {
+impl WatchedRecord for v1::Place {
+    fn supersedes(&self, previous: &Self) -> bool {
         let is_not_older = self.is_last() || (self.rejoins, self.state()) >= (previous.rejoins, previous.state());
         is_not_older && *previous != v1::Place { poll_after_ms: previous.poll_after_ms, ..self.clone() }
     }
@@ -46,14 +46,14 @@ impl Watched for v1::Place {
         matches!(self.state(), v1::PlaceState::Completed | v1::PlaceState::Expired)
     }
 
-    fn pause(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         Duration::from_millis(self.poll_after_ms.into())
     }
 }
 
 impl SaleHandler {
     /// Returns a stream of an order's changes.
-    pub(crate) fn orders(
+    pub(crate) fn watch_order(
         &self,
         message: v1::WatchOrderRequest,
     ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
@@ -65,7 +65,7 @@ impl SaleHandler {
         let key = keys::order(&namespace, &sale_id, &order_id);
         let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
-        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, _| {
             handler.read_order(request.clone(), call)
         }))
     }
@@ -77,41 +77,45 @@ impl SaleHandler {
             // in time could appear to have failed.
             let now = replica.feed().watermark();
             if let Some(order) = replica.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
-                return convert::order(order, now, replica.level_here(), namespace, Some(self.node.gift_vault()?));
+                return convert::order_to_proto(
+                    order,
+                    now,
+                    replica.level_here(),
+                    namespace,
+                    Some(self.node.gift_vault()?),
+                );
             }
         }
         Ok(self.call_leader(request, call).await?.order.unwrap_or_default())
     }
 
     /// Returns a stream of a place's changes.
-    pub(crate) fn places(
+    pub(crate) fn watch_place(
         &self,
         message: v1::WatchPlaceRequest,
     ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
         let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
-        let holder = self.holder(&namespace, &sale_id, &token, &user_id)?;
-        self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
+        let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
+        self.memory.place_limit.take(LineCall::Position, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
-        let (partition, record) =
-            (self.node.partition_of(&namespace, &sale_id), sale::place_watch_id(&sale_id, &holder.user));
+        let partition = self.node.partition_of(&namespace, &sale_id);
+        let record = sale::place_watch_id(&sale_id, &place_ref.user);
         let subscription = Subscription::local(&self.node, partition, &namespace, &record);
-        if subscription.others() >= STREAMS_PER_PLACE_MAX {
+        if subscription.other_subscribers() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
                 what: "the number of streams of this place",
                 retry_after: Duration::from_secs(1),
             });
         }
         let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
-        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, previous: Option<v1::Place>| {
-            let (holder, request) = (
-                holder.clone(),
-                v1::GetPlaceRequest {
-                    seen: previous.map_or(seen, |previous| Some(previous.position)),
-                    ..request.clone()
-                },
-            );
-            async move { handler.read_place(&request.namespace, &holder, &request, call).await }
+        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, previous: Option<v1::Place>| {
+            let place_ref = place_ref.clone();
+            let request = v1::GetPlaceRequest {
+                seen: previous.map_or(seen, |previous| Some(previous.position)),
+                ..request.clone()
+            };
+            async move { handler.read_place(&request.namespace, &place_ref, &request, call).await }
         }))
     }
 }
@@ -129,7 +133,7 @@ pub(crate) fn routes(sales: &SaleHandler) -> Router {
             async move {
                 caller.check_namespace(&message.namespace)?;
                 handler.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
-                Ok(handler.orders(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) }))
+                Ok(handler.watch_order(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) }))
             }
             .boxed()
         });
@@ -140,7 +144,7 @@ pub(crate) fn routes(sales: &SaleHandler) -> Router {
             async move {
                 caller.check_namespace(&message.namespace)?;
                 caller.bind_user_id(&mut message.user_id)?;
-                Ok(handler.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) }))
+                Ok(handler.watch_place(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) }))
             }
             .boxed()
         });

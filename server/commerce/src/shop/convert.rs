@@ -5,7 +5,7 @@ use node::wire::moment;
 use proto::shop::v1;
 use scheduler::time::Timestamp;
 
-use crate::times::{at, maybe_at};
+use crate::times::{optional_proto_time, proto_time};
 
 pub(super) fn shop(shop: Shop) -> v1::Shop {
     v1::Shop { id: shop.id, name: shop.name, version: shop.version }
@@ -14,8 +14,8 @@ pub(super) fn shop(shop: Shop) -> v1::Shop {
 /// Converts a terminal as of `now`.
 pub(super) fn terminal(terminal: Terminal, now: Timestamp) -> v1::Terminal {
     v1::Terminal {
-        added: Some(at(terminal.added)),
-        revoked: maybe_at(terminal.revoked),
+        added: Some(proto_time(terminal.added)),
+        revoked: optional_proto_time(terminal.revoked),
         // A terminal has at most ten counted failures.
         failures: u32::try_from(terminal.failures(now)).unwrap_or(u32::MAX),
         locked_until: terminal.locked_until(now).map(moment),

@@ -27,14 +27,14 @@ rpc::handler!(ShopHandler: ShopService);
 impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PutShopRequest,
     ) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
         let name = Violations::check(|v| v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
         shop::check(&id, &name).map_err(invalid)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
-        let reply = at.partition.commit(at.namespace, Kind::PutShop(command)).await?;
+        let reply = leader.partition.commit(leader.namespace, Kind::PutShop(command)).await?;
         Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop) })
     }
 }
@@ -42,19 +42,19 @@ impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
 impl LeaderHandler<v1::GetShopRequest> for ShopHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetShopRequest,
     ) -> Result<v1::GetShopResponse, Error> {
         shop::check_id("id", &message.id).map_err(invalid)?;
-        let found = at.partition.read(|rows| {
-            let found = shop::get(rows, at.namespace, &message.id)?;
-            let terminals = shop::terminals(rows, at.namespace, &message.id)?;
-            Ok((found, terminals, scheduler::read::status(rows)?.watermark()))
+        let stored = leader.partition.read(|rows| {
+            let stored = shop::get(rows, leader.namespace, &message.id)?;
+            let terminals = shop::terminals(rows, leader.namespace, &message.id)?;
+            Ok((stored, terminals, scheduler::read::status(rows)?.watermark()))
         });
-        let (found, terminals, now) = found.await?;
-        let found = found.ok_or_else(|| not_found(at.partition.number(), "shop"))?;
+        let (stored, terminals, now) = stored.await?;
+        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "shop"))?;
         let terminals = terminals.into_iter().map(|terminal| convert::terminal(terminal, now)).collect();
-        Ok(v1::GetShopResponse { shop: Some(convert::shop(found)), terminals })
+        Ok(v1::GetShopResponse { shop: Some(convert::shop(stored)), terminals })
     }
 }
 
@@ -65,7 +65,7 @@ impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
         message: v1::ListShopsRequest,
         call: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
-        let list = Shops { namespace: namespace.to_owned() };
+        let list = ShopList { namespace: namespace.to_owned() };
         let (shops, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListShopsResponse { shops, next_page_token })
@@ -74,64 +74,65 @@ impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
 
 /// The shops of a namespace.
 #[derive(Clone, prost::Message)]
-pub(crate) struct Shops {
+pub(crate) struct ShopList {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for Shops {
+impl PagedList for ShopList {
     const NAME: &'static str = "shops.list";
     type Item = v1::Shop;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Shop>, StoreError> {
-        let found = shop::list(from.rows, &self.namespace, after, most)?.into_iter();
-        Ok(found.map(|shop| (shop.id.clone(), Some(convert::shop(shop)))).collect())
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Shop>, StoreError> {
+        let shops = shop::list(source.rows, &self.namespace, after, limit)?.into_iter();
+        Ok(shops.map(|shop| (shop.id.clone(), Some(convert::shop(shop)))).collect())
     }
 }
 
 impl LeaderHandler<v1::AddTerminalRequest> for ShopHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::AddTerminalRequest,
     ) -> Result<v1::AddTerminalResponse, Error> {
         let vault = self.node.gift_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
-        let drawn = secret::draw();
+        let plain_secret = secret::generate();
         let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
-        let secret = secret::secret_hash(vault, at.namespace, &shop, &terminal, &drawn);
-        let reply = at
+        let secret = secret::secret_hash(vault, leader.namespace, &shop, &terminal, &plain_secret);
+        let reply = leader
             .partition
-            .commit(at.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }))
+            .commit(leader.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }))
             .await?;
-        Ok(v1::AddTerminalResponse { terminal: shown(&reply), secret: drawn })
+        Ok(v1::AddTerminalResponse { terminal: terminal_in_reply(&reply), secret: plain_secret })
     }
 }
 
 impl LeaderHandler<v1::RevokeTerminalRequest> for ShopHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RevokeTerminalRequest,
     ) -> Result<v1::RevokeTerminalResponse, Error> {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = at.partition.commit(at.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
-        Ok(v1::RevokeTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
+        let reply =
+            leader.partition.commit(leader.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
+        Ok(v1::RevokeTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }
 
 impl LeaderHandler<v1::UnlockTerminalRequest> for ShopHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::UnlockTerminalRequest,
     ) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = at.partition.commit(at.namespace, Kind::Unlock(UnlockTerminal { shop, terminal })).await?;
-        Ok(v1::UnlockTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
+        let reply = leader.partition.commit(leader.namespace, Kind::Unlock(UnlockTerminal { shop, terminal })).await?;
+        Ok(v1::UnlockTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }
 
@@ -140,6 +141,6 @@ fn check_ids(shop: &str, terminal: &str) -> Result<(), Error> {
 }
 
 /// Returns the terminal's state after the command.
-fn shown(reply: &Reply) -> Option<v1::Terminal> {
+fn terminal_in_reply(reply: &Reply) -> Option<v1::Terminal> {
     reply.terminal.clone().map(|terminal| convert::terminal(terminal, Timestamp::from_millis(reply.time)))
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use node::security::vault::Vault;
 
 /// The number of random bytes in a secret.
-const DRAWN_BYTES: usize = 16;
+const RANDOM_BYTES: usize = 16;
 
 /// Generates a secret of 32 hexadecimal digits.
-pub(super) fn draw() -> String {
-    hex::encode(rand::random::<[u8; DRAWN_BYTES]>())
+pub(super) fn generate() -> String {
+    hex::encode(rand::random::<[u8; RANDOM_BYTES]>())
 }
 
 /// Returns the keyed hash that is stored instead of the secret.
@@ -22,7 +22,7 @@ mod tests {
 
     #[test]
     fn secrets_are_32_digits_and_never_the_same() {
-        let drawn: std::collections::BTreeSet<String> = (0..64).map(|_| draw()).collect();
+        let drawn: std::collections::BTreeSet<String> = (0..64).map(|_| generate()).collect();
         assert!(
             drawn.len() == 64 && drawn.iter().all(|one| one.len() == 32 && one.bytes().all(|b| b.is_ascii_hexdigit()))
         );

@@ -1,4 +1,7 @@
 //! Blocks incoming cross-partition steps while a backup takes its checkpoints.
+//!
+//! Each partition takes its checkpoint at another moment. A step that ran in between could be finished in its source,
+//! but missing from its target. So the backup first *holds* the fence of every partition, and steps wait to *pass* it.
 
 use std::collections::HashMap;
 use std::sync::Arc;

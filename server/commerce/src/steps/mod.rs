@@ -38,31 +38,32 @@ rpc::handler!(StepHandler: StepService);
 /// Steps that have no reply yet, by `partition`.
 const BACKLOG: &str = "bosingak_remote_steps";
 /// The timeout of one attempt. It is longer than an election, and much shorter than the attempt's lease.
-const ATTEMPT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two calls of an attempt.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
 pub async fn run(handler: StepHandler, partition: Partition) {
-    let work = |namespace, id, payload| carry(handler.clone(), namespace, id, payload);
+    let work = |namespace, id, payload| send_step(handler.clone(), namespace, id, payload);
     partition.execute(REMOTE, work).await;
 }
 
-async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
+async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
     let Some(step) = Step::of(&trigger_id, &payload) else { return Done::Fail { error: "it is no step".to_owned() } };
     let request =
         RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
-    let (call, mut error) = (Call::within(ATTEMPT), "the other partition does not answer".to_owned());
-    let answered = async {
+    let call = Call::within(ATTEMPT_TIMEOUT);
+    let mut error = "the other partition does not answer".to_owned();
+    let call_until_success = async {
         loop {
             match handler.call_leader(request.clone(), call).await {
                 Ok(answer) => return answer.reply,
                 Err(failed) => error = failed.to_string(),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     };
-    let Ok(reply) = tokio::time::timeout(ATTEMPT, answered).await else {
+    let Ok(reply) = tokio::time::timeout(ATTEMPT_TIMEOUT, call_until_success).await else {
         return Done::retry(node::validate::kept(error));
     };
     match Reply::decode(reply).and_then(|reply| step.result(reply)) {
@@ -72,21 +73,25 @@ async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, pa
 }
 
 impl LeaderHandler<RunStepRequest> for StepHandler {
-    async fn handle_on_leader(&self, at: LeaderContext<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
+    async fn handle_on_leader(
+        &self,
+        leader: LeaderContext<'_>,
+        message: RunStepRequest,
+    ) -> Result<RunStepResponse, Error> {
         // Build the command here instead of accepting it from the caller: bytes that replicas cannot decode would halt
         // the partition.
         let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
         let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
-        let _open = self.fences.pass(at.partition.number()).await;
-        let reply = at.partition.commit(at.namespace, step.command()).await?;
+        let _fence_guard = self.fences.pass(leader.partition.number()).await;
+        let reply = leader.partition.commit(leader.namespace, step.command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
     }
 }
 
 /// Writes the backlog of each partition.
-pub fn write_gauges(page: &mut Page, led: &[Replica]) {
+pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
     page.gauge(BACKLOG, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
-    for partition in led {
+    for partition in led_replicas {
         let topics = partition.feed().topics();
         let count = |rows: &dyn Read| {
             let counts =

@@ -11,7 +11,7 @@ use rpc::auth::customers::Customers;
 use rpc::auth::session_token::SessionToken;
 
 use super::UserHandler;
-use super::names::FindId;
+use super::names::UserIdQuery;
 
 #[tonic::async_trait]
 impl Customers for UserHandler {
@@ -20,7 +20,7 @@ impl Customers for UserHandler {
     }
 
     fn check_room_for_stream(&self, token: &SessionToken) -> Result<(), Error> {
-        if self.wait_for_user(token).others() < super::sessions::STREAMS_PER_USER_MAX {
+        if self.subscribe_to_user(token).other_subscribers() < super::sessions::STREAMS_PER_USER_MAX {
             return Ok(());
         }
         Err(Error::Overloaded {
@@ -38,8 +38,8 @@ impl Customers for UserHandler {
     }
 
     async fn user_id(&self, namespace: &str, given: &str, call: Call) -> Option<String> {
-        let (name, partition) = self.user_name(namespace, given).ok()?;
-        let query = FindId { namespace: namespace.to_owned(), name: Some(name) };
+        let (name, partition) = self.parse_user(namespace, given).ok()?;
+        let query = UserIdQuery { namespace: namespace.to_owned(), name: Some(name) };
         self.node.at(partition, &query, call).await.ok().filter(|id| !id.is_empty())
     }
 
@@ -56,6 +56,6 @@ impl Customers for UserHandler {
     }
 
     fn product_settings(&self, product: proto::product::v1::Product) -> proto::product::v1::Product {
-        crate::product::shown(crate::product::stored(product))
+        crate::product::product_to_proto(crate::product::product_from_proto(product))
     }
 }

@@ -15,7 +15,7 @@ use scheduler::store::Read;
 use super::UserHandler;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-const STEP_WITHIN: Duration = Duration::from_secs(10);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
@@ -23,7 +23,7 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
         while let Some(replica) = partition.led_here()
             && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.present()))
         {
-            if let Err(error) = pass(handler, partition, &erasure).await {
+            if let Err(error) = erase_everywhere(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
                 break;
             }
@@ -31,19 +31,23 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     }
 }
 
-async fn pass(handler: &UserHandler, home: &Partition, erasure: &users::Erasure) -> Result<(), Error> {
+async fn erase_everywhere(
+    handler: &UserHandler,
+    user_partition: &Partition,
+    erasure: &users::Erasure,
+) -> Result<(), Error> {
     let users::Erasure { namespace, user, due, .. } = erasure;
     for partition in 0..handler.node.partitions().len() as u32 {
         let mut step =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            step.before = handler.handle_on_any_node(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
+            step.before = handler.handle_on_any_node(namespace, step.clone(), Call::within(STEP_TIMEOUT)).await?.next;
             if step.before == 0 {
                 break;
             }
         }
     }
-    handler.change_user(home, namespace, user, Kind::EndPass(*due)).await.map(drop)
+    handler.change_user(user_partition, namespace, user, Kind::EndPass(*due)).await.map(drop)
 }
 
 impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
@@ -55,8 +59,8 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
     ) -> Result<v1::EraseGiftsResponse, Error> {
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         let v1::EraseGiftsRequest { user_id, before, .. } = message;
         if before == 0 {
@@ -72,7 +76,8 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
 
 /// Erases a user from the gifts whose recipient has the user's id.
 async fn erase_received(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
-    let (person, mut position) = (Person::RecipientId(user.to_owned()), Some(String::new()));
+    let person = Person::RecipientId(user.to_owned());
+    let mut position = Some(String::new());
     while let Some(after) = position {
         let search = |rows: &dyn Read| {
             let (gifts, next) = person.gifts(rows, namespace, &after)?;

@@ -25,7 +25,7 @@ use crate::sale::SaleHandler;
 #[derive(Clone)]
 pub(crate) struct UserHandler {
     pub(crate) node: Node,
-    pub(crate) memory: Arc<Memory>,
+    pub(crate) memory: Arc<UserMemory>,
     pub(crate) sales: SaleHandler,
 }
 
@@ -33,24 +33,24 @@ rpc::handler!(UserHandler: UserService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<names::FindId>();
+    node.serve::<names::UserIdQuery>();
 }
 
 /// A node's in-memory state for users.
-pub(crate) struct Memory {
-    hasher: passwords::Hasher,
-    tries: tries::Tries,
+pub(crate) struct UserMemory {
+    hasher: passwords::PasswordHasher,
+    throttle: tries::LoginThrottle,
     /// One queue of session checks per partition.
-    checks: Vec<sessions::Queue>,
+    session_checks: Vec<sessions::CheckQueue>,
 }
 
-impl Memory {
-    pub fn new(partitions: usize) -> Memory {
+impl UserMemory {
+    pub fn new(partitions: usize) -> UserMemory {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        Memory {
-            hasher: passwords::Hasher::new((processors / 2).max(1)),
-            tries: tries::Tries::default(),
-            checks: (0..partitions).map(|_| sessions::Queue::default()).collect(),
+        UserMemory {
+            hasher: passwords::PasswordHasher::new((processors / 2).max(1)),
+            throttle: tries::LoginThrottle::default(),
+            session_checks: (0..partitions).map(|_| sessions::CheckQueue::default()).collect(),
         }
     }
 }
@@ -70,11 +70,11 @@ impl UserHandler {
     ) -> Result<Answer, Error> {
         let ends_sessions = matches!(kind, Kind::LogOut(_) | Kind::SetPassword(_) | Kind::Block(_));
         let command = Command { user: user.to_owned(), kind: Some(kind) };
-        let answered = match ends_sessions {
+        let outcome = match ends_sessions {
             true => partition.commit_despite_disk::<Users>(namespace, command).await?,
             false => partition.commit_as::<Users>(namespace, command).await?,
         };
-        Ok(answered.answer)
+        Ok(outcome.answer)
     }
 }
 

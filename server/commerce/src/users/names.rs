@@ -13,7 +13,7 @@ use super::UserHandler;
 
 /// A reference to a user in a request.
 #[derive(prost::Oneof)]
-pub(super) enum Name {
+pub(super) enum UserRef {
     #[prost(string, tag = "2")]
     Id(String),
     /// The keyed hash of a login.
@@ -21,25 +21,25 @@ pub(super) enum Name {
     Login(Bytes),
 }
 
-impl Name {
+impl UserRef {
     pub fn read(&self, rows: &dyn Read, namespace: &str) -> Result<Option<User>, StoreError> {
         match self {
-            Name::Id(id) => users::get(rows, namespace, id),
-            Name::Login(hash) => users::by_login(rows, namespace, hash),
+            UserRef::Id(id) => users::get(rows, namespace, id),
+            UserRef::Login(hash) => users::by_login(rows, namespace, hash),
         }
     }
 }
 
 /// Asks for the id of a user. It is empty if there is no such user.
 #[derive(prost::Message)]
-pub(super) struct FindId {
+pub(super) struct UserIdQuery {
     #[prost(string, tag = "1")]
     pub namespace: String,
-    #[prost(oneof = "Name", tags = "2, 3")]
-    pub name: Option<Name>,
+    #[prost(oneof = "UserRef", tags = "2, 3")]
+    pub name: Option<UserRef>,
 }
 
-impl Query for FindId {
+impl Query for UserIdQuery {
     const NAME: &'static str = "users.id";
     type Response = String;
 
@@ -51,7 +51,7 @@ impl Query for FindId {
 
 impl UserHandler {
     /// Validates a login, and returns its keyed hash and its partition.
-    pub(super) fn login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
+    pub(super) fn parse_login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
         let mut v = Violations::new();
         let login = v.name(field, given, 1..=128).to_lowercase();
         v.require(slot_of_id(&login).is_none(), field, || "expected a login, got a user id".into());
@@ -62,10 +62,12 @@ impl UserHandler {
     }
 
     /// Parses a user id or a login, and returns it with its partition.
-    pub(super) fn user_name(&self, namespace: &str, given: &str) -> Result<(Name, &Partition), Error> {
+    pub(super) fn parse_user(&self, namespace: &str, given: &str) -> Result<(UserRef, &Partition), Error> {
         match slot_of_id(given.trim()) {
-            Some(slot) => Ok((Name::Id(given.trim().to_ascii_lowercase()), self.node.partition_of_slot(slot))),
-            None => self.login(namespace, "user", given).map(|(hash, partition)| (Name::Login(hash), partition)),
+            Some(slot) => Ok((UserRef::Id(given.trim().to_ascii_lowercase()), self.node.partition_of_slot(slot))),
+            None => {
+                self.parse_login(namespace, "user", given).map(|(hash, partition)| (UserRef::Login(hash), partition))
+            }
         }
     }
 }

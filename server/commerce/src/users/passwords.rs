@@ -14,64 +14,66 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MEMORY_KIB: u32 = 19 * 1_024;
 const PASSES: u32 = 2;
 const WAITING_MAX: usize = 100;
-const CHARS: std::ops::RangeInclusive<usize> = 8..=128;
+const LENGTH_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
 
-pub(super) struct Hasher {
+pub(super) struct PasswordHasher {
     waiting: Semaphore,
     running: Arc<Semaphore>,
 }
 
 /// A permit to compute one hash.
-pub(super) struct Turn(OwnedSemaphorePermit);
+pub(super) struct HashPermit(OwnedSemaphorePermit);
 
-impl Hasher {
-    pub fn new(threads: usize) -> Hasher {
-        Hasher { waiting: Semaphore::new(WAITING_MAX), running: Arc::new(Semaphore::new(threads)) }
+impl PasswordHasher {
+    pub fn new(threads: usize) -> PasswordHasher {
+        PasswordHasher { waiting: Semaphore::new(WAITING_MAX), running: Arc::new(Semaphore::new(threads)) }
     }
 
     /// Waits for a permit for at most half of the call's remaining time, so that no hash is computed for a caller that
     /// has timed out.
-    pub async fn turn(&self, call: Call) -> Result<Turn, Error> {
+    pub async fn acquire(&self, call: Call) -> Result<HashPermit, Error> {
         let overloaded =
             || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
         let _waiting = self.waiting.try_acquire().map_err(|_| overloaded())?;
         let permit = tokio::time::timeout(call.left() / 2, self.running.clone().acquire_owned()).await;
-        permit.ok().and_then(Result::ok).map(Turn).ok_or_else(overloaded)
+        permit.ok().and_then(Result::ok).map(HashPermit).ok_or_else(overloaded)
     }
 }
 
-impl Turn {
+impl HashPermit {
     pub async fn hash(self, password: String) -> Result<Password, Error> {
-        self.compute(password, salted()).await
+        self.compute(password, fresh_settings()).await
     }
 
     /// Verifies a password. It takes the same time without a stored hash, so that timing does not reveal whether a
     /// login exists.
     pub async fn verify(self, password: String, stored: Option<Password>) -> Result<bool, Error> {
-        let stored = stored.unwrap_or_else(salted);
+        let stored = stored.unwrap_or_else(fresh_settings);
         Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
     }
 
-    async fn compute(self, password: String, like: Password) -> Result<Password, Error> {
+    async fn compute(self, password: String, settings: Password) -> Result<Password, Error> {
         node::metrics::count(node::metrics::PASSWORD_HASHES);
-        let Turn(permit) = self;
+        let HashPermit(permit) = self;
         let computed = tokio::task::spawn_blocking(move || {
             // The thread holds the permit, because it keeps running if the caller disconnects.
             let _permit = permit;
-            let (params, mut hash) = (Params::new(like.memory_kib, like.passes, 1, None)?, vec![0; 32]);
+            let params = Params::new(settings.memory_kib, settings.passes, 1, None)?;
+            let mut hash = vec![0; 32];
             Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(
                 password.as_bytes(),
-                &like.salt,
+                &settings.salt,
                 &mut hash,
             )?;
-            Ok::<_, argon2::Error>(Password { hash: hash.into(), ..like })
+            Ok::<_, argon2::Error>(Password { hash: hash.into(), ..settings })
         });
         let failed = |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));
         computed.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 }
 
-fn salted() -> Password {
+/// Returns a random salt and the current costs, without a hash.
+fn fresh_settings() -> Password {
     Password {
         salt: Bytes::copy_from_slice(&rand::random::<[u8; 16]>()),
         hash: Bytes::new(),
@@ -81,22 +83,22 @@ fn salted() -> Password {
 }
 
 /// Validates a new password, and normalizes it to NFC.
-pub(super) fn chosen(given: &str) -> Result<String, Error> {
-    Some(typed(given)?).filter(|password| CHARS.contains(&password.chars().count())).ok_or_else(wrong_length)
+pub(super) fn check_new(given: &str) -> Result<String, Error> {
+    Some(normalize(given)?).filter(|password| LENGTH_CHARS.contains(&password.chars().count())).ok_or_else(wrong_length)
 }
 
 /// Normalizes a password from a login attempt to NFC. A password that is too short passes here, and then fails to
 /// match.
-pub(super) fn typed(given: &str) -> Result<String, Error> {
+pub(super) fn normalize(given: &str) -> Result<String, Error> {
     // A syllable of Hangul takes nine bytes when it is decomposed.
-    (1..=16 * CHARS.end())
+    (1..=16 * LENGTH_CHARS.end())
         .contains(&given.len())
         .then(|| input::text::composed(given).into_owned())
         .ok_or_else(wrong_length)
 }
 
 fn wrong_length() -> Error {
-    Error::invalid("password", format!("expected {} to {} characters", CHARS.start(), CHARS.end()))
+    Error::invalid("password", format!("expected {} to {} characters", LENGTH_CHARS.start(), LENGTH_CHARS.end()))
 }
 
 #[cfg(test)]
@@ -107,8 +109,9 @@ mod tests {
 
     #[tokio::test]
     async fn one_password_is_hashed_while_a_hundred_wait() {
-        let (hasher, call) = (Hasher::new(1), Call::within(Duration::from_secs(600)));
-        let mut turns: Vec<_> = (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.turn(call)))).collect();
+        let hasher = PasswordHasher::new(1);
+        let call = Call::within(Duration::from_secs(600));
+        let mut turns: Vec<_> = (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.acquire(call)))).collect();
         let first: Vec<_> = turns.iter_mut().map(FutureExt::now_or_never).collect();
         assert!(matches!(first[0], Some(Ok(_))));
         assert!(first[1..=100].iter().all(Option::is_none));

@@ -25,40 +25,45 @@ use crate::subscription::Subscription;
 
 const BATCH_MAX: usize = 256;
 const WAITING_MAX: usize = 16_384;
-const CHECK_WITHIN: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// A stream's session is checked this often, and whenever the user changes.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
 const UNCHECKED_MAX: Duration = Duration::from_secs(15);
 /// One user must not take all streams of a node.
 pub(super) const STREAMS_PER_USER_MAX: usize = 16;
-const ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
+const SESSION_ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
 
 /// A token, and the channel for the result: the session's expiry in milliseconds (0 if it has ended), or the reason why
 /// the check failed.
-type Check = (String, oneshot::Sender<Result<u64, String>>);
+type SessionCheck = (String, oneshot::Sender<Result<u64, String>>);
 
 /// The pending checks of one partition.
-pub(super) struct Queue(mpsc::Sender<Check>, Mutex<mpsc::Receiver<Check>>);
+pub(super) struct CheckQueue {
+    sender: mpsc::Sender<SessionCheck>,
+    receiver: Mutex<mpsc::Receiver<SessionCheck>>,
+}
 
-impl Default for Queue {
-    fn default() -> Queue {
+impl Default for CheckQueue {
+    fn default() -> CheckQueue {
         let (sender, receiver) = mpsc::channel(WAITING_MAX);
-        Queue(sender, Mutex::new(receiver))
+        CheckQueue { sender, receiver: Mutex::new(receiver) }
     }
 }
 
+/// Sends the queued checks of a partition to its leader, one batch at a time.
 pub(super) async fn run(handler: &UserHandler, partition: u32) {
-    let (mut queue, mut batch) = (handler.memory.checks[partition as usize].1.lock().await, Vec::new());
+    let mut queue = handler.memory.session_checks[partition as usize].receiver.lock().await;
+    let mut batch = Vec::new();
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
         let answer =
-            handler.handle_on_any_node("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
-        let Ok(answer) = tokio::time::timeout(CHECK_WITHIN, answer).await else { continue };
-        for (place, caller) in callers.into_iter().enumerate() {
-            let end = answer.as_ref().map(|answer| answer.expires_ms.get(place).copied().unwrap_or(0));
+            handler.handle_on_any_node("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_TIMEOUT));
+        let Ok(answer) = tokio::time::timeout(CHECK_TIMEOUT, answer).await else { continue };
+        for (index, caller) in callers.into_iter().enumerate() {
+            let expires_ms = answer.as_ref().map(|answer| answer.expires_ms.get(index).copied().unwrap_or(0));
             // Sending fails only if the caller no longer waits.
-            let _ = caller.send(end.map_err(Error::to_string));
+            let _ = caller.send(expires_ms.map_err(Error::to_string));
         }
     }
 }
@@ -66,16 +71,17 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
 impl UserHandler {
     /// Returns the expiry of a token's session, or UNAUTHENTICATED if the session has ended.
     pub(crate) async fn check_session(&self, token: &SessionToken) -> Result<Timestamp, Error> {
-        let (partition, (reply, answer)) = (self.node.partition_of_slot(token.slot).number(), oneshot::channel());
-        let queued = self.memory.checks[partition as usize].0.try_send((token.text.clone(), reply));
+        let partition = self.node.partition_of_slot(token.slot).number();
+        let (reply, answer) = oneshot::channel();
+        let queued = self.memory.session_checks[partition as usize].sender.try_send((token.text.clone(), reply));
         queued.map_err(|_| Error::Overloaded {
             what: "the queue of sessions to check",
             retry_after: Duration::from_secs(1),
         })?;
-        let answer = tokio::time::timeout(CHECK_WITHIN, answer).await.ok().and_then(Result::ok);
+        let answer = tokio::time::timeout(CHECK_TIMEOUT, answer).await.ok().and_then(Result::ok);
         match answer.unwrap_or_else(|| Err("no answer in time".to_owned())) {
-            Ok(0) => Err(ENDED),
-            Ok(end) => Ok(Timestamp::from_millis(end)),
+            Ok(0) => Err(SESSION_ENDED),
+            Ok(expires_ms) => Ok(Timestamp::from_millis(expires_ms)),
             // Do not return the original error: the caller's own call was not attempted, and may concern another
             // partition.
             Err(why) => Err(Error::NoQuorum { partition, reason: format!("the session cannot be checked: {why}") }),
@@ -84,21 +90,23 @@ impl UserHandler {
 
     /// Resolves when a session has ended, or can no longer be checked.
     pub(crate) fn session_end(self, token: Arc<SessionToken>) -> impl Future<Output = Error> {
-        let (mut user, mut checked) = (self.wait_for_user(&token), Instant::now());
+        let mut subscription = self.subscribe_to_user(&token);
+        let mut last_checked = Instant::now();
         async move {
             loop {
-                let _ = tokio::time::timeout(RECHECK_EVERY, user.changed()).await;
+                let _ = tokio::time::timeout(RECHECK_EVERY, subscription.changed()).await;
                 match self.check_session(&token).await {
-                    Ok(_) => checked = Instant::now(),
-                    Err(error) if error.may_retry(Retry::Later) && checked.elapsed() < UNCHECKED_MAX => {}
+                    Ok(_) => last_checked = Instant::now(),
+                    Err(error) if error.may_retry(Retry::Later) && last_checked.elapsed() < UNCHECKED_MAX => {}
                     Err(error) => return error,
                 }
             }
         }
     }
 
-    pub(super) fn wait_for_user(&self, token: &SessionToken) -> Subscription {
-        let (record, key) = (users::watch_id(&token.user), keys::user(&token.namespace, &token.user));
+    pub(super) fn subscribe_to_user(&self, token: &SessionToken) -> Subscription {
+        let record = users::watch_id(&token.user);
+        let key = keys::user(&token.namespace, &token.user);
         Subscription::new(&self.node, self.node.partition_of_slot(token.slot), &token.namespace, record, key)
     }
 }
@@ -111,14 +119,15 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         call: Call,
     ) -> Result<v1::CheckSessionsResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         partition.barrier().await?;
         let partition = &partition.replica()?;
-        let (epoch, now) = (epoch(partition)?, partition.present());
-        let expires_ms =
-            partition.find_local(|rows| message.tokens.iter().map(|text| end_of(rows, text, epoch, now)).collect())?;
+        let epoch = epoch(partition)?;
+        let now = partition.present();
+        let expires_ms = partition
+            .find_local(|rows| message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect())?;
         Ok(v1::CheckSessionsResponse { expires_ms })
     }
 }
@@ -130,7 +139,7 @@ impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
         message: v1::CheckSessionRequest,
         _: Call,
     ) -> Result<v1::CheckSessionResponse, Error> {
-        let token = token_of(namespace, &message.token)?;
+        let token = parse_token(namespace, &message.token)?;
         let expires_at = Some(moment(self.check_session(&token).await?));
         Ok(v1::CheckSessionResponse {
             session: Some(v1::Session { user_id: token.user, token: String::new(), expires_at }),
@@ -145,10 +154,10 @@ impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
         message: v1::LogOutRequest,
         call: Call,
     ) -> Result<v1::LogOutResponse, Error> {
-        let token = token_of(namespace, &message.token)?;
+        let token = parse_token(namespace, &message.token)?;
         let partition = self.node.partition_of_slot(token.slot);
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         if partition.find(|rows| users::get(rows, namespace, &token.user)).await?.is_some() {
             self.change_user(partition, namespace, &token.user, Kind::LogOut(SessionToken::hash(&token.text))).await?;
@@ -157,14 +166,15 @@ impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
     }
 }
 
-fn token_of(namespace: &str, text: &str) -> Result<SessionToken, Error> {
+fn parse_token(namespace: &str, text: &str) -> Result<SessionToken, Error> {
     let token = Some(SessionToken::parse(text)?).filter(|token| token.namespace == namespace);
     token.ok_or(Error::Unauthenticated { why: "the token belongs to another namespace" })
 }
 
 /// Returns the expiry of a token's session in milliseconds, or 0 if the session has ended.
-fn end_of(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
+fn session_expiry_ms(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
     let Ok(token) = SessionToken::parse(text) else { return Ok(0) };
-    let (user, hash) = (users::get(rows, &token.namespace, &token.user)?.unwrap_or_default(), SessionToken::hash(text));
+    let user = users::get(rows, &token.namespace, &token.user)?.unwrap_or_default();
+    let hash = SessionToken::hash(text);
     Ok(user.open_sessions(epoch, now).find(|session| session.hash == hash).map_or(0, |session| session.expires_at))
 }

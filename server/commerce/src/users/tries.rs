@@ -10,15 +10,16 @@ use bytes::Bytes;
 use node::error::Error;
 use parking_lot::Mutex;
 
-const FREE_TRIES: usize = 10;
+/// After this many attempts within `WINDOW`, the next one must wait for `PAUSE`.
+const FREE_ATTEMPTS: usize = 10;
 const WINDOW: Duration = Duration::from_secs(15 * 60);
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// The monotonic times of recent attempts, by the keyed hash of the login.
 #[derive(Default)]
-pub(super) struct Tries(Mutex<HashMap<Bytes, Vec<Duration>>>);
+pub(super) struct LoginThrottle(Mutex<HashMap<Bytes, Vec<Duration>>>);
 
-impl Tries {
+impl LoginThrottle {
     /// Rejects an attempt that comes too early.
     pub fn check(&self, login: &Bytes, now: Duration) -> Result<(), Error> {
         self.0.lock().get(login).map_or(Ok(()), |times| check(times, now))
@@ -33,7 +34,7 @@ impl Tries {
         }
         let times = logins.entry(login.clone()).or_default();
         check(times, now)?;
-        if times.len() == FREE_TRIES {
+        if times.len() == FREE_ATTEMPTS {
             times.remove(0);
         }
         times.push(now);
@@ -47,7 +48,7 @@ impl Tries {
 
 fn check(times: &[Duration], now: Duration) -> Result<(), Error> {
     match *times {
-        [first, .., last] if times.len() == FREE_TRIES && last < first + WINDOW && now < last + PAUSE => {
+        [first, .., last] if times.len() == FREE_ATTEMPTS && last < first + WINDOW && now < last + PAUSE => {
             Err(Error::TooManyTries { retry_after: PAUSE.min(last + PAUSE - now) })
         }
         _ => Ok(()),
@@ -60,9 +61,10 @@ mod tests {
 
     #[test]
     fn ten_tries_are_free_and_then_one_in_ten_seconds() {
-        let (tries, login) = (Tries::default(), Bytes::from("kim"));
+        let throttle = LoginThrottle::default();
+        let login = Bytes::from("kim");
         for (second, allowed) in [(0, 10), (9, 0), (10, 1), (19, 0), (600, 1), (1_500, 10)] {
-            let taken = (0..20).filter(|_| tries.count(&login, Duration::from_secs(second)).is_ok()).count();
+            let taken = (0..20).filter(|_| throttle.count(&login, Duration::from_secs(second)).is_ok()).count();
             assert_eq!(taken, allowed, "at {second} s");
         }
     }

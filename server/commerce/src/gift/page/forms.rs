@@ -10,12 +10,12 @@ use proto::gift::v1;
 use rpc::http::Problem;
 use serde::Deserialize;
 
-use super::{Pages, Refused, Visit, language, view};
+use super::{PageRequest, PageState, PostFailure, language, view};
 use crate::gift::{Contact, contact};
 
 /// The fields of a submitted form. Their names are defined in [`pages::paths`].
 #[derive(Debug, Default, Deserialize)]
-pub(super) struct Form {
+pub(super) struct SubmittedForm {
     /// The nonce of the page that contained the form.
     pub nonce: Option<String>,
     name: Option<String>,
@@ -24,31 +24,32 @@ pub(super) struct Form {
     edit: Option<String>,
 }
 
-impl FromRequest<Pages> for Form {
+impl FromRequest<PageState> for SubmittedForm {
     type Rejection = Response;
 
-    async fn from_request(request: Request, state: &Pages) -> Result<Self, Response> {
+    async fn from_request(request: Request, state: &PageState) -> Result<Self, Response> {
         let language = language(request.uri(), request.headers());
-        let kind = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let kind = kind.split(';').next().unwrap_or_default().trim();
-        let is_form = kind.eq_ignore_ascii_case("application/x-www-form-urlencoded");
+        let content_type =
+            request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let content_type = content_type.split(';').next().unwrap_or_default().trim();
+        let is_form = content_type.eq_ignore_ascii_case("application/x-www-form-urlencoded");
         let body = Bytes::from_request(request, state).await.ok().filter(|_| is_form);
         let form = body.and_then(|body| serde_html_form::from_bytes(&body).ok());
-        form.ok_or_else(|| super::failure(state.seller(), language, Failure::BadRequest))
+        form.ok_or_else(|| super::failure_response(state.seller(), language, Failure::BadRequest))
     }
 }
 
 /// The user's input about the new recipient.
-struct Typed {
+struct TransferInput {
     nonce: String,
     name: String,
     contact: String,
 }
 
-impl Typed {
+impl TransferInput {
     /// Normalizes the input. Returns `None` if a field of the transfer form is missing.
-    fn of(form: Form) -> Option<Typed> {
-        Some(Typed {
+    fn of(form: SubmittedForm) -> Option<TransferInput> {
+        Some(TransferInput {
             nonce: form.nonce?,
             name: input::text::line(&form.name?),
             contact: input::text::plain(&form.contact?),
@@ -56,22 +57,25 @@ impl Typed {
     }
 
     /// Validates the input, and returns the new recipient or the field errors.
-    fn read(&self) -> Result<v1::Party, Vec<FieldError>> {
-        let (name, typed) = (self.name.as_str(), self.contact.as_str());
+    fn validate(&self) -> Result<v1::Party, Vec<FieldError>> {
+        let name = self.name.as_str();
+        let address = self.contact.as_str();
         let mut errors = Vec::new();
-        let mut wrong = |field, problem| errors.push(FieldError { field, problem });
+        let mut reject = |field, problem| errors.push(FieldError { field, problem });
         match input::text::count(name) {
-            0 => wrong(Field::Name, Wrong::Missing),
-            count if count > pages::NEW_NAME_MAX => wrong(Field::Name, Wrong::TooLong { max: pages::NEW_NAME_MAX }),
+            0 => reject(Field::Name, Wrong::Missing),
+            count if count > pages::NEW_NAME_MAX => reject(Field::Name, Wrong::TooLong { max: pages::NEW_NAME_MAX }),
             _ => {}
         }
         let mut party = v1::Party { name: name.to_owned(), ..v1::Party::default() };
-        match contact(typed) {
-            _ if typed.is_empty() => wrong(Field::Contact, Wrong::Missing),
+        match contact(address) {
+            _ if address.is_empty() => reject(Field::Contact, Wrong::Missing),
             // The limit for e-mail addresses is in bytes. An address of that length is ASCII, so bytes equal
             // characters.
-            _ if typed.len() > pages::CONTACT_MAX => wrong(Field::Contact, Wrong::TooLong { max: pages::CONTACT_MAX }),
-            None => wrong(Field::Contact, Wrong::NotAContact),
+            _ if address.len() > pages::CONTACT_MAX => {
+                reject(Field::Contact, Wrong::TooLong { max: pages::CONTACT_MAX })
+            }
+            None => reject(Field::Contact, Wrong::NotAContact),
             Some(Contact::Phone(phone)) => party.phone = phone,
             Some(Contact::Email(email)) => party.email = email,
         }
@@ -79,7 +83,7 @@ impl Typed {
     }
 
     /// Converts the service's error into field errors. The result is empty if the error is not about a field.
-    fn errors(problem: &Problem) -> Vec<FieldError> {
+    fn field_errors(problem: &Problem) -> Vec<FieldError> {
         if problem.reason() != Reason::InvalidField.text() {
             return Vec::new();
         }
@@ -88,12 +92,12 @@ impl Typed {
             "to.name" => FieldError { field: Field::Name, problem: Wrong::TooLong { max: pages::NEW_NAME_MAX } },
             _ => FieldError { field: Field::Contact, problem: Wrong::NotAContact },
         };
-        problem.errors().iter().map(|one| error(&one.field)).collect()
+        problem.errors().iter().map(|violation| error(&violation.field)).collect()
     }
 }
 
 /// Returns whether the holder of the opened link can transfer the gift.
-fn can_be_passed_on(opened: &v1::OpenGiftResponse) -> bool {
+fn can_transfer(opened: &v1::OpenGiftResponse) -> bool {
     let gift = opened.gift.as_ref();
     !opened.passed_on
         && gift.is_some_and(|gift| {
@@ -102,15 +106,15 @@ fn can_be_passed_on(opened: &v1::OpenGiftResponse) -> bool {
 }
 
 /// Renders the form with the user's input and its errors.
-fn form(
-    visit: &Visit,
+fn render_form(
+    visit: &PageRequest,
     opened: &v1::OpenGiftResponse,
-    typed: Option<&Typed>,
+    entered: Option<&TransferInput>,
     errors: Vec<FieldError>,
     notice: Option<Notice>,
 ) -> Response {
-    let text = |of: fn(&Typed) -> &String| typed.map(of).cloned().unwrap_or_default();
-    visit.answer(pages::transfer(&TransferView {
+    let text = |field: fn(&TransferInput) -> &String| entered.map(field).cloned().unwrap_or_default();
+    visit.respond(pages::transfer(&TransferView {
         token: visit.link.clone(),
         base: visit.base.clone(),
         seller: visit.seller.clone(),
@@ -118,84 +122,84 @@ fn form(
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce.clone(),
         notice,
-        name: text(|typed| &typed.name),
-        contact: text(|typed| &typed.contact),
+        name: text(|entered| &entered.name),
+        contact: text(|entered| &entered.contact),
         errors,
     }))
 }
 
 /// Shows the empty form.
-pub(super) async fn empty(State(pages): State<Pages>, visit: Visit) -> Response {
+pub(super) async fn show_form(State(pages): State<PageState>, visit: PageRequest) -> Response {
     match pages.open(&visit).await {
-        Ok(opened) if can_be_passed_on(&opened) => form(&visit, &opened, None, Vec::new(), None),
-        Ok(_) => visit.goes_to_the_gift(),
-        Err(problem) => visit.problem(&problem),
+        Ok(opened) if can_transfer(&opened) => render_form(&visit, &opened, None, Vec::new(), None),
+        Ok(_) => visit.redirect_to_gift(),
+        Err(problem) => visit.problem_response(&problem),
     }
 }
 
 /// Validates the input and shows it for review. Changes nothing.
-pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) -> Response {
-    let again = given.edit.is_some();
-    let Some(typed) = Typed::of(given) else { return visit.fails(Failure::BadRequest) };
+pub(super) async fn review(State(pages): State<PageState>, visit: PageRequest, submitted: SubmittedForm) -> Response {
+    let wants_edit = submitted.edit.is_some();
+    let Some(entered) = TransferInput::of(submitted) else { return visit.fail(Failure::BadRequest) };
     let opened = match pages.open(&visit).await {
-        Ok(opened) if can_be_passed_on(&opened) => opened,
-        Ok(_) => return visit.goes_to_the_gift(),
-        Err(problem) => return visit.problem(&problem),
+        Ok(opened) if can_transfer(&opened) => opened,
+        Ok(_) => return visit.redirect_to_gift(),
+        Err(problem) => return visit.problem_response(&problem),
     };
-    if again {
-        return form(&visit, &opened, Some(&typed), Vec::new(), None);
+    if wants_edit {
+        return render_form(&visit, &opened, Some(&entered), Vec::new(), None);
     }
-    if typed.nonce != opened.nonce {
-        return form(&visit, &opened, Some(&typed), Vec::new(), Some(Notice::Stale));
+    if entered.nonce != opened.nonce {
+        return render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Stale));
     }
-    if let Err(errors) = typed.read() {
-        return form(&visit, &opened, Some(&typed), errors, None);
+    if let Err(errors) = entered.validate() {
+        return render_form(&visit, &opened, Some(&entered), errors, None);
     }
-    visit.answer(pages::confirm_transfer(&ConfirmView {
+    visit.respond(pages::confirm_transfer(&ConfirmView {
         token: visit.link.clone(),
         base: visit.base.clone(),
         seller: visit.seller.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce,
-        name: typed.name,
-        contact: typed.contact,
+        name: entered.name,
+        contact: entered.contact,
     }))
 }
 
 /// Transfers the gift.
-pub(super) async fn confirm(State(pages): State<Pages>, visit: Visit, given: Form) -> Response {
-    let Some(typed) = Typed::of(given) else { return visit.fails(Failure::BadRequest) };
+pub(super) async fn confirm(State(pages): State<PageState>, visit: PageRequest, submitted: SubmittedForm) -> Response {
+    let Some(entered) = TransferInput::of(submitted) else { return visit.fail(Failure::BadRequest) };
     let opened = match pages.open(&visit).await {
-        Ok(opened) if can_be_passed_on(&opened) => opened,
+        Ok(opened) if can_transfer(&opened) => opened,
         // The form was submitted twice or too late. The gift's page shows the current state.
-        Ok(_) => return visit.goes_to_the_gift(),
-        Err(problem) => return visit.problem(&problem),
+        Ok(_) => return visit.redirect_to_gift(),
+        Err(problem) => return visit.problem_response(&problem),
     };
-    let mut to = match typed.read() {
-        Ok(to) => to,
-        Err(errors) => return form(&visit, &opened, Some(&typed), errors, None),
+    let mut recipient = match entered.validate() {
+        Ok(recipient) => recipient,
+        Err(errors) => return render_form(&visit, &opened, Some(&entered), errors, None),
     };
     // The form asks for no zone or language. Assume the current recipient's zone and the language of this page.
-    let before = opened.gift.as_ref().and_then(|gift| gift.recipient.clone()).unwrap_or_default();
-    to.time_zone = before.time_zone;
-    to.language = visit.language.tag().to_owned();
+    let holder = opened.gift.as_ref().and_then(|gift| gift.recipient.clone()).unwrap_or_default();
+    recipient.time_zone = holder.time_zone;
+    recipient.language = visit.language.tag().to_owned();
     let message = v1::TransferGiftRequest {
         namespace: visit.namespace(),
         token: visit.token(),
-        nonce: typed.nonce.clone(),
-        to: Some(to),
+        nonce: entered.nonce.clone(),
+        to: Some(recipient),
     };
-    let Err(problem) = pages.call(message).await else { return visit.goes_to_the_gift() };
-    let errors = Typed::errors(&problem);
+    let Err(problem) = pages.call(message).await else { return visit.redirect_to_gift() };
+    let errors = TransferInput::field_errors(&problem);
     if !errors.is_empty() {
-        return form(&visit, &opened, Some(&typed), errors, None);
+        return render_form(&visit, &opened, Some(&entered), errors, None);
     }
-    match Refused::of(&problem) {
-        Refused::Stale => form(&visit, &opened, Some(&typed), Vec::new(), Some(Notice::Stale)),
-        Refused::NotNow => form(&visit, &opened, Some(&typed), Vec::new(), Some(Notice::Unavailable)),
-        Refused::Elsewhere => visit.goes_to_the_gift(),
-        Refused::Nothing => visit.problem(&problem),
+    match PostFailure::of(&problem) {
+        PostFailure::Stale => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Stale)),
+        PostFailure::Retryable => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Unavailable)),
+        PostFailure::StateChanged => visit.redirect_to_gift(),
+        PostFailure::NoGift => visit.problem_response(&problem),
     }
 }
 
@@ -203,38 +207,39 @@ pub(super) async fn confirm(State(pages): State<Pages>, visit: Visit, given: For
 mod tests {
     use super::*;
 
-    fn read(name: &str, contact: &str) -> Result<v1::Party, Vec<(Field, Wrong)>> {
-        let typed = Typed::of(Form {
+    fn validate(name: &str, contact: &str) -> Result<v1::Party, Vec<(Field, Wrong)>> {
+        let entered = TransferInput::of(SubmittedForm {
             nonce: Some(String::new()),
             name: Some(name.into()),
             contact: Some(contact.into()),
             edit: None,
         })
         .expect("whole");
-        typed.read().map_err(|errors| errors.into_iter().map(|error| (error.field, error.problem)).collect())
+        entered.validate().map_err(|errors| errors.into_iter().map(|error| (error.field, error.problem)).collect())
     }
 
     #[test]
     fn a_recipient_has_a_name_and_a_phone_number_or_an_address() {
-        let phone = read(" 박광화 ", " 010-5555-6666 ").expect("a person");
+        let phone = validate(" 박광화 ", " 010-5555-6666 ").expect("a person");
         assert_eq!((phone.name.as_str(), phone.phone.as_str(), phone.email.as_str()), ("박광화", "+821055556666", ""));
-        let email = read("박", "park@example.com").expect("a person");
+        let email = validate("박", "park@example.com").expect("a person");
         assert_eq!((email.phone.as_str(), email.email.as_str()), ("", "park@example.com"));
-        assert!(read(&"가".repeat(60), "park@example.com").is_ok());
+        assert!(validate(&"가".repeat(60), "park@example.com").is_ok());
     }
 
     #[test]
     fn errors_are_reported_by_field() {
-        let (name, contact) = (Field::Name, Field::Contact);
+        let name = Field::Name;
+        let contact = Field::Contact;
         let long = format!("{}@example.com", "h".repeat(250));
-        for (typed, expected) in [
+        for (entered, expected) in [
             (("", ""), vec![(name, Wrong::Missing), (contact, Wrong::Missing)]),
             ((" \u{3000}", "12"), vec![(name, Wrong::Missing), (contact, Wrong::NotAContact)]),
             ((&"가".repeat(61), "a@b.kr"), vec![(name, Wrong::TooLong { max: 60 })]),
             (("박", &long), vec![(contact, Wrong::TooLong { max: 254 })]),
             (("박", "park@example"), vec![(contact, Wrong::NotAContact)]),
         ] {
-            assert_eq!(read(typed.0, typed.1).expect_err("wrong"), expected, "{typed:?}");
+            assert_eq!(validate(entered.0, entered.1).expect_err("wrong"), expected, "{entered:?}");
         }
     }
 }

@@ -43,48 +43,49 @@ const RETRY_AFTER_S: u32 = 5;
 
 /// The state that the handlers share. It is cheap to clone.
 #[derive(Clone)]
-struct Pages {
+struct PageState {
     gifts: GiftHandler,
     limit: Option<Arc<AddressLimit>>,
-    began: Instant,
-    warned: Arc<AtomicBool>,
+    started: Instant,
+    has_warned_of_proxy: Arc<AtomicBool>,
 }
 
 /// Returns the routes of the pages, without a fallback.
 pub(crate) fn router(gifts: GiftHandler) -> Router {
     let limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressLimit::new(rate)));
-    let pages = Pages { gifts, limit, began: Instant::now(), warned: Arc::default() };
+    let pages = PageState { gifts, limit, started: Instant::now(), has_warned_of_proxy: Arc::default() };
     Router::new()
         .route(paths::GIFT, get(show))
-        .route(&slashed(paths::GIFT), get(show))
+        .route(&with_trailing_slash(paths::GIFT), get(show))
         // These paths result when a base URL that ends in a slash is joined with a path that starts with one.
         .route("//g/{token}", get(show))
         .route("/g//{token}", get(show))
         .route(paths::ACCEPT, post(accept))
-        .route(paths::TRANSFER, get(forms::empty).post(forms::look))
-        .route(&slashed(paths::TRANSFER), get(forms::empty))
+        .route(paths::TRANSFER, get(forms::show_form).post(forms::review))
+        .route(&with_trailing_slash(paths::TRANSFER), get(forms::show_form))
         .route(paths::CONFIRM, post(forms::confirm))
-        .method_not_allowed_fallback(no_such_verb)
+        .method_not_allowed_fallback(method_not_allowed)
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
-        .layer(axum::middleware::from_fn_with_state(pages.clone(), bounded))
+        .layer(axum::middleware::from_fn_with_state(pages.clone(), limit_rate))
         .with_state(pages)
 }
 
 /// Returns the path with a trailing slash, which some clients add.
-fn slashed(path: &str) -> String {
+fn with_trailing_slash(path: &str) -> String {
     format!("{path}/")
 }
 
 /// Rejects a client that exceeds its rate limit.
-async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Response {
+async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
     // A TCP connection always has a remote address.
     if let (Some(limit), Some(connection)) = (&pages.limit, connection) {
-        let (headers, trusted) = (request.headers(), &pages.gifts.node.config().trusted_proxies);
+        let headers = request.headers();
+        let trusted = &pages.gifts.node.config().trusted_proxies;
         let client = address::client_address(connection.ip(), headers, trusted);
-        if let Err(wait) = limit.take(client, pages.began.elapsed()) {
-            let stranger = address::is_forwarded_by_untrusted_peer(connection.ip(), headers, trusted);
-            if stranger && !pages.warned.swap(true, Ordering::Relaxed) {
+        if let Err(wait) = limit.take(client, pages.started.elapsed()) {
+            let is_untrusted_proxy = address::is_forwarded_by_untrusted_peer(connection.ip(), headers, trusted);
+            if is_untrusted_proxy && !pages.has_warned_of_proxy.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     %client,
                     "a client that sends X-Forwarded-For but is not in listen.trusted_proxies exceeded the rate limit \
@@ -92,7 +93,7 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
                 );
             }
             let retry_after_s = u32::try_from(wait.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
-            return failure(
+            return failure_response(
                 pages.seller(),
                 language(request.uri(), headers),
                 Failure::TooManyRequests { retry_after_s },
@@ -103,7 +104,7 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
 }
 
 /// A request for one of a link's pages.
-struct Visit {
+struct PageRequest {
     /// The link's last path segment. It contains only characters that are safe to put in a page.
     link: String,
     /// The prefix of the links in the response.
@@ -112,7 +113,7 @@ struct Visit {
     language: Language,
 }
 
-impl Visit {
+impl PageRequest {
     fn namespace(&self) -> String {
         split_namespace(&self.link).0.to_owned()
     }
@@ -121,58 +122,58 @@ impl Visit {
         split_namespace(&self.link).1.to_owned()
     }
 
-    fn fails(&self, why: Failure) -> Response {
-        failure(&self.seller, self.language, why)
+    fn fail(&self, why: Failure) -> Response {
+        failure_response(&self.seller, self.language, why)
     }
 
     /// Redirects to the gift's page.
-    fn goes_to_the_gift(&self) -> Response {
-        self.answer(pages::see_other(&self.base, &self.link, self.language))
+    fn redirect_to_gift(&self) -> Response {
+        self.respond(pages::see_other(&self.base, &self.link, self.language))
     }
 
     /// Responds with a rendered page. A rendering error is a bug in the server: the data was validated less strictly
     /// when it was stored than the page requires.
-    fn answer(&self, page: Result<Page, pages::Error>) -> Response {
+    fn respond(&self, page: Result<Page, pages::Error>) -> Response {
         match page {
             Ok(page) => respond(page),
             Err(error) => {
                 tracing::error!(%error, "rendering a gift page failed");
-                self.fails(Failure::Unavailable { retry_after_s: 60 })
+                self.fail(Failure::Unavailable { retry_after_s: 60 })
             }
         }
     }
 
     /// Responds with the error page for a failed call.
-    fn problem(&self, problem: &Problem) -> Response {
-        let is = |reason: Reason| problem.reason() == reason.text();
-        if is(Reason::NotFound) || is(Reason::InvalidField) || is(Reason::NotConfigured) {
-            return self.fails(Failure::NotFound);
+    fn problem_response(&self, problem: &Problem) -> Response {
+        let has_reason = |reason: Reason| problem.reason() == reason.text();
+        if has_reason(Reason::NotFound) || has_reason(Reason::InvalidField) || has_reason(Reason::NotConfigured) {
+            return self.fail(Failure::NotFound);
         }
         if problem.retry_after_s().is_none() {
             tracing::error!(reason = problem.reason(), detail = problem.detail(), "the call for a gift page failed");
         }
-        self.fails(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
+        self.fail(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
     }
 }
 
-impl FromRequestParts<Pages> for Visit {
+impl FromRequestParts<PageState> for PageRequest {
     type Rejection = Response;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Pages) -> Result<Self, Response> {
+    async fn from_request_parts(parts: &mut Parts, state: &PageState) -> Result<Self, Response> {
         let language = language(&parts.uri, &parts.headers);
         let link = axum::extract::Path::<String>::from_request_parts(parts, state).await;
-        let fits = |link: &String| {
-            let plain = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
-            plain && (1..=LINK_CHARS_MAX).contains(&link.len())
+        let is_valid = |link: &String| {
+            let is_url_safe = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
+            is_url_safe && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
-        match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(fits) {
-            Some(link) => Ok(Visit {
+        match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(is_valid) {
+            Some(link) => Ok(PageRequest {
                 link,
                 base: paths::base_from(parts.uri.path()),
                 seller: state.seller().to_owned(),
                 language,
             }),
-            None => Err(failure(state.seller(), language, Failure::NotFound)),
+            None => Err(failure_response(state.seller(), language, Failure::NotFound)),
         }
     }
 }
@@ -180,10 +181,10 @@ impl FromRequestParts<Pages> for Visit {
 /// Returns the language from `?lang=`, or else from `Accept-Language`.
 fn language(uri: &Uri, headers: &HeaderMap) -> Language {
     let query = uri.query().unwrap_or_default();
-    let asked = serde_html_form::from_str::<Vec<(String, String)>>(query).unwrap_or_default();
-    let asked = asked.into_iter().find(|(name, _)| name == paths::LANG).map(|(_, value)| value);
+    let parameter = serde_html_form::from_str::<Vec<(String, String)>>(query).unwrap_or_default();
+    let parameter = parameter.into_iter().find(|(name, _)| name == paths::LANG).map(|(_, value)| value);
     let header = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-    pages::negotiate(asked.as_deref(), header)
+    pages::negotiate(parameter.as_deref(), header)
 }
 
 pub(crate) fn respond(page: Page) -> Response {
@@ -195,18 +196,18 @@ pub(crate) fn respond(page: Page) -> Response {
     response.body(Body::from(page.body)).unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
-fn failure(seller: &str, language: Language, why: Failure) -> Response {
+fn failure_response(seller: &str, language: Language, why: Failure) -> Response {
     respond(pages::failure(seller, language, why))
 }
 
 /// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
 /// reopens the URL of a POST.
-async fn no_such_verb(State(state): State<Pages>, uri: Uri, headers: HeaderMap) -> Response {
+async fn method_not_allowed(State(state): State<PageState>, uri: Uri, headers: HeaderMap) -> Response {
     let page = Page { status: 405, ..pages::failure(state.seller(), language(&uri, &headers), Failure::BadRequest) };
     respond(page)
 }
 
-impl Pages {
+impl PageState {
     fn seller(&self) -> &str {
         &self.gifts.node.config().seller_name
     }
@@ -221,59 +222,63 @@ impl Pages {
         rpc::calls::answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
-    async fn open(&self, visit: &Visit) -> Result<v1::OpenGiftResponse, Problem> {
+    async fn open(&self, visit: &PageRequest) -> Result<v1::OpenGiftResponse, Problem> {
         self.call(v1::OpenGiftRequest { namespace: visit.namespace(), token: visit.token() }).await
     }
 }
 
 /// The way to continue after a POST has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Refused {
+enum PostFailure {
     /// The nonce is an earlier holder's, or invalid. Show the page again.
     Stale,
     /// The gift's state has changed, or the outcome is unknown. Redirect to the gift's page.
-    Elsewhere,
+    StateChanged,
     /// Nothing was changed, and a retry may succeed.
-    NotNow,
+    Retryable,
     /// There is no gift to show.
-    Nothing,
+    NoGift,
 }
 
-impl Refused {
-    fn of(problem: &Problem) -> Refused {
-        let is = |reason: Reason| problem.reason() == reason.text();
-        if is(Reason::StaleLink) {
-            return if problem.metadata_value("what") == Some("nonce") { Refused::Stale } else { Refused::Elsewhere };
+impl PostFailure {
+    fn of(problem: &Problem) -> PostFailure {
+        let has_reason = |reason: Reason| problem.reason() == reason.text();
+        if has_reason(Reason::StaleLink) {
+            return if problem.metadata_value("what") == Some("nonce") {
+                PostFailure::Stale
+            } else {
+                PostFailure::StateChanged
+            };
         }
-        if is(Reason::WrongState) || is(Reason::TooLate) || is(Reason::OutcomeUnknown) {
-            return Refused::Elsewhere;
+        if has_reason(Reason::WrongState) || has_reason(Reason::TooLate) || has_reason(Reason::OutcomeUnknown) {
+            return PostFailure::StateChanged;
         }
         // Any other retryable error means that the change was certainly not made.
-        if problem.retry_after_s().is_some() { Refused::NotNow } else { Refused::Nothing }
+        if problem.retry_after_s().is_some() { PostFailure::Retryable } else { PostFailure::NoGift }
     }
 }
 
 /// Shows the gift, in any state.
-async fn show(State(pages): State<Pages>, visit: Visit) -> Response {
-    show_with(&pages, &visit, None).await
+async fn show(State(pages): State<PageState>, visit: PageRequest) -> Response {
+    show_with_notice(&pages, &visit, None).await
 }
 
-async fn show_with(pages: &Pages, visit: &Visit, notice: Option<pages::Notice>) -> Response {
+async fn show_with_notice(pages: &PageState, visit: &PageRequest, notice: Option<pages::Notice>) -> Response {
     match pages.open(visit).await {
-        Ok(opened) => visit.answer(pages::gift(&view::gift(visit, opened, notice))),
-        Err(problem) => visit.problem(&problem),
+        Ok(opened) => visit.respond(pages::gift(&view::gift(visit, opened, notice))),
+        Err(problem) => visit.problem_response(&problem),
     }
 }
 
 /// Accepts the gift for its recipient.
-async fn accept(State(pages): State<Pages>, visit: Visit, form: forms::Form) -> Response {
-    let Some(nonce) = form.nonce else { return visit.fails(Failure::BadRequest) };
+async fn accept(State(pages): State<PageState>, visit: PageRequest, form: forms::SubmittedForm) -> Response {
+    let Some(nonce) = form.nonce else { return visit.fail(Failure::BadRequest) };
     let message = v1::AcceptGiftRequest { namespace: visit.namespace(), token: visit.token(), nonce };
-    let Err(problem) = pages.call(message).await else { return visit.goes_to_the_gift() };
-    match Refused::of(&problem) {
-        Refused::Stale => show_with(&pages, &visit, Some(pages::Notice::Stale)).await,
-        Refused::NotNow => show_with(&pages, &visit, Some(pages::Notice::Unavailable)).await,
-        Refused::Elsewhere => visit.goes_to_the_gift(),
-        Refused::Nothing => visit.problem(&problem),
+    let Err(problem) = pages.call(message).await else { return visit.redirect_to_gift() };
+    match PostFailure::of(&problem) {
+        PostFailure::Stale => show_with_notice(&pages, &visit, Some(pages::Notice::Stale)).await,
+        PostFailure::Retryable => show_with_notice(&pages, &visit, Some(pages::Notice::Unavailable)).await,
+        PostFailure::StateChanged => visit.redirect_to_gift(),
+        PostFailure::NoGift => visit.problem_response(&problem),
     }
 }

@@ -7,16 +7,16 @@ use prost_types::Timestamp as Moment;
 use proto::gift::v1;
 use proto::product::v1::CodeForm;
 
-use super::Visit;
+use super::PageRequest;
 
 /// The time zone of recipients who have none.
-const ZONE: &str = "Asia/Seoul";
+const DEFAULT_ZONE: &str = "Asia/Seoul";
 /// The placeholder for pages without a form, because every view must have a nonce.
 const NO_NONCE: &str = "-";
 
 /// Returns the recipient's view of a gift.
-pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
-    let state = state(&opened);
+pub(super) fn gift(visit: &PageRequest, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
+    let state = page_state(&opened);
     let nonce = if opened.nonce.is_empty() { NO_NONCE.to_owned() } else { opened.nonce };
     let gift = opened.gift.unwrap_or_default();
     let zone = gift.recipient.as_ref().map(|recipient| recipient.time_zone.clone());
@@ -25,7 +25,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, notice: Option<N
         base: visit.base.clone(),
         seller: visit.seller.clone(),
         language: visit.language,
-        zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
+        zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| DEFAULT_ZONE.to_owned()),
         now: opened.now.as_ref().map_or(0, millis),
         product: product(Some(&gift)),
         sender_name: gift.sender.map(|sender| sender_name(&sender.name, visit.language)).unwrap_or_default(),
@@ -59,8 +59,8 @@ pub(super) fn product(gift: Option<&v1::Gift>) -> ProductView {
     }
 }
 
-fn state(opened: &v1::OpenGiftResponse) -> GiftState {
-    use v1::GiftState as Of;
+fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
+    use v1::GiftState as ProtoState;
     if opened.passed_on {
         return GiftState::Transferred;
     }
@@ -69,18 +69,22 @@ fn state(opened: &v1::OpenGiftResponse) -> GiftState {
     match gift.state() {
         // The recipient may have the link before the executor reports it as sent. Only that report makes the gift
         // acceptable.
-        Of::Unspecified | Of::PendingPayment | Of::Reserved | Of::Sending | Of::SendUnknown => GiftState::NotYet,
-        Of::Sent => GiftState::Arrived { expires_at },
-        Of::Accepted => {
+        ProtoState::Unspecified
+        | ProtoState::PendingPayment
+        | ProtoState::Reserved
+        | ProtoState::Sending
+        | ProtoState::SendUnknown => GiftState::NotYet,
+        ProtoState::Sent => GiftState::Arrived { expires_at },
+        ProtoState::Accepted => {
             let form = gift.product.as_ref().map(|product| product.code_form()).unwrap_or_default();
             let code = CodeView { text: gifticon::grouped(&opened.code), digits_only: form == CodeForm::Digits };
             GiftState::Accepted { code, expires_at, can_transfer: !gift.transferred }
         }
-        Of::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
-        Of::Expired => GiftState::Expired { at: expires_at },
+        ProtoState::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
+        ProtoState::Expired => GiftState::Expired { at: expires_at },
         // The refund of these gifts is open, and may have failed.
-        Of::Cancelled | Of::Failed => GiftState::Cancelled,
-        Of::Refunded => GiftState::Refunded,
+        ProtoState::Cancelled | ProtoState::Failed => GiftState::Cancelled,
+        ProtoState::Refunded => GiftState::Refunded,
     }
 }
 
@@ -102,7 +106,7 @@ mod tests {
     }
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
-        let visit = Visit {
+        let visit = PageRequest {
             link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
             base: "./".into(),
             seller: String::new(),

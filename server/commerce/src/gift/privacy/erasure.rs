@@ -19,29 +19,30 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         message: v1::EraseGiftDataRequest,
         call: Call,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
-        person::read(&message, &self.directory)?;
+        person::parse_subject(&message, &self.directory)?;
         let partitions = self.node.partitions().len();
-        let mut at = Violations::check(|v| PageStart::read(v, "page_token", &message.page_token, partitions))?;
-        let (mut total, reserve) = (v1::EraseGiftDataResponse::default(), call.left() / 2);
+        let mut page = Violations::check(|v| PageStart::read(v, "page_token", &message.page_token, partitions))?;
+        let mut total = v1::EraseGiftDataResponse::default();
+        let time_reserve = call.left() / 2;
         loop {
             let step = v1::EraseGiftDataStepRequest {
                 namespace: namespace.to_owned(),
-                partition: at.partition,
+                partition: page.partition,
                 request: Some(message.clone()),
-                after: at.after,
+                after: page.after,
             };
-            let done = self.handle_on_any_node(namespace, step, call).await?;
-            total.erased += done.erased;
-            total.pending += done.pending;
-            at = match done.next {
-                Some(after) => PageStart { partition: at.partition, after },
-                None => PageStart { partition: at.partition + 1, after: String::new() },
+            let step_result = self.handle_on_any_node(namespace, step, call).await?;
+            total.erased += step_result.erased;
+            total.pending += step_result.pending;
+            page = match step_result.next {
+                Some(after) => PageStart { partition: page.partition, after },
+                None => PageStart { partition: page.partition + 1, after: String::new() },
             };
-            if at.partition as usize == partitions {
+            if page.partition as usize == partitions {
                 return Ok(total);
             }
-            if call.left() < reserve {
-                return Ok(v1::EraseGiftDataResponse { next_page_token: page_token_of(&at), ..total });
+            if call.left() < time_reserve {
+                return Ok(v1::EraseGiftDataResponse { next_page_token: page_token_of(&page), ..total });
             }
         }
     }
@@ -55,17 +56,18 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::EraseGiftDataStepResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
-        let person = person::read(&message.request.unwrap_or_default(), &self.directory)?;
+        let person = person::parse_subject(&message.request.unwrap_or_default(), &self.directory)?;
         let (gifts, next) = partition.read(|rows| person.gifts(rows, namespace, &message.after)).await?;
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;
-        for recipient in [true, false] {
-            let erase = partition.replica()?.read_local(|rows| person.erasure(rows, namespace, &gifts, recipient))?;
+        for as_recipient in [true, false] {
+            let erase =
+                partition.replica()?.read_local(|rows| person.erasure(rows, namespace, &gifts, as_recipient))?;
             // The partition's last command is proposed even without gifts, so that its old files are purged.
-            let is_last = !recipient && next.is_none();
+            let is_last = !as_recipient && next.is_none();
             if erase.gifts.is_empty() && !is_last {
                 continue;
             }

@@ -5,10 +5,10 @@ use input::text::plain;
 use node::error::Error;
 use proto::gift::v1;
 
-use crate::gift::Directory;
+use crate::gift::KakaoDirectory;
 
 /// Returns the subject of an erasure. No error quotes it, so that an address cannot reach a log.
-pub(crate) fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) -> Result<Person, Error> {
+pub(crate) fn parse_subject(request: &v1::EraseGiftDataRequest, directory: &KakaoDirectory) -> Result<Person, Error> {
     match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
         ("", "", "") => {
             Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
@@ -17,7 +17,7 @@ pub(crate) fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) ->
             domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
             Ok(Person::Id(sender.to_owned()))
         }
-        ("", address, "") => of_address(address)
+        ("", address, "") => parse_address(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
         ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.resolve(id).ok())),
         _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
@@ -25,19 +25,20 @@ pub(crate) fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) ->
 }
 
 /// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
-pub(crate) fn of_address(typed: &str) -> Option<Person> {
-    let in_brackets = typed.strip_suffix('>').and_then(|rest| rest.split_once('<'));
-    let address = in_brackets.map_or(typed, |(_, address)| address).trim().to_ascii_lowercase();
+pub(crate) fn parse_address(text: &str) -> Option<Person> {
+    let in_brackets = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
+    let address = in_brackets.map_or(text, |(_, address)| address).trim().to_ascii_lowercase();
     if let Some((local, host)) = address.trim_start_matches("mailto:").split_once('@') {
-        let is_one = typed.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
-        return (is_one && !local.is_empty() && host.contains('.')).then(|| Person::Email(format!("{local}@{host}")));
+        let is_single_address = text.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
+        return (is_single_address && !local.is_empty() && host.contains('.'))
+            .then(|| Person::Email(format!("{local}@{host}")));
     }
     phone_to_search(&address).map(Person::Phone)
 }
 
 /// Parses a phone number that is searched for, and returns it in E.164.
-pub(crate) fn phone_to_search(typed: &str) -> Option<String> {
-    input::contact::phone_in_cell(typed).filter(|phone| domain::gift::is_phone(phone))
+pub(crate) fn phone_to_search(text: &str) -> Option<String> {
+    input::contact::phone_in_cell(text).filter(|phone| domain::gift::is_phone(phone))
 }
 
 #[cfg(test)]
@@ -46,8 +47,11 @@ mod tests {
 
     use super::*;
 
-    fn by_address(typed: &str) -> Result<Person, Error> {
-        read(&v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() }, &Directory::default())
+    fn by_address(text: &str) -> Result<Person, Error> {
+        parse_subject(
+            &v1::EraseGiftDataRequest { recipient_address: text.into(), ..Default::default() },
+            &KakaoDirectory::default(),
+        )
     }
 
     #[test]
@@ -55,7 +59,7 @@ mod tests {
         let stored = |phone: &str, email: &str| Party { phone: phone.into(), email: email.into(), ..Party::default() };
         let same = [stored("+821012345678", "Kim@Example.com"), stored("+8201012345678", "mailto:kim@example.com")];
         let others = [stored("+821012345679", "kim@example.com.au"), Party::default()];
-        for typed in [
+        for text in [
             "010-1234-5678",
             " 01012345678\n",
             "010.1234.5678",
@@ -70,17 +74,17 @@ mod tests {
             "mailto:kim@example.com",
             "김보신 <kim@example.com>",
         ] {
-            let person = by_address(typed).expect(typed);
-            assert!(same.iter().all(|party| person.matches(party)), "{typed}");
-            assert!(!others.iter().any(|party| person.matches(party)), "{typed}");
+            let person = by_address(text).expect(text);
+            assert!(same.iter().all(|party| person.matches(party)), "{text}");
+            assert!(!others.iter().any(|party| person.matches(party)), "{text}");
         }
     }
 
     #[test]
     fn a_mistyped_address_is_rejected_without_being_quoted() {
-        for typed in ["010-1234-567", "kim@", "@example.com", "김보신", "+", "a@b.kr, c@d.kr", "a@b.kr <c@d.kr>"] {
-            let error = by_address(typed).err().expect(typed).to_string();
-            assert!(error.contains("recipient_address") && !error.contains(typed), "{error}");
+        for text in ["010-1234-567", "kim@", "@example.com", "김보신", "+", "a@b.kr, c@d.kr", "a@b.kr <c@d.kr>"] {
+            let error = by_address(text).err().expect(text).to_string();
+            assert!(error.contains("recipient_address") && !error.contains(text), "{error}");
         }
     }
 
@@ -88,11 +92,11 @@ mod tests {
     fn a_kakao_id_matches_the_address_that_the_directory_has_for_it() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), "ryan = \"kakao-uid-1\"\n").expect("written");
-        let directory = Directory::open(Some(file.path())).expect("a directory");
+        let directory = KakaoDirectory::open(Some(file.path())).expect("a directory");
         let recipient = Party { kakao: "kakao-uid-1".into(), ..Party::default() };
         for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
             let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
-            let person = read(&request, &directory).expect(id);
+            let person = parse_subject(&request, &directory).expect(id);
             assert_eq!((person.matches(&recipient), person.matches(&Party::default())), (expected, false));
         }
     }

@@ -18,22 +18,22 @@ use crate::gift::GiftHandler;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
-const CONFIRM_WITHIN: Duration = Duration::from_secs(10);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after each read and each command, which leaves the partition to other work.
-const PAUSE: Duration = Duration::from_millis(20);
+const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ROWS_PER_READ: usize = 1_000;
 /// Gifts are deleted once this many are found. A batch with a transferred gift costs one search of all links.
 const BATCH_GIFTS: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
-const HOURS: Range<u64> = 2..23;
+const WORKING_HOURS: Range<u64> = 2..23;
 
 impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         _: v1::GetGiftRetentionRequest,
     ) -> Result<v1::GetGiftRetentionResponse, Error> {
-        let keep_days = at.partition.find(|rows| gift::retention(rows, at.namespace)).await?;
+        let keep_days = leader.partition.find(|rows| gift::retention(rows, leader.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
@@ -41,12 +41,12 @@ impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
 impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::SetGiftRetentionRequest,
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
         let command = PrivacyCommand { kind: Some(PrivacyKind::SetRetention(message.keep_days)) };
         // An operator must be able to stop deletions while a disk is full.
-        at.partition.commit_despite_disk::<Privacy>(at.namespace, command).await?;
+        leader.partition.commit_despite_disk::<Privacy>(leader.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
 }
@@ -61,14 +61,17 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
         let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
-            let wanted = (Day::of(partition.present()), keep_days);
-            if passed.get(&namespace) == Some(&wanted) {
+            let todays_pass = (Day::of(partition.present()), keep_days);
+            if passed.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
-            match (Pass { handler: &handler, partition: &partition, namespace: &namespace, keep_days }).run().await {
-                Ok(()) => drop(passed.insert(namespace, wanted)),
-                Err(Stop::Interrupted) => {}
-                Err(Stop::Failed(error)) => {
+            match (DeletionPass { handler: &handler, partition: &partition, namespace: &namespace, keep_days })
+                .run()
+                .await
+            {
+                Ok(()) => drop(passed.insert(namespace, todays_pass)),
+                Err(PassAborted::Interrupted) => {}
+                Err(PassAborted::Failed(error)) => {
                     let partition = partition.number();
                     tracing::warn!(partition, namespace, %error, "deleting ended gifts failed, and will be retried");
                     has_failed = true;
@@ -86,35 +89,37 @@ fn may_work(partition: &Replica) -> bool {
 }
 
 fn is_working_hour(now: Timestamp) -> bool {
-    HOURS.contains(&(now.since(Day::of(now).start()).as_millis() / 3_600_000))
+    WORKING_HOURS.contains(&(now.since(Day::of(now).start()).as_millis() / 3_600_000))
 }
 
 /// The reason why a pass ended early.
-enum Stop {
+enum PassAborted {
     /// The leader or the retention has changed, or midnight is near.
     Interrupted,
     Failed(Box<Error>),
 }
 
-impl From<Error> for Stop {
-    fn from(error: Error) -> Stop {
-        Stop::Failed(Box::new(error))
+impl From<Error> for PassAborted {
+    fn from(error: Error) -> PassAborted {
+        PassAborted::Failed(Box::new(error))
     }
 }
 
 /// One pass over the gifts of a namespace in a partition.
-struct Pass<'a> {
+struct DeletionPass<'a> {
     handler: &'a GiftHandler,
     partition: &'a Replica,
     namespace: &'a str,
     keep_days: u32,
 }
 
-impl Pass<'_> {
-    async fn run(&self) -> Result<(), Stop> {
-        let Pass { partition, namespace, keep_days, .. } = *self;
+impl DeletionPass<'_> {
+    async fn run(&self) -> Result<(), PassAborted> {
+        let DeletionPass { partition, namespace, keep_days, .. } = *self;
         partition.barrier().await?;
-        let (mut after, mut ids, mut transferred) = (String::new(), Vec::new(), BTreeSet::new());
+        let mut after = String::new();
+        let mut ids = Vec::new();
+        let mut transferred = BTreeSet::new();
         loop {
             self.pause().await?;
             let now = partition.present();
@@ -135,21 +140,23 @@ impl Pass<'_> {
         }
     }
 
-    async fn first_links(&self, transferred: &BTreeSet<String>) -> Result<BTreeMap<String, Bytes>, Stop> {
-        let (mut links, mut next) = (BTreeMap::new(), Some(Bytes::new()));
+    /// Returns the hash of the first link of each transferred gift, by gift id. It has to search all links.
+    async fn first_links(&self, transferred: &BTreeSet<String>) -> Result<BTreeMap<String, Bytes>, PassAborted> {
+        let mut links = BTreeMap::new();
+        let mut next = Some(Bytes::new());
         while let Some(after) = next.filter(|_| links.len() < transferred.len()) {
             self.pause().await?;
-            let (found, last) = self
+            let (page, last) = self
                 .partition
                 .read_local(|rows| gift::first_links(rows, self.namespace, transferred, &after, ROWS_PER_READ))?;
-            links.extend(found.into_iter().map(|old| (old.id, old.first_link)));
+            links.extend(page.into_iter().map(|old| (old.id, old.first_link)));
             next = last;
         }
         Ok(links)
     }
 
-    async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), Stop> {
-        let Pass { partition, namespace, keep_days, .. } = *self;
+    async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), PassAborted> {
+        let DeletionPass { partition, namespace, keep_days, .. } = *self;
         for chunk in ids.chunks(DELETE_GIFTS_MAX) {
             let old = |id: &String| OldGift { id: id.clone(), first_link: links.remove(id).unwrap_or_default() };
             let delete = Delete { keep_days, gifts: chunk.iter().map(old).collect() };
@@ -162,22 +169,23 @@ impl Pass<'_> {
                 }
             }
         }
-        let (partition, gifts) = (partition.number(), ids.len());
+        let partition = partition.number();
+        let gifts = ids.len();
         tracing::info!(partition, namespace, keep_days, gifts, "processed gifts that are past their retention");
         Ok(())
     }
 
     /// Interrupts the pass if the retention period has changed. It asks the leader of partition 0, because this node's
     /// replica may lack an operator's latest change.
-    async fn confirm_retention(&self) -> Result<(), Stop> {
+    async fn confirm_retention(&self) -> Result<(), PassAborted> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
-        let current = self.handler.call_leader(request, Call::within(CONFIRM_WITHIN)).await?;
-        if current.keep_days == self.keep_days { Ok(()) } else { Err(Stop::Interrupted) }
+        let current = self.handler.call_leader(request, Call::within(CONFIRM_TIMEOUT)).await?;
+        if current.keep_days == self.keep_days { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 
-    async fn pause(&self) -> Result<(), Stop> {
-        tokio::time::sleep(PAUSE).await;
-        if may_work(self.partition) { Ok(()) } else { Err(Stop::Interrupted) }
+    async fn pause(&self) -> Result<(), PassAborted> {
+        tokio::time::sleep(STEP_PAUSE).await;
+        if may_work(self.partition) { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 }
 

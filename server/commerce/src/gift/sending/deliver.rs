@@ -4,7 +4,6 @@ use domain::Kind;
 use domain::gift::{self, Gift, GiftSecrets, SendAttempt, Turn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
-use node::wire::moment;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
@@ -14,8 +13,9 @@ use scheduler::upgrade::LEVEL_0_5;
 use super::turn_request;
 use crate::collisions;
 use crate::gift::derivation;
-use crate::gift::manage::check_id;
+use crate::gift::manage::{check_id, find_gift};
 use crate::gift::{GiftHandler, calendar, convert, link, people, restored};
+use crate::times::proto_time;
 
 /// Returns the time at which a gift counts as sent, given that an executor holds its send trigger. A new leader's
 /// watermark may still be before the send time. At midnight that is the previous day, and the gift would expire a day
@@ -25,52 +25,59 @@ fn sent_at(gift: &Gift, watermark: Timestamp) -> Timestamp {
 }
 
 impl GiftHandler {
-    /// Starts or resumes a send attempt. `known` is the gift from the local replica, if the caller has already read it.
-    pub(crate) async fn turn(
+    /// Starts or resumes a send attempt. `local_gift` is the gift from the local replica, if the caller has already
+    /// read it.
+    pub(crate) async fn begin_turn(
         &self,
         partition: &Replica,
         namespace: &str,
         message: v1::BeginSendRequest,
-        known: Option<Gift>,
+        local_gift: Option<Gift>,
     ) -> Result<v1::BeginSendResponse, Error> {
         let vault = self.node.gift_vault()?;
         check_id(&message.gift_id)?;
-        turn_request::check(&message)?;
+        turn_request::check_lengths(&message)?;
         // A stale read is enough. A gift's product never changes, its recipient cannot change in the last hour before
         // sending, and apply checks the command against the current state.
-        let look = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
-        let found = match known {
+        let read = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
+        let stored = match local_gift {
             Some(gift) => Some(gift),
-            None => match partition.find_local(look)? {
+            None => match partition.find_local(read)? {
                 Some(gift) => Some(gift),
-                None => partition.find(look).await?,
+                None => partition.find(read).await?,
             },
         };
-        let gift = found.ok_or_else(|| not_found(partition.number(), "gift"))?;
-        let without_provider = turn_request::without_provider(&message, &gift);
-        if let Some(channel) = turn_request::busy(&message, &gift, &without_provider) {
-            let channel = convert::shown_channel(channel).into();
+        let gift = stored.ok_or_else(|| not_found(partition.number(), "gift"))?;
+        let without_provider = turn_request::channels_to_skip(&message, &gift);
+        if let Some(channel) = turn_request::busy_channel(&message, &gift, &without_provider) {
+            let channel = convert::channel_to_proto(channel).into();
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
-        let moments = self.moments(partition, &gift)?;
+        let expiry = self.expiry_times(partition, &gift)?;
         let rejected: Vec<SendAttempt> = message
             .rejected
             .iter()
-            .map(|one| SendAttempt {
-                channel: node::wire::channel_of(one.channel).into(),
-                error: one.error.clone(),
-                is_account_error: one.account,
+            .map(|rejection| SendAttempt {
+                channel: node::wire::channel_of(rejection.channel).into(),
+                error: rejection.error.clone(),
+                is_account_error: rejection.account,
                 ..SendAttempt::default()
             })
             .collect();
-        let attempt = |draws| {
+        let attempt = |attempt_number| {
             let command = Kind::BeginSend(gift::BeginSend {
                 gift: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
-                secrets: Some(derivation::first_draw(vault, namespace, &gift, partition.writes_at(), draws)),
-                expires_at: moments.expires_at,
-                remind_at: moments.remind_at.clone(),
+                secrets: Some(derivation::first_secrets(
+                    vault,
+                    namespace,
+                    &gift,
+                    partition.writes_at(),
+                    attempt_number,
+                )),
+                expires_at: expiry.expires_at,
+                remind_at: expiry.remind_at.clone(),
                 turn: message.turn,
                 nonce: message.nonce,
                 without_provider: without_provider.iter().copied().map(i32::from).collect(),
@@ -92,41 +99,41 @@ impl GiftHandler {
         if turn.later {
             return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
         }
-        let link = self.link_of(namespace, &gift.id, gift.secrets.as_ref())?;
-        Ok(granted(namespace, gift, &turn, link))
+        let link = self.link_url(namespace, &gift.id, gift.secrets.as_ref())?;
+        Ok(turn_response(namespace, gift, &turn, link))
     }
 
     /// Computes the expiry and the reminders of a gift whose turn begins now.
-    pub(crate) fn moments(&self, partition: &Replica, gift: &Gift) -> Result<calendar::Moments, Error> {
+    pub(crate) fn expiry_times(&self, partition: &Replica, gift: &Gift) -> Result<calendar::ExpiryTimes, Error> {
         let sent = sent_at(gift, partition.feed().watermark());
-        calendar::moments(self.node.zones(), &gift.recipient().zone, gift.product(), sent)
+        calendar::expiry_times(self.node.zones(), &gift.recipient().zone, gift.product(), sent)
     }
 
-    pub(crate) fn link_of(&self, namespace: &str, id: &str, draw: Option<&GiftSecrets>) -> Result<String, Error> {
+    pub(crate) fn link_url(&self, namespace: &str, id: &str, secrets: Option<&GiftSecrets>) -> Result<String, Error> {
         let vault = self.node.gift_vault()?;
-        let secret = draw.and_then(|draw| draw.link.as_ref());
-        let token = link::open(vault, "link", namespace, id, secret)?;
-        Ok(format!("{}{}", self.node.config().gift_link_base, link::last_part(namespace, &token)))
+        let secret = secrets.and_then(|secrets| secrets.link.as_ref());
+        let token = link::decrypt(vault, "link", namespace, id, secret)?;
+        Ok(format!("{}{}", self.node.config().gift_link_base, link::path_segment(namespace, &token)))
     }
 }
 
 /// Builds the response for a turn that has begun.
-pub(crate) fn granted(namespace: &str, gift: Gift, turn: &Turn, link: String) -> v1::BeginSendResponse {
+pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &Turn, link: String) -> v1::BeginSendResponse {
     v1::BeginSendResponse {
         over: false,
         later: false,
         busy: false,
         turn: turn.number,
-        channel: convert::shown_channel(turn.channel()).into(),
+        channel: convert::channel_to_proto(turn.channel()).into(),
         resumed: turn.resumed || gift.restored_at != 0,
         lost: restored::lost_sends(namespace, &gift, turn.resumed),
-        begun: Some(restored::begun(&gift, turn.begun_at)),
-        idempotency_key: key(namespace, &gift, turn.channel().name()),
+        begun: Some(restored::earliest_send_time(&gift, turn.begun_at)),
+        idempotency_key: idempotency_key(namespace, &gift, turn.channel().name()),
         link,
         sender_name: gift.sender.unwrap_or_default().name,
-        product: Some(crate::product::shown(gift.product.unwrap_or_default())),
-        expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
-        recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
+        product: Some(crate::product::product_to_proto(gift.product.unwrap_or_default())),
+        expires_at: Some(proto_time(gift.expires_at)),
+        recipient: Some(people::party_to_proto(gift.recipient.unwrap_or_default())),
         message: gift.message,
     }
 }
@@ -134,7 +141,7 @@ pub(crate) fn granted(namespace: &str, gift: Gift, turn: &Turn, link: String) ->
 impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ReportMailRequest,
     ) -> Result<v1::ReportMailResponse, Error> {
         check_id(&message.gift_id)?;
@@ -142,16 +149,16 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
         }
         // An error would make executors repeat the report of every e-mail until the upgrade is finished.
-        if at.partition.writes_at() >= LEVEL_0_5 {
-            let found = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
+        if leader.partition.writes_at() >= LEVEL_0_5 {
+            let stored = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
             let report = gift::ResolveSend {
                 gift: message.gift_id,
-                found: found.into(),
+                found: stored.into(),
                 provider_id: message.provider_id,
                 nonce: message.nonce,
                 ..Default::default()
             };
-            at.partition.commit(at.namespace, Kind::ResolveSend(report)).await?;
+            leader.partition.commit(leader.namespace, Kind::ResolveSend(report)).await?;
         }
         Ok(v1::ReportMailResponse {})
     }
@@ -160,33 +167,31 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
 impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetLinkRequest,
     ) -> Result<v1::GetLinkResponse, Error> {
         self.node.gift_vault()?;
-        check_id(&message.gift_id)?;
-        let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
-        let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
+        let gift = find_gift(leader, &message.gift_id, "").await?;
         let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
-        let is_theirs = message.holder == 0 || message.holder == gift.holder;
-        let link = if gift.state().is_held() && is_theirs && !gift.has_lost_link() {
-            self.link_of(at.namespace, &gift.id, gift.secrets.as_ref())?
+        let is_current_holder = message.holder == 0 || message.holder == gift.holder;
+        let link = if gift.state().is_held() && is_current_holder && !gift.has_lost_link() {
+            self.link_url(leader.namespace, &gift.id, gift.secrets.as_ref())?
         } else {
             String::new()
         };
         Ok(v1::GetLinkResponse {
             link,
-            channel: convert::shown_channel(attempt.channel()).into(),
-            begun: (attempt.at != 0).then(|| restored::begun(&gift, attempt.at)),
-            idempotency_key: key(at.namespace, &gift, attempt.channel().name()),
-            recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
+            channel: convert::channel_to_proto(attempt.channel()).into(),
+            begun: (attempt.at != 0).then(|| restored::earliest_send_time(&gift, attempt.at)),
+            idempotency_key: idempotency_key(leader.namespace, &gift, attempt.channel().name()),
+            recipient: Some(people::party_to_proto(gift.recipient.unwrap_or_default())),
         })
     }
 }
 
 /// Returns the idempotency key, which all attempts for one gift, channel and retry round share. A new round starts only
 /// if the previous message was certainly not accepted.
-fn key(namespace: &str, gift: &Gift, channel: &str) -> String {
+fn idempotency_key(namespace: &str, gift: &Gift, channel: &str) -> String {
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
     format!("{}{round}", derivation::key_prefix(namespace, gift, channel))
 }

@@ -12,7 +12,7 @@ use node::security::vault::Vault;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
-use crate::gift::derivation::first_draw;
+use crate::gift::derivation::first_secrets;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each batch, as a multiple of the time that it took. So a busy partition prepares more slowly.
@@ -20,13 +20,13 @@ const PAUSE_FACTOR: u32 = 2;
 
 /// The position from which each busy minute of a lane is still to be read. Each node has its own, and skips the
 /// gifts that an earlier leader has prepared.
-type Progress = BTreeMap<(LaneId, Timestamp), Position>;
+type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 
 /// Prepares gifts whenever this node leads the partition. A gift that is missed is sent in the usual way.
 pub(crate) async fn run(node: Node, partition: Partition) {
     // An advance of a virtual clock returns when all due work is done, and does not wait for gifts to be settled.
     let least = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_from };
-    let mut progress = Progress::new();
+    let mut progress = ReadPositions::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let replica = partition.led_here().filter(|_| least > 0);
@@ -39,11 +39,17 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     }
 }
 
-async fn pass(replica: &Replica, vault: &Vault, least: u64, progress: &mut Progress) -> Result<(), Error> {
+async fn pass(
+    replica: &Replica,
+    vault: &Vault,
+    burst_gifts_min: u64,
+    progress: &mut ReadPositions,
+) -> Result<(), Error> {
     let mut busy = Vec::new();
     for topic in replica.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
-        let (lane, now) = (topic.lane(Class::High), replica.present());
-        let minutes = replica.find_local(|rows| prepared::busy_minutes(rows, lane, now, least))?;
+        let lane = topic.lane(Class::High);
+        let now = replica.present();
+        let minutes = replica.find_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
         busy.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
     }
     busy.sort();
@@ -73,18 +79,19 @@ async fn prepare_minute(
 ) -> Result<usize, Error> {
     let mut count = 0;
     while replica.present() < minute && replica.proposer().is_leading() {
-        let (began, now) = (Instant::now(), replica.present());
-        let found = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
-        let (gifts, Some(last)) = found else { break };
-        let draw = |gift| Some(first_draw(vault, namespace, gift, replica.writes_at(), 1));
-        let with_draw = |gift| Prepare { secrets: draw(gift), gift: gift.id.clone() };
-        let prepare: Vec<Prepare> = gifts.iter().map(with_draw).collect();
+        let started = Instant::now();
+        let now = replica.present();
+        let page = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
+        let (gifts, Some(last)) = page else { break };
+        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.writes_at(), 1));
+        let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift: gift.id.clone() };
+        let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();
         if !prepare.is_empty() {
             count += prepare.len();
             replica.commit_as::<Preparation>(namespace, prepared::Command { prepare, ..Default::default() }).await?;
         }
         *from = last.next();
-        tokio::time::sleep(began.elapsed() * PAUSE_FACTOR).await;
+        tokio::time::sleep(started.elapsed() * PAUSE_FACTOR).await;
     }
     Ok(count)
 }

@@ -1,4 +1,5 @@
-//! Reads the parts of a request for a turn that describe the executor: its channels, and its nonce.
+//! Reads the parts of a request for a send attempt (a turn) that describe the executor: the channels on which it has no
+//! provider or no capacity.
 
 use domain::gift::{Gift, NextChannel, State};
 use domain::notification::Channel;
@@ -10,7 +11,7 @@ use proto::gift::v1::BeginSendRequest;
 const CHANNELS_MAX: usize = 8;
 
 /// Checks the lengths of the request's lists.
-pub(crate) fn check(request: &BeginSendRequest) -> Result<(), Error> {
+pub(crate) fn check_lengths(request: &BeginSendRequest) -> Result<(), Error> {
     let lengths = [
         ("rejected", request.rejected.len()),
         ("without_provider", request.without_provider.len()),
@@ -25,19 +26,19 @@ pub(crate) fn check(request: &BeginSendRequest) -> Result<(), Error> {
 /// Returns the channels that the turn passes over if it can.
 ///
 /// A gift of a restored cluster keeps its last channels, because it may have been sent there and must not simply fail.
-pub(crate) fn without_provider(request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
-    let channels = unconfigured(request);
-    let is_in_doubt = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
-    if is_in_doubt { Vec::new() } else { channels }
+pub(crate) fn channels_to_skip(request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
+    let channels = unconfigured_channels(request);
+    let may_have_been_sent = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
+    if may_have_been_sent { Vec::new() } else { channels }
 }
 
-fn unconfigured(request: &BeginSendRequest) -> Vec<Channel> {
+fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
     request.without_provider.iter().map(|channel| channel_of(*channel)).collect()
 }
 
 /// Returns the channel of the turn, if the executor has no capacity on it or leaves it to others. A stale `gift` can
 /// only postpone the turn.
-pub(crate) fn busy(request: &BeginSendRequest, gift: &Gift, without_provider: &[Channel]) -> Option<Channel> {
+pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, without_provider: &[Channel]) -> Option<Channel> {
     let round = gift.sending.as_ref().map_or(1, |sending| sending.round);
     let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && round == request.round;
     // Rejections must reach the log, because they end the previous turn.
@@ -45,7 +46,7 @@ pub(crate) fn busy(request: &BeginSendRequest, gift: &Gift, without_provider: &[
         return None;
     }
     if request.leave_to_others
-        && let NextChannel { channel: None, passed_over } = gift.next_channel(&unconfigured(request))
+        && let NextChannel { channel: None, passed_over } = gift.next_channel(&unconfigured_channels(request))
     {
         return passed_over.first().copied();
     }

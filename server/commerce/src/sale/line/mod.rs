@@ -1,5 +1,8 @@
 //! The waiting line. Any replica serves positions. The leader answers retries and rejections from its rows, so only a
 //! change of a place (a user's entry in the line) costs a log entry.
+//!
+//! A user *joins* the line and waits. At position 0 the user is offered entry, and *enters* to become active. A *line
+//! token* identifies the place in later calls.
 
 pub(crate) mod readers;
 pub(crate) mod token;
@@ -19,11 +22,11 @@ use rpc::rate_limit::RateLimit;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
-use self::token::Holder;
+use self::token::PlaceRef;
 use super::SaleHandler;
-use super::convert::count;
-use super::stock::Left;
-use crate::times::maybe_at;
+use super::convert::saturating_u32;
+use super::stock::RemainingStock;
+use crate::times::optional_proto_time;
 
 /// The rate limit per token and node. It allows for a user with two tabs open.
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
@@ -33,30 +36,31 @@ const POLL_CELLS: usize = 1 << 18;
 
 /// The kind of a call. Each kind has its own quota, so that a user who polls too often can still enter.
 #[derive(Hash)]
-pub(super) enum Asked {
+pub(super) enum LineCall {
     Position,
     Move,
 }
 
 /// A rate limit per place. A limit per IP address would not work, because many phones share one address.
-pub(super) struct Polls {
+pub(super) struct PlaceRateLimit {
     limit: RateLimit,
-    began: Instant,
+    started: Instant,
 }
 
-impl Default for Polls {
-    fn default() -> Polls {
-        Polls { limit: RateLimit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), began: Instant::now() }
+impl Default for PlaceRateLimit {
+    fn default() -> PlaceRateLimit {
+        PlaceRateLimit { limit: RateLimit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), started: Instant::now() }
     }
 }
 
-impl Polls {
+impl PlaceRateLimit {
     /// Counts a call against its token's quota. Calls without a token are not limited here.
-    pub fn take(&self, asked: Asked, sale: &str, holder: &Holder) -> Result<(), Error> {
-        if holder.made == 0 {
+    pub fn take(&self, kind: LineCall, sale: &str, place_ref: &PlaceRef) -> Result<(), Error> {
+        if place_ref.created_generation == 0 {
             return Ok(());
         }
-        let taken = self.limit.take((asked, sale, &holder.user, holder.made), self.began.elapsed());
+        let taken =
+            self.limit.take((kind, sale, &place_ref.user, place_ref.created_generation), self.started.elapsed());
         taken.map_err(|retry_after| Error::Overloaded { what: "this token's quota of calls", retry_after })
     }
 }
@@ -64,52 +68,60 @@ impl Polls {
 impl SaleHandler {
     /// Identifies the place that a request refers to. A line token replaces the API key, so the request's user must be
     /// empty or the token's user.
-    pub(super) fn holder(&self, namespace: &str, sale: &str, token: &str, user: &str) -> Result<Holder, Error> {
+    pub(super) fn identify_place(
+        &self,
+        namespace: &str,
+        sale: &str,
+        token: &str,
+        user: &str,
+    ) -> Result<PlaceRef, Error> {
         sale::check_id("sale_id", sale).map_err(invalid)?;
         if token.is_empty() {
             domain::check_user("user_id", user).map_err(invalid)?;
-            return Ok(Holder { user: user.to_owned(), made: 0 });
+            return Ok(PlaceRef { user: user.to_owned(), created_generation: 0 });
         }
-        let holder = Holder::of(token, self.node.gift_vault()?, namespace, sale);
-        let holder = holder.ok_or(Error::Unauthenticated { why: "the line token is not valid for this sale" })?;
-        if !user.is_empty() && user != holder.user {
+        let place_ref = PlaceRef::from_token(token, self.node.gift_vault()?, namespace, sale);
+        let place_ref = place_ref.ok_or(Error::Unauthenticated { why: "the line token is not valid for this sale" })?;
+        if !user.is_empty() && user != place_ref.user {
             return Err(Error::invalid("user_id", "expected no value, or the user of the token"));
         }
-        Ok(holder)
+        Ok(place_ref)
     }
 
-    /// Joins, enters or leaves the line. Returns the user's new standing, and `true` if the request changed nothing.
-    async fn move_in_line(&self, at: LeaderContext<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
-        let partition = at.partition.number();
-        let found =
-            at.partition.find(|rows| sale::line_status(rows, at.namespace, &command.sale, &command.user)).await?;
-        let found = found.ok_or_else(|| not_found(partition, "sale"))?;
-        if !found
-            .is_changed_by(&command, at.partition.present())
+    /// Joins, enters or leaves the line. Returns the user's new status, and `true` if the request changed nothing.
+    async fn move_in_line(&self, leader: LeaderContext<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
+        let partition = leader.partition.number();
+        let stored = leader
+            .partition
+            .find(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
+            .await?;
+        let stored = stored.ok_or_else(|| not_found(partition, "sale"))?;
+        if !stored
+            .is_changed_by(&command, leader.partition.present())
             .map_err(|refusal| Error::Domain { partition, refusal })?
         {
-            return Ok((found, true));
+            return Ok((stored, true));
         }
-        let answered = self.sale(at, Kind::MoveInLine(command)).await?;
-        let sale::Answer { sale, line, place, .. } = answered.answer;
-        Ok((LineStatus { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, answered.replayed))
+        let outcome = self.commit_sale(leader, Kind::MoveInLine(command)).await?;
+        let sale::Answer { sale, line, place, .. } = outcome.answer;
+        Ok((LineStatus { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, outcome.replayed))
     }
 
     async fn enter_or_leave(
         &self,
-        at: LeaderContext<'_>,
-        what: Move,
+        leader: LeaderContext<'_>,
+        action: Move,
         sale: String,
         token: &str,
         user: &str,
     ) -> Result<v1::Place, Error> {
-        let holder = self.holder(at.namespace, &sale, token, user)?;
-        self.memory.polls.take(Asked::Move, &sale, &holder)?;
-        let Holder { user, made } = holder;
-        let (standing, _) = self
-            .move_in_line(at, MoveInLine { sale, user, what: what.into(), created_generation: made, priority: false })
+        let place_ref = self.identify_place(leader.namespace, &sale, token, user)?;
+        self.memory.place_limit.take(LineCall::Move, &sale, &place_ref)?;
+        let PlaceRef { user, created_generation } = place_ref;
+        let (status, _) = self
+            .move_in_line(leader, MoveInLine { sale, user, what: action.into(), created_generation, priority: false })
             .await?;
-        self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await
+        self.place_to_proto(leader.namespace, &status, 0, leader.partition.present(), leader.call).await
     }
 
     /// Reads a place from any replica. Forwards the request to the leader if the replica lacks the place, or if the
@@ -117,47 +129,52 @@ impl SaleHandler {
     pub(super) async fn read_place(
         &self,
         namespace: &str,
-        holder: &Holder,
+        place_ref: &PlaceRef,
         request: &v1::GetPlaceRequest,
         call: Call,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &request.sale_id);
-        let look = |rows: &dyn Read| sale::line_status(rows, namespace, &request.sale_id, &holder.user);
-        let has_it =
-            |found: &LineStatus| found.place.as_ref().is_some_and(|place| place.created_generation >= holder.made);
-        let (now, here) = match partition.complete() {
-            _ if holder.made == 0 => (Timestamp::MIN, None),
-            Some(replica) => (replica.log_time(), replica.find_local(look).ok().flatten()),
+        let read = |rows: &dyn Read| sale::line_status(rows, namespace, &request.sale_id, &place_ref.user);
+        let has_place = |stored: &LineStatus| {
+            stored.place.as_ref().is_some_and(|place| place.created_generation >= place_ref.created_generation)
+        };
+        let (now, from_replica) = match partition.complete() {
+            _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
+            Some(replica) => (replica.log_time(), replica.find_local(read).ok().flatten()),
             // A forwarded request would be counted against the token's quota at the leader too.
-            None => Box::pin(self.find_place(partition, namespace, &request.sale_id, &holder.user, call)).await?,
+            None => Box::pin(self.find_place(partition, namespace, &request.sale_id, &place_ref.user, call)).await?,
         };
         // The caller was already offered entry (position 0). If this replica disagrees, either it lags, or the user
         // missed the offer and waits again. Only the leader knows which.
-        let agrees = |found: &LineStatus| {
-            request.seen != Some(0) || found.place.as_ref().is_some_and(|place| found.line.position(place) == 0)
+        let agrees = |stored: &LineStatus| {
+            request.seen != Some(0) || stored.place.as_ref().is_some_and(|place| stored.line.position(place) == 0)
         };
-        let (now, mut found) = match here.filter(has_it).filter(agrees) {
-            Some(found) => (now, found),
+        let (now, mut stored) = match from_replica.filter(has_place).filter(agrees) {
+            Some(stored) => (now, stored),
             None => match self.node.forward_to_leader(partition, request, call).await? {
                 Some(answer) => return Ok(answer.place.unwrap_or_default()),
                 None => {
                     let replica = partition.replica()?;
-                    let (now, found) = (replica.log_time(), replica.find(look).await?);
-                    (now, found.filter(has_it).ok_or_else(|| not_found(partition.number(), "place"))?)
+                    let now = replica.log_time();
+                    let stored = replica.find(read).await?;
+                    (now, stored.filter(has_place).ok_or_else(|| not_found(partition.number(), "place"))?)
                 }
             },
         };
-        if let Some(place) =
-            found.place.as_mut().filter(|place| holder.made != 0 && place.created_generation != holder.made)
-        {
+        if let Some(place) = stored.place.as_mut().filter(|place| {
+            place_ref.created_generation != 0 && place.created_generation != place_ref.created_generation
+        }) {
             // The user has joined again with a new token, so this token's place has expired.
-            *place =
-                sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
+            *place = sale::Place {
+                user: place_ref.user.clone(),
+                state: PlaceState::Expired.into(),
+                ..sale::Place::default()
+            };
         }
-        self.shown_place(namespace, &found, request.seen.unwrap_or(0), now, call).await
+        self.place_to_proto(namespace, &stored, request.seen.unwrap_or(0), now, call).await
     }
 
-    /// Returns the log time and a user's standing from another node's replica.
+    /// Returns the log time and a user's status from another node's replica.
     pub(super) async fn find_place(
         &self,
         partition: &Partition,
@@ -166,36 +183,37 @@ impl SaleHandler {
         user: &str,
         call: Call,
     ) -> Result<(Timestamp, Option<LineStatus>), Error> {
-        let query = FindPlace { namespace: namespace.to_owned(), sale: sale.to_owned(), user: user.to_owned() };
-        let FoundPlace { now_ms, sale, line, place } = self.node.at(partition, &query, call).await?;
+        let query = PlaceQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), user: user.to_owned() };
+        let PlaceSnapshot { now_ms, sale, line, place } = self.node.at(partition, &query, call).await?;
         Ok((
             Timestamp::from_millis(now_ms),
             sale.map(|sale| LineStatus { sale, line: line.unwrap_or_default(), place }),
         ))
     }
 
-    async fn shown_place(
+    async fn place_to_proto(
         &self,
         namespace: &str,
-        standing: &LineStatus,
-        seen: u32,
+        status: &LineStatus,
+        seen_position: u32,
         now: Timestamp,
         call: Call,
     ) -> Result<v1::Place, Error> {
-        let partition = self.node.partition_of(namespace, &standing.sale.id);
-        let rejoined = standing.rejoined(now);
-        let standing = rejoined.as_ref().unwrap_or(standing);
-        let place = standing.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
-        let sale_closed = standing.sale.state(now) == State::Closed;
-        let left = if sale_closed {
-            Left { availability: v1::Availability::Closed.into(), ..Left::default() }
+        let partition = self.node.partition_of(namespace, &status.sale.id);
+        let rejoined = status.rejoined(now);
+        let status = rejoined.as_ref().unwrap_or(status);
+        let place = status.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
+        let sale_closed = status.sale.state(now) == State::Closed;
+        let stock = if sale_closed {
+            RemainingStock { availability: v1::Availability::Closed.into(), ..RemainingStock::default() }
         } else {
-            self.left(namespace, &standing.sale.id, now, call).await?
+            self.remaining_stock(namespace, &status.sale.id, now, call).await?
         };
         // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
         // further ahead.
-        let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
-        let wait_ms = standing.wait_ms(position.into(), partition.estimated_present().max(now));
+        let position =
+            saturating_u32(status.line.position(place)).min(if seen_position == 0 { u32::MAX } else { seen_position });
+        let wait_ms = status.wait_ms(position.into(), partition.estimated_present().max(now));
         let state = same_variant!(place.state_at(now), PlaceState => v1::PlaceState, [
             Unspecified, Waiting, Active, Completed, Expired,
         ]);
@@ -205,19 +223,20 @@ impl SaleHandler {
             priority: place.priority,
             number: place.number,
             position,
-            may_enter: state == v1::PlaceState::Waiting && position == 0 && standing.sale.state(now) == State::Open,
-            wait_seconds: count(wait_ms.div_ceil(1_000)),
+            may_enter: state == v1::PlaceState::Waiting && position == 0 && status.sale.state(now) == State::Open,
+            wait_seconds: saturating_u32(wait_ms.div_ceil(1_000)),
             // Add 20% jitter, so that users who joined together do not poll together.
-            poll_after_ms: count((wait_ms / 10).clamp(1_000, 10_000)) * rand::random_range(80..=120) / 100,
-            ends_at: maybe_at(place.ends_at).filter(|_| state == v1::PlaceState::Active),
-            free: left.free,
-            held: left.held,
-            earliest_return: left.earliest_return_ms.map(crate::times::at),
-            availability: left.availability,
+            poll_after_ms: saturating_u32((wait_ms / 10).clamp(1_000, 10_000)) * rand::random_range(80..=120) / 100,
+            ends_at: optional_proto_time(place.ends_at).filter(|_| state == v1::PlaceState::Active),
+            free: stock.free,
+            held: stock.held,
+            earliest_return: stock.earliest_return_ms.map(crate::times::proto_time),
+            availability: stock.availability,
             sale_closed,
             rejoins: place.rejoins,
-            sale_title: standing.sale.title.clone(),
-            sale_opens_at: maybe_at(standing.sale.opens_at).filter(|_| standing.sale.state(now) == State::Scheduled),
+            sale_title: status.sale.title.clone(),
+            sale_opens_at: optional_proto_time(status.sale.opens_at)
+                .filter(|_| status.sale.state(now) == State::Scheduled),
         })
     }
 }
@@ -225,20 +244,20 @@ impl SaleHandler {
 impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::JoinLineRequest,
     ) -> Result<v1::JoinLineResponse, Error> {
         let vault = self.node.gift_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
-        let mut holder = self.holder(at.namespace, &sale, "", &user)?;
-        let (standing, replayed) = self
-            .move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })
+        let mut place_ref = self.identify_place(leader.namespace, &sale, "", &user)?;
+        let (status, replayed) = self
+            .move_in_line(leader, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })
             .await?;
-        let place = self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await?;
-        holder.made = standing.place.map_or(0, |place| place.created_generation);
+        let place = self.place_to_proto(leader.namespace, &status, 0, leader.partition.present(), leader.call).await?;
+        place_ref.created_generation = status.place.map_or(0, |place| place.created_generation);
         Ok(v1::JoinLineResponse {
             place: Some(place),
-            token: holder.token(vault, at.namespace, &standing.sale.id),
+            token: place_ref.token(vault, leader.namespace, &status.sale.id),
             replayed,
         })
     }
@@ -247,10 +266,10 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
 impl LeaderHandler<v1::EnterLineRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::EnterLineRequest,
     ) -> Result<v1::EnterLineResponse, Error> {
-        let place = self.enter_or_leave(at, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
+        let place = self.enter_or_leave(leader, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::EnterLineResponse { place: Some(place) })
     }
 }
@@ -258,10 +277,10 @@ impl LeaderHandler<v1::EnterLineRequest> for SaleHandler {
 impl LeaderHandler<v1::LeaveLineRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::LeaveLineRequest,
     ) -> Result<v1::LeaveLineResponse, Error> {
-        let place = self.enter_or_leave(at, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
+        let place = self.enter_or_leave(leader, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::LeaveLineResponse { place: Some(place) })
     }
 }
@@ -273,15 +292,15 @@ impl AnyNodeHandler<v1::GetPlaceRequest> for SaleHandler {
         message: v1::GetPlaceRequest,
         call: Call,
     ) -> Result<v1::GetPlaceResponse, Error> {
-        let holder = self.holder(namespace, &message.sale_id, &message.token, &message.user_id)?;
-        self.memory.polls.take(Asked::Position, &message.sale_id, &holder)?;
-        Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &holder, &message, call).await?) })
+        let place_ref = self.identify_place(namespace, &message.sale_id, &message.token, &message.user_id)?;
+        self.memory.place_limit.take(LineCall::Position, &message.sale_id, &place_ref)?;
+        Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &place_ref, &message, call).await?) })
     }
 }
 
 /// Asks for a user's newest place in a line.
 #[derive(prost::Message)]
-pub(super) struct FindPlace {
+pub(super) struct PlaceQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -290,22 +309,24 @@ pub(super) struct FindPlace {
     user: String,
 }
 
-impl Query for FindPlace {
+impl Query for PlaceQuery {
     const NAME: &'static str = "lines.place";
-    type Response = FoundPlace;
+    type Response = PlaceSnapshot;
 
-    async fn run(&self, replica: &Replica) -> Result<FoundPlace, Error> {
+    async fn run(&self, replica: &Replica) -> Result<PlaceSnapshot, Error> {
         let now_ms = replica.log_time().as_millis();
         Ok(match replica.find_local(|rows| sale::line_status(rows, &self.namespace, &self.sale, &self.user))? {
-            Some(LineStatus { sale, line, place }) => FoundPlace { now_ms, sale: Some(sale), line: Some(line), place },
-            None => FoundPlace { now_ms, ..FoundPlace::default() },
+            Some(LineStatus { sale, line, place }) => {
+                PlaceSnapshot { now_ms, sale: Some(sale), line: Some(line), place }
+            }
+            None => PlaceSnapshot { now_ms, ..PlaceSnapshot::default() },
         })
     }
 }
 
 /// A [`LineStatus`] as a message, with the log time before it was read.
 #[derive(prost::Message)]
-pub(super) struct FoundPlace {
+pub(super) struct PlaceSnapshot {
     #[prost(uint64, tag = "1")]
     now_ms: u64,
     /// Unset if the sale does not exist.

@@ -7,15 +7,15 @@ use node::wire::status::Reason;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
 
-use super::token::Holder;
+use super::token::PlaceRef;
 use crate::sale::SaleHandler;
 
 /// Stands for a caller without a key or a session. No user id has a space.
-const PUBLIC: &str = "public caller";
+const PUBLIC_USER: &str = "public caller";
 
 /// The user for whom a request reads. Both fields are empty if the seller reads.
 #[derive(Clone, Copy)]
-pub(crate) struct Reader<'a> {
+pub(crate) struct SaleReader<'a> {
     pub user: &'a str,
     pub token: &'a str,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Reader<'a> {
 /// Fills the field `user_id` of a customer's request, so that it cannot pass for the seller's or another user's.
 pub(crate) fn claim(caller: &Caller, user_id: &mut String) -> Result<(), Error> {
     if matches!(caller, Caller::Public(_)) {
-        PUBLIC.clone_into(user_id);
+        PUBLIC_USER.clone_into(user_id);
     }
     caller.bind_user_id(user_id)
 }
@@ -34,39 +34,39 @@ impl SaleHandler {
         &self,
         namespace: &str,
         sale: &str,
-        reader: Reader<'_>,
+        reader: SaleReader<'_>,
         call: Call,
     ) -> Result<(), Error> {
-        let Some(state) = self.hidden_from(namespace, sale, reader, call).await? else { return Ok(()) };
+        let Some(state) = self.blocking_place_state(namespace, sale, reader, call).await? else { return Ok(()) };
         let partition = self.node.partition_of(namespace, sale).number();
         Err(Error::Domain { partition, refusal: sale::not_admitted(state) })
     }
 
     /// Returns the state of the reader's place, if the reader may not see the dates and seats of a sale.
-    pub(crate) async fn hidden_from(
+    pub(crate) async fn blocking_place_state(
         &self,
         namespace: &str,
         sale: &str,
-        Reader { user, token }: Reader<'_>,
+        SaleReader { user, token }: SaleReader<'_>,
         call: Call,
     ) -> Result<Option<PlaceState>, Error> {
         if (user.is_empty() && token.is_empty()) || !self.restricts_reads(namespace, sale, call).await? {
             return Ok(None);
         }
-        let holder = match (user, token) {
-            (PUBLIC, "") => return Ok(Some(PlaceState::Unspecified)),
-            (PUBLIC, _) => self.holder(namespace, sale, token, "")?,
-            _ => self.holder(namespace, sale, token, user)?,
+        let place_ref = match (user, token) {
+            (PUBLIC_USER, "") => return Ok(Some(PlaceState::Unspecified)),
+            (PUBLIC_USER, _) => self.identify_place(namespace, sale, token, "")?,
+            _ => self.identify_place(namespace, sale, token, user)?,
         };
-        let state = Box::pin(self.newest_state(namespace, sale, holder.user, call)).await?;
+        let state = Box::pin(self.newest_state(namespace, sale, place_ref.user, call)).await?;
         Ok(Some(state).filter(|state| *state != PlaceState::Active))
     }
 
     async fn restricts_reads(&self, namespace: &str, sale: &str, call: Call) -> Result<bool, Error> {
         let read = || async move {
-            let (now, found) =
+            let (now, status) =
                 self.find_place(self.node.partition_of(namespace, sale), namespace, sale, "", call).await?;
-            let sale = found.map(|found| found.sale).filter(|sale| sale.state(now) != State::Closed);
+            let sale = status.map(|status| status.sale).filter(|sale| sale.state(now) != State::Closed);
             Ok(sale.and_then(|sale| sale.line).is_some_and(|line| line.restrict_reads))
         };
         self.memory.restricted.get(&[namespace, sale], read).await
@@ -75,14 +75,15 @@ impl SaleHandler {
     /// Returns the state of a user's newest place. Any replica can confirm that it is ACTIVE. Only the leader can deny
     /// it, because the user may have entered just now.
     async fn newest_state(&self, namespace: &str, sale: &str, user: String, call: Call) -> Result<PlaceState, Error> {
-        let (now, found) =
+        let (now, status) =
             self.find_place(self.node.partition_of(namespace, sale), namespace, sale, &user, call).await?;
-        if found.and_then(|found| found.place).is_some_and(|place| place.state_at(now) == PlaceState::Active) {
+        if status.and_then(|status| status.place).is_some_and(|place| place.state_at(now) == PlaceState::Active) {
             return Ok(PlaceState::Active);
         }
-        let (sale_id, user_id) = (sale.to_owned(), user.clone());
+        let sale_id = sale.to_owned();
+        let user_id = user.clone();
         let request = v1::GetPlaceRequest { namespace: namespace.to_owned(), sale_id, user_id, ..Default::default() };
-        let state = match self.read_place(namespace, &Holder { user, made: 0 }, &request, call).await {
+        let state = match self.read_place(namespace, &PlaceRef { user, created_generation: 0 }, &request, call).await {
             Err(error) if Reason::NotFound.is_of(&error) => v1::PlaceState::Unspecified,
             place => place?.state(),
         };

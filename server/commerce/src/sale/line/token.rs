@@ -1,5 +1,5 @@
-//! The tokens of places in a line. A token holds the user, the number of the place, and a 128-bit keyed hash over these
-//! and the sale.
+//! The tokens of places in a line. A token holds the user, the generation of the place, and a 128-bit keyed hash over
+//! these and the sale.
 //!
 //! Any node can verify a token without reading a row. So a forged token never reaches the leader, and the rows hold no
 //! secret.
@@ -10,25 +10,25 @@ use node::security::vault::Vault;
 
 /// A reference to one user's place in a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Holder {
+pub(crate) struct PlaceRef {
     pub user: String,
-    /// The number that identifies one of the user's places, or 0 for the newest.
-    pub made: u64,
+    /// The generation of the command that created the place, or 0 for the user's newest place.
+    pub created_generation: u64,
 }
 
-impl Holder {
+impl PlaceRef {
     /// Returns the token of this place.
     pub fn token(&self, vault: &Vault, namespace: &str, sale: &str) -> String {
-        let claim = format!("{}.{:x}", BASE64_URL_SAFE_NO_PAD.encode(&self.user), self.made);
+        let claim = format!("{}.{:x}", BASE64_URL_SAFE_NO_PAD.encode(&self.user), self.created_generation);
         format!("{claim}.{}", vault.nonce(&["line", namespace, sale, &claim]))
     }
 
     /// Verifies and parses a token. Returns `None` if this cluster did not issue it for this sale.
-    pub fn of(token: &str, vault: &Vault, namespace: &str, sale: &str) -> Option<Holder> {
+    pub fn from_token(token: &str, vault: &Vault, namespace: &str, sale: &str) -> Option<PlaceRef> {
         let (claim, proof) = token.trim().rsplit_once('.')?;
-        let (user, made) =
+        let (user, created_generation) =
             claim.split_once('.').filter(|_| vault.is_nonce(&["line", namespace, sale, claim], proof))?;
         let user = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(user).ok()?).ok()?;
-        Some(Holder { user, made: u64::from_str_radix(made, 16).ok()? })
+        Some(PlaceRef { user, created_generation: u64::from_str_radix(created_generation, 16).ok()? })
     }
 }

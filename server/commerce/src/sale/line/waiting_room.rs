@@ -17,17 +17,17 @@ use pages::waiting_room::{Destination, PATH, RETURN, WaitingRoom};
 
 use crate::gift::page::respond;
 
-struct Room {
+struct RoomState {
     config: WaitingRoomConfig,
     renderer: WaitingRoom,
 }
 
 pub(crate) fn router(config: &WaitingRoomConfig, seller: &str) -> Router {
-    let room = Room { config: config.clone(), renderer: WaitingRoom::new(seller, config.color) };
+    let room = RoomState { config: config.clone(), renderer: WaitingRoom::new(seller, config.color) };
     Router::new().route(PATH, get(show)).route(&format!("{PATH}/"), get(show)).with_state(Arc::new(room))
 }
 
-async fn show(State(room): State<Arc<Room>>, uri: Uri, headers: HeaderMap) -> Response {
+async fn show(State(room): State<Arc<RoomState>>, uri: Uri, headers: HeaderMap) -> Response {
     let query: Vec<(String, String)> = serde_html_form::from_str(uri.query().unwrap_or_default()).unwrap_or_default();
     let parameter = |wanted: &str| query.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
     let language =

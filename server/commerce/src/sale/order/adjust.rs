@@ -11,38 +11,38 @@ use crate::sale::{SaleHandler, settings};
 impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RefundOrderRequest,
     ) -> Result<v1::RefundOrderResponse, Error> {
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
-        let mut v = check((&sale, &order), &message.reason, &message.operator)?;
+        let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not refund twice".into()
         });
         let request = v.request_id("request_id", &message.request_id);
         let command = v.finish(RefundOrder { sale, order, won, voucher, request })?;
-        Ok(v1::RefundOrderResponse { order: Some(self.change_order(at, Kind::RefundOrder(command)).await?) })
+        Ok(v1::RefundOrderResponse { order: Some(self.change_order(leader, Kind::RefundOrder(command)).await?) })
     }
 }
 
 impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ExtendVoucherRequest,
     ) -> Result<v1::ExtendVoucherResponse, Error> {
         let v1::ExtendVoucherRequest { sale_id: sale, order_id: order, vouchers, .. } = message;
-        let mut v = check((&sale, &order), &message.reason, &message.operator)?;
+        let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
         let until = (message.valid_until, message.valid_until_local);
-        let (until, _) = settings::moment_of_sale(&mut v, "valid_until", until, self.node.zones());
+        let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.zones());
         let command = v.finish(ExtendVoucher { sale, order, vouchers, until })?;
-        Ok(v1::ExtendVoucherResponse { order: Some(self.change_order(at, Kind::ExtendVoucher(command)).await?) })
+        Ok(v1::ExtendVoucherResponse { order: Some(self.change_order(leader, Kind::ExtendVoucher(command)).await?) })
     }
 }
 
 /// Checks the fields that both calls have. Only the audit log stores the reason and the operator.
-fn check((sale, order): (&str, &str), reason: &str, operator: &str) -> Result<Violations, Error> {
+fn check_common_fields((sale, order): (&str, &str), reason: &str, operator: &str) -> Result<Violations, Error> {
     sale::check_id("sale_id", sale).map_err(invalid)?;
     let mut v = Violations::new();
     v.id("order_id", order);

@@ -2,26 +2,26 @@
 
 use domain::payment::{self, RefundObstacle};
 use domain::sale::{self, CancelOrder, Kind};
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::payment::v1::RefundObstacle as Obstacle;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::payment::with_deadline;
-use crate::sale::{SaleHandler, convert};
+use crate::sale::{SaleHandler, convert, find_order};
 
 impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::CancelOrderRequest,
     ) -> Result<v1::CancelOrderResponse, Error> {
         let mut v = Violations::new();
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()
         });
-        let order = self.change_order(at, Kind::CancelOrder(command(v, message)?)).await?;
+        let order = self.change_order(leader, Kind::CancelOrder(cancel_command(v, message)?)).await?;
         Ok(v1::CancelOrderResponse { order: Some(order) })
     }
 }
@@ -29,19 +29,19 @@ impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
 impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::QuoteCancelRequest,
     ) -> Result<v1::QuoteCancelResponse, Error> {
         let v1::QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, .. } = message;
-        let asked = v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
-        let command = command(Violations::new(), asked)?;
-        let partition = at.partition.number();
-        let found = at.partition.find(|rows| sale::order(rows, at.namespace, &command.sale, &command.order)).await?;
-        let order = found.ok_or_else(|| not_found(partition, "order"))?;
-        let now = at.partition.present();
-        let quote = sale::quote(&order, &command, now, at.partition.writes_at())
+        let cancellation =
+            v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
+        let command = cancel_command(Violations::new(), cancellation)?;
+        let partition = leader.partition.number();
+        let order = find_order(leader, &command.sale, &command.order).await?;
+        let now = leader.partition.present();
+        let quote = sale::quote(&order, &command, now, leader.partition.writes_at())
             .map_err(|refusal| Error::Domain { partition, refusal })?;
-        let payment = at.partition.find_local(|rows| payment::get(rows, at.namespace, &order.subject()))?;
+        let payment = leader.partition.find_local(|rows| payment::get(rows, leader.namespace, &order.subject()))?;
         let payment = payment.map(with_deadline);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
@@ -52,12 +52,12 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
             refund_obstacle: obstacle.into(),
             refund_won: quote.refund_won(),
             fee_won: quote.fee_won,
-            vouchers: quote.units.iter().map(|(unit, _)| convert::count(*unit as u64 + 1)).collect(),
+            vouchers: quote.units.iter().map(|(unit, _)| convert::saturating_u32(*unit as u64 + 1)).collect(),
         })
     }
 }
 
-fn command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<CancelOrder, Error> {
+fn cancel_command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<CancelOrder, Error> {
     let v1::CancelOrderRequest { sale_id: sale, order_id: order, units, seats, vouchers, in_full, .. } = message;
     sale::check_id("sale_id", &sale).map_err(invalid)?;
     let request = v.request_id("request_id", &message.request_id);
@@ -67,6 +67,7 @@ fn command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<CancelO
     v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
     v.id("order_id", &order);
     v.finish(())?;
-    let (seats, expected_won) = (seats.into_iter().map(convert::seat).collect(), message.expected_refund_won);
+    let seats = seats.into_iter().map(convert::normalize_seat).collect();
+    let expected_won = message.expected_refund_won;
     Ok(CancelOrder { sale, order, units, seats, vouchers, in_full, request, expected_won })
 }

@@ -18,12 +18,12 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::{Read, StoreError};
 
-use super::{SaleHandler, convert};
+use super::{SaleHandler, convert, find_order, order_with_codes};
 
 impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PlaceOrderRequest,
     ) -> Result<v1::PlaceOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
@@ -33,16 +33,20 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             id: message.id,
             item: message.item_id,
             user: message.user_id,
-            units: if message.units == 0 { convert::count(message.seats.len().max(1) as u64) } else { message.units },
-            seats: message.seats.into_iter().map(convert::seat).collect(),
+            units: if message.units == 0 {
+                convert::saturating_u32(message.seats.len().max(1) as u64)
+            } else {
+                message.units
+            },
+            seats: message.seats.into_iter().map(convert::normalize_seat).collect(),
             given_by: v.name("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
         v.finish(())?;
         sale::check_order(&order).map_err(invalid)?;
-        let answered = self.take_units(at, &order, vault).await;
-        let counted = match &answered {
-            Ok(answered) if answered.replayed => Some("repeated"),
+        let outcome = self.take_units(leader, &order, vault).await;
+        let result_to_count = match &outcome {
+            Ok(outcome) if outcome.replayed => Some("repeated"),
             Err(Error::Domain { refusal, .. }) => match refusal.reason() {
                 Reason::Named => Some(refusal.name.as_str()),
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
@@ -51,67 +55,61 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             // Apply counts new orders.
             _ => None,
         };
-        if let Some(result) = counted {
-            self.memory.tallies.count(at, &order, result);
+        if let Some(result) = result_to_count {
+            self.memory.tallies.count(leader, &order, result);
         }
-        let answered = match answered {
-            Ok(answered) => answered,
-            Err(error) => return Err(self.memory.stock.add_return_time(at, &order.sale, &order.item, error).await),
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => return Err(self.memory.stock.add_return_time(leader, &order.sale, &order.item, error).await),
         };
-        let order = answered.answer.clone();
+        let order = outcome.answer.clone();
         Ok(v1::PlaceOrderResponse {
-            receipt: Some(convert::receipt(at.partition.number(), &answered)),
-            replayed: answered.replayed,
-            order: Some(convert::order(
-                order,
-                at.partition.present(),
-                at.partition.level_here(),
-                at.namespace,
-                Some(vault),
-            )?),
+            receipt: Some(convert::receipt(leader.partition.number(), &outcome)),
+            replayed: outcome.replayed,
+            order: Some(order_with_codes(leader, order, vault)?),
         })
     }
 }
 
 impl SaleHandler {
+    /// Places an order. A retry or a rejection is answered from the rows, without a command.
     async fn take_units(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         order: &PlaceOrder,
         vault: &Vault,
     ) -> Result<CommandOutcome<Order>, Error> {
-        let look = |rows: &dyn Read| sale::evaluate(rows, at.namespace, at.partition.present(), order);
+        let evaluate = |rows: &dyn Read| sale::evaluate(rows, leader.namespace, leader.partition.present(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
-        match at.partition.find(look).await? {
+        match leader.partition.find(evaluate).await? {
             Evaluation::Repeated(order) => {
-                let (log_index, time) = (order.log_index, order.placed);
+                let log_index = order.log_index;
+                let time = order.placed;
                 return Ok(CommandOutcome { answer: *order, replayed: true, log_index, time });
             }
             Evaluation::Refused(refusal) => {
-                return Err(Error::Domain { partition: at.partition.number(), refusal: *refusal });
+                return Err(Error::Domain { partition: leader.partition.number(), refusal: *refusal });
             }
             Evaluation::Fits(_) => {}
         }
-        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
-        let _admission = intake.admit(|rows| Ok(matches!(look(rows)?, Evaluation::Fits(_)).into())).await?;
+        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let _admission = intake.admit(|rows| Ok(matches!(evaluate(rows)?, Evaluation::Fits(_)).into())).await?;
         let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
-        self.with_codes(at, vault, (&order.sale, &order.id), order.units, command).await
+        self.commit_with_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
     }
 }
 
 impl LeaderHandler<v1::GetOrderRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetOrderRequest,
     ) -> Result<v1::GetOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
-        let look = |rows: &dyn Read| sale::order(rows, at.namespace, &message.sale_id, &message.order_id);
-        let found = at.partition.find(look).await?.ok_or_else(|| not_found(at.partition.number(), "order"))?;
-        let order =
-            convert::order(found, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))?;
+        let stored = find_order(leader, &message.sale_id, &message.order_id).await?;
+        let order = order_with_codes(leader, stored, vault)?;
         Ok(v1::GetOrderResponse { order: Some(order) })
     }
 }
@@ -130,13 +128,13 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
             v.require(sale_id.is_empty() && user_id.is_empty() && !message.attention, "order_id", || {
                 "expected no value when sale_id, user_id or attention is set".into()
             });
-            let list = v.finish(WithId { namespace: namespace.to_owned(), id: order_id.clone() })?;
+            let list = v.finish(OrdersById { namespace: namespace.to_owned(), id: order_id.clone() })?;
             let (orders, next_page_token) =
                 pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
-            let list = Attention { namespace: namespace.to_owned() };
+            let list = OrdersInReview { namespace: namespace.to_owned() };
             let (orders, next_page_token) =
                 pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
@@ -148,23 +146,23 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         v.require(!message.attention, "attention", || "expected false when user_id or sale_id is set".into());
         v.finish(())?;
         // Exports and refunds rely on the complete list of a sale's orders, so only its leader may serve it.
-        let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
-        if let Some(partition) = of_sale
+        let sale_partition = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
+        if let Some(partition) = sale_partition
             && let Some(answer) = self.node.forward_to_leader(partition, &message, call).await?
         {
             return Ok(answer);
         }
-        let only = of_sale.map(|partition| partition.number());
-        let list = Orders { namespace: namespace.to_owned(), sale: sale_id.clone(), user: user_id.clone() };
+        let only_partition = sale_partition.map(|partition| partition.number());
+        let list = OrderList { namespace: namespace.to_owned(), sale: sale_id.clone(), user: user_id.clone() };
         let (orders, next_page_token) =
-            pagination::list(&self.node, list, only, call, message.page_size, &message.page_token).await?;
+            pagination::list(&self.node, list, only_partition, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
     }
 }
 
 /// The orders of a sale, of a user, or of a user in a sale.
 #[derive(Clone, prost::Message)]
-pub(super) struct Orders {
+pub(super) struct OrderList {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -173,67 +171,63 @@ pub(super) struct Orders {
     user: String,
 }
 
-impl PagedList for Orders {
+impl PagedList for OrderList {
     const NAME: &'static str = "orders.list";
     type Item = v1::Order;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
-        let found = match self.user.as_str() {
-            "" => sale::orders(from.rows, &self.namespace, &self.sale, after, most)?,
-            user => sale::orders_of_user(from.rows, &self.namespace, user, after.parse().unwrap_or_default(), most)?,
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
+        let orders = match self.user.as_str() {
+            "" => sale::orders(source.rows, &self.namespace, &self.sale, after, limit)?,
+            user => sale::orders_of_user(source.rows, &self.namespace, user, after.parse().unwrap_or_default(), limit)?,
         };
-        let place =
+        let cursor_of =
             |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.created_generation.to_string() };
-        let shown = |order: Order| {
+        let convert_if_wanted = |order: Order| {
             // A user's index also has other users' orders, whose vouchers were passed to this one.
             let is_own = self.user.is_empty() || order.user == self.user;
             let is_wanted = is_own && (self.sale.is_empty() || order.sale == self.sale);
-            is_wanted.then(|| convert::order_without_codes(order, from.now, from.replica.level_here()))
+            is_wanted.then(|| convert::order_without_codes(order, source))
         };
-        Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
+        Ok(orders.into_iter().map(|order| (cursor_of(&order), convert_if_wanted(order))).collect())
     }
 }
 
 /// The orders with an id, at most one in each sale.
 #[derive(Clone, prost::Message)]
-pub(super) struct WithId {
+pub(super) struct OrdersById {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     id: String,
 }
 
-impl PagedList for WithId {
+impl PagedList for OrdersById {
     const NAME: &'static str = "orders.with_id";
     type Item = v1::Order;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
-        let row = |of: sale::Sale| {
-            let order = sale::order(from.rows, &self.namespace, &of.id, &self.id)?;
-            Ok((of.id, order.map(|order| convert::order_without_codes(order, from.now, from.replica.level_here()))))
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
+        let row = |sale: sale::Sale| {
+            let order = sale::order(source.rows, &self.namespace, &sale.id, &self.id)?;
+            Ok((sale.id, order.map(|order| convert::order_without_codes(order, source))))
         };
-        sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(row).collect()
+        sale::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect()
     }
 }
 
 /// The orders that need manual review.
 #[derive(Clone, prost::Message)]
-pub(super) struct Attention {
+pub(super) struct OrdersInReview {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl PagedList for Attention {
+impl PagedList for OrdersInReview {
     const NAME: &'static str = "orders.attention";
     type Item = v1::Order;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
-        let found = sale::orders_in_review(from.rows, &self.namespace, after, most)?.into_iter();
-        Ok(found
-            .map(|order| {
-                (order.subject(), Some(convert::order_without_codes(order, from.now, from.replica.level_here())))
-            })
-            .collect())
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
+        let orders = sale::orders_in_review(source.rows, &self.namespace, after, limit)?.into_iter();
+        Ok(orders.map(|order| (order.subject(), Some(convert::order_without_codes(order, source)))).collect())
     }
 }
 
@@ -243,8 +237,8 @@ impl SaleHandler {
         let Caller::User(token) = caller else { return Ok(()) };
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
-        let look = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match partition.complete().map(|replica| replica.find_local(look)) {
+        let read = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
+        let buyer = match partition.complete().map(|replica| replica.find_local(read)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {

@@ -8,13 +8,13 @@ use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::payment::{PROVIDER, settled};
-use crate::sale::{SaleHandler, convert};
+use crate::payment::{PROVIDER, await_payment};
+use crate::sale::{SaleHandler, convert, find_order, order_with_codes};
 
 impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PayOrderRequest,
     ) -> Result<v1::PayOrderResponse, Error> {
         let vault = self.node.gift_vault()?;
@@ -31,42 +31,37 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         }
         v.finish(())?;
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
-        let found = at.partition.find(|rows| sale::order(rows, at.namespace, &sale, &id)).await?;
-        let order = found.ok_or_else(|| not_found(at.partition.number(), "order"))?;
+        let order = find_order(leader, &sale, &id).await?;
         let subject = subject::of_order(&sale, &id);
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::PaymentAuthorization { provider, payment_key, order_id: subject.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.
-        let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watch_id(&subject));
+        let changes = leader.partition.feed().records().wait_for(leader.namespace, &sale::watch_id(&subject));
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
         };
-        let answered = self.with_codes(at, vault, (&sale, &id), order.units, pay).await?;
-        let receipt = convert::receipt(at.partition.number(), &answered);
+        let outcome = self.commit_with_codes(leader, vault, (&sale, &id), order.units, pay).await?;
+        let receipt = convert::receipt(leader.partition.number(), &outcome);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
-        let (order, payment) = settled(at.partition, at.call, waiting, || read(at, &order), is_unpaid).await?;
-        if payment.is_none() && order.state_at(at.partition.present()) == OrderState::Pending {
-            return Err(Error::PaymentNotReached { partition: at.partition.number() });
+        let (order, payment) =
+            await_payment(leader.partition, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
+                .await?;
+        if payment.is_none() && order.state_at(leader.partition.present()) == OrderState::Pending {
+            return Err(Error::PaymentNotReached { partition: leader.partition.number() });
         }
         Ok(v1::PayOrderResponse {
-            order: Some(convert::order(
-                order,
-                at.partition.present(),
-                at.partition.level_here(),
-                at.namespace,
-                Some(vault),
-            )?),
-            payment: payment.map(crate::payment::shown),
+            order: Some(order_with_codes(leader, order, vault)?),
+            payment: payment.map(crate::payment::payment_to_proto),
             receipt: Some(receipt),
-            replayed: answered.replayed,
+            replayed: outcome.replayed,
         })
     }
 }
 
-fn read(at: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
-    let (order, payment) = at.partition.find_local(|rows| {
-        let now = sale::order(rows, at.namespace, &order.sale, &order.id)?;
-        Ok((now, payment::get(rows, at.namespace, &order.subject())?))
+fn read_order_and_payment(leader: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
+    let (order, payment) = leader.partition.find_local(|rows| {
+        let current = sale::order(rows, leader.namespace, &order.sale, &order.id)?;
+        Ok((current, payment::get(rows, leader.namespace, &order.subject())?))
     })?;
-    Ok((order.ok_or_else(|| not_found(at.partition.number(), "order"))?, payment))
+    Ok((order.ok_or_else(|| not_found(leader.partition.number(), "order"))?, payment))
 }

@@ -14,24 +14,29 @@ use crate::sale::{SaleHandler, convert};
 
 impl SaleHandler {
     /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes after a collision.
-    pub(crate) async fn with_codes(
+    pub(crate) async fn commit_with_codes(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         vault: &Vault,
         order: (&str, &str),
         units: u32,
         command: impl Fn(Vec<Secret>) -> Kind,
     ) -> Result<CommandOutcome<Order>, Error> {
-        let attempt = |_| self.sale(at, command((0..units).map(|_| draw(vault, at.namespace, order)).collect()));
+        let attempt = |_| {
+            self.commit_sale(
+                leader,
+                command((0..units).map(|_| generate_code(vault, leader.namespace, order)).collect()),
+            )
+        };
         let CommandOutcome { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
         Ok(CommandOutcome { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
     }
 }
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
-fn draw(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
+fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
     let code = rpc::codes::generate(CodeForm::Base32, routing::slot(namespace, sale));
-    let sealed = vault.seal(&convert::names_of_code(namespace, sale, order), &code);
+    let sealed = vault.seal(&convert::code_context(namespace, sale, order), &code);
     Secret { hash: hash(vault, namespace, &code), sealed }
 }
 

@@ -1,4 +1,5 @@
-//! Returns a redeemed gift. A till voids a receipt with one call, whether its code was that of a voucher or of a gift.
+//! Returns a redeemed gift. A shop's cash register voids a receipt with one call, whether its code was that of a
+//! voucher or of a gift.
 
 use domain::Reason;
 use domain::gift::{Return, Returns, State};
@@ -11,41 +12,42 @@ use rpc::calls::LeaderContext;
 use super::no_such_use;
 use crate::gift::code_hash;
 use crate::sale::{SaleHandler, convert};
-use crate::times::maybe_at;
+use crate::times::optional_proto_time;
 
 impl SaleHandler {
     /// Applies a return for which no voucher was found to the gift that has this code.
     pub(super) async fn return_gift(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         code: &str,
         ReturnVoucher { request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let code = rpc::codes::parse_field(code)?;
         // No terminal counts this call, so it must not show a shop whether a guessed numeric code exists.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
-        let unknown_code = Err(not_found(at.partition.number(), "voucher"));
+        let unknown_code = Err(not_found(leader.partition.number(), "voucher"));
         let has_id = !request.is_empty();
-        let command = Return { code: code_hash(self.node.gift_vault()?, at.namespace, &code.text), request, shop_key };
-        let answered = match at.partition.commit_as::<Returns>(at.namespace, command).await {
+        let command =
+            Return { code: code_hash(self.node.gift_vault()?, leader.namespace, &code.text), request, shop_key };
+        let outcome = match leader.partition.commit_as::<Returns>(leader.namespace, command).await {
             Err(Error::UpgradeUnfinished { .. }) => return unknown_code,
             Err(Error::Domain { refusal, .. }) if is_guessable || refusal.reason() == Reason::NotFound => {
                 return unknown_code;
             }
             result => result?,
         };
-        let receipt = Some(convert::receipt(at.partition.number(), &answered));
-        let gift = answered.answer;
+        let receipt = Some(convert::receipt(leader.partition.number(), &outcome));
+        let gift = outcome.answer;
         if gift.is_use_unknown {
-            return if is_guessable { unknown_code } else { Err(no_such_use(at, has_id)) };
+            return if is_guessable { unknown_code } else { Err(no_such_use(leader, has_id)) };
         }
         let state = match gift.state() {
             State::Used => VoucherState::Used,
-            _ if gift.expires_at <= answered.time => VoucherState::Expired,
+            _ if gift.expires_at <= outcome.time => VoucherState::Expired,
             State::Accepted => VoucherState::Issued,
             _ => VoucherState::Revoked,
         };
-        let expires_at = maybe_at(gift.expires_at);
+        let expires_at = optional_proto_time(gift.expires_at);
         let product = gift.product.unwrap_or_default();
         Ok(v1::ReturnVoucherResponse {
             voucher: Some(v1::Voucher { code: code.text, state: state.into(), expires_at, ..Default::default() }),
@@ -53,7 +55,7 @@ impl SaleHandler {
             item_id: product.id,
             item_name: product.name,
             receipt,
-            replayed: answered.replayed,
+            replayed: outcome.replayed,
         })
     }
 }

@@ -13,12 +13,12 @@ use scheduler::store::{Read, StoreError};
 
 use crate::sale::SaleHandler;
 use crate::sale::convert;
-use crate::times::maybe_at;
+use crate::times::optional_proto_time;
 
 impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ListVoucherUsesRequest,
     ) -> Result<v1::ListVoucherUsesResponse, Error> {
         let mut v = Violations::new();
@@ -26,23 +26,30 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
         let before = if message.page_token.is_empty() { Some(0) } else { message.page_token.parse::<u32>().ok() };
         v.require(before.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let before = v.finish(before.unwrap_or_default())?;
-        let code = self.voucher_hash(at.namespace, &message.code)?;
+        let code = self.voucher_hash(leader.namespace, &message.code)?;
         let read = |rows: &dyn Read| {
-            let found = sale::voucher(rows, at.namespace, &code)?;
-            found.map(|found| sale::uses(rows, at.namespace, &found, before, size)).transpose()
+            let stored = sale::voucher(rows, leader.namespace, &code)?;
+            stored.map(|stored| sale::uses(rows, leader.namespace, &stored, before, size)).transpose()
         };
-        let uses = at.partition.find(read).await?.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
+        let uses = leader.partition.find(read).await?.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
         let oldest = uses.last().map(|(number, _)| *number).filter(|number| *number > 1);
         Ok(v1::ListVoucherUsesResponse {
             next_page_token: oldest.map(|number| number.to_string()).unwrap_or_default(),
-            uses: uses.into_iter().map(shown_use).collect(),
+            uses: uses.into_iter().map(use_to_proto).collect(),
         })
     }
 }
 
-fn shown_use((number, one): (u32, VoucherUse)) -> v1::VoucherUse {
-    let VoucherUse { at, shop, returned, amount_won, key_id, .. } = one;
-    v1::VoucherUse { number, at: maybe_at(at), shop, amount_won, returned_at: maybe_at(returned), key_id }
+fn use_to_proto((number, voucher_use): (u32, VoucherUse)) -> v1::VoucherUse {
+    let VoucherUse { at, shop, returned, amount_won, key_id, .. } = voucher_use;
+    v1::VoucherUse {
+        number,
+        at: optional_proto_time(at),
+        shop,
+        amount_won,
+        returned_at: optional_proto_time(returned),
+        key_id,
+    }
 }
 
 impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
@@ -54,45 +61,55 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
     ) -> Result<v1::ListVouchersResponse, Error> {
         let vault = self.node.gift_vault()?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
-        let list = Usable { namespace: namespace.to_owned(), user: message.user_id };
+        let list = UsableVouchers { namespace: namespace.to_owned(), user: message.user_id };
         let (orders, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         let mut vouchers = Vec::new();
-        for (mut one, sealed) in orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.sealed_codes))
+        for (mut entry, ciphertext) in
+            orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.sealed_codes))
         {
-            let code = convert::code(vault, namespace, &one.sale_id, &one.order_id, &sealed);
-            one.voucher.get_or_insert_default().code = code;
-            vouchers.push(one);
+            let code = convert::decrypt_code(vault, namespace, &entry.sale_id, &entry.order_id, &ciphertext);
+            entry.voucher.get_or_insert_default().code = code;
+            vouchers.push(entry);
         }
-        vouchers
-            .sort_by_key(|one| one.voucher.as_ref().and_then(|one| one.expires_at).map_or(i64::MAX, |at| at.seconds));
+        vouchers.sort_by_key(|entry| {
+            entry.voucher.as_ref().and_then(|entry| entry.expires_at).map_or(i64::MAX, |at| at.seconds)
+        });
         Ok(v1::ListVouchersResponse { vouchers, next_page_token })
     }
 }
 
 /// The vouchers of a user that can be used now, by order.
 #[derive(Clone, prost::Message)]
-pub(crate) struct Usable {
+pub(crate) struct UsableVouchers {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     user: String,
 }
 
-impl PagedList for Usable {
+impl PagedList for UsableVouchers {
     const NAME: &'static str = "vouchers.usable";
-    type Item = OfOrder;
+    type Item = OrderVouchers;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<OfOrder>, StoreError> {
+    fn read(
+        &self,
+        source: ListSource<'_>,
+        after: &str,
+        limit: usize,
+    ) -> Result<ScannedRows<OrderVouchers>, StoreError> {
         let orders =
-            sale::orders_of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
-        orders.iter().map(|order| Ok((order.created_generation.to_string(), usable(from, self, order)?))).collect()
+            sale::orders_of_user(source.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), limit)?;
+        orders
+            .iter()
+            .map(|order| Ok((order.created_generation.to_string(), usable_in_order(source, self, order)?)))
+            .collect()
     }
 }
 
 /// The usable vouchers of one order. Their codes stay encrypted until they reach the node that answers the call.
 #[derive(prost::Message)]
-pub(crate) struct OfOrder {
+pub(crate) struct OrderVouchers {
     #[prost(message, repeated, tag = "1")]
     vouchers: Vec<v1::UserVoucher>,
     #[prost(bytes = "bytes", repeated, tag = "2")]
@@ -100,40 +117,42 @@ pub(crate) struct OfOrder {
 }
 
 /// Returns the vouchers of an order that the user holds and can use now, if it has any.
-fn usable(
-    from: ListSource<'_>,
-    Usable { namespace, user }: &Usable,
+fn usable_in_order(
+    source: ListSource<'_>,
+    UsableVouchers { namespace, user }: &UsableVouchers,
     order: &Order,
-) -> Result<Option<OfOrder>, StoreError> {
-    let (rows, now, level) = (from.rows, from.now, from.replica.level_here());
-    let is_usable = |place: &usize| {
-        let voucher = &order.vouchers[*place];
+) -> Result<Option<OrderVouchers>, StoreError> {
+    let rows = source.rows;
+    let now = source.now;
+    let level = source.replica.level_here();
+    let is_usable = |index: &usize| {
+        let voucher = &order.vouchers[*index];
         order.has_vouchers()
             && order.holder(voucher) == user
             && order.voucher_state(voucher, now, level) == VoucherState::Issued
     };
-    let places: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
-    if places.is_empty() {
+    let indexes: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
+    if indexes.is_empty() {
         return Ok(None);
     }
-    let found: Sale = stored::read(rows, "sale", &keys::sale(namespace, &order.sale))?.unwrap_or_default();
+    let sale: Sale = stored::read(rows, "sale", &keys::sale(namespace, &order.sale))?.unwrap_or_default();
     let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
-    let mut listed = OfOrder::default();
-    for place in places {
-        let voucher = convert::voucher(order, place, now, level, namespace, None);
+    let mut listed = OrderVouchers::default();
+    for index in indexes {
+        let voucher = convert::voucher_to_proto(order, index, now, level, namespace, None);
         listed.vouchers.push(v1::UserVoucher {
             voucher: Some(voucher.map_err(|error| StoreError(error.to_string()))?),
             sale_id: order.sale.clone(),
-            sale_title: found.title.clone(),
+            sale_title: sale.title.clone(),
             item_id: item.id.clone(),
             item_name: item.name.clone(),
             order_id: order.id.clone(),
-            number: convert::count(place as u64 + 1),
-            starts_at: maybe_at(item.starts_at),
+            number: convert::saturating_u32(index as u64 + 1),
+            starts_at: optional_proto_time(item.starts_at),
         });
         listed
             .sealed_codes
-            .push(order.vouchers[place].code.as_ref().map(|code| code.sealed.clone()).unwrap_or_default());
+            .push(order.vouchers[index].code.as_ref().map(|code| code.sealed.clone()).unwrap_or_default());
     }
     Ok(Some(listed))
 }

@@ -7,7 +7,7 @@ pub(super) mod reissue;
 
 use bytes::Bytes;
 use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
-use domain::{CommandOutcome, Detail, Reason, Refusal};
+use domain::{Detail, Reason, Refusal};
 use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
@@ -24,20 +24,27 @@ impl SaleHandler {
         Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
-    /// Converts a voucher, together with its sale, item and order. `code` is the hash of the code that the caller gave.
-    fn shown_voucher(
+    /// Converts a voucher, together with its sale, item and order. `code_hash` comes from the caller's code.
+    fn voucher_response(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         answer: Answer,
-        code: &Bytes,
+        code_hash: &Bytes,
     ) -> Result<v1::GetVoucherResponse, Error> {
-        let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
-        let place = answer.voucher as usize;
+        let order = answer.order.unwrap_or_default();
+        let item = answer.item.unwrap_or_default();
+        let index = answer.voucher as usize;
         // A caller with a replaced code must not learn the new one.
-        let current = order.vouchers.get(place).and_then(|voucher| voucher.code.as_ref());
-        let vault = Some(self.node.gift_vault()?).filter(|_| current.is_some_and(|current| current.hash == code));
-        let voucher =
-            convert::voucher(&order, place, at.partition.present(), at.partition.level_here(), at.namespace, vault)?;
+        let current = order.vouchers.get(index).and_then(|voucher| voucher.code.as_ref());
+        let vault = Some(self.node.gift_vault()?).filter(|_| current.is_some_and(|current| current.hash == code_hash));
+        let voucher = convert::voucher_to_proto(
+            &order,
+            index,
+            leader.partition.present(),
+            leader.partition.level_here(),
+            leader.namespace,
+            vault,
+        )?;
         Ok(v1::GetVoucherResponse {
             voucher: Some(voucher),
             sale_id: order.sale,
@@ -47,52 +54,52 @@ impl SaleHandler {
         })
     }
 
+    /// Commits a use or a return. Returns the voucher, the receipt, and whether the request was a duplicate.
     async fn change_voucher(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         kind: Kind,
-        code: &Bytes,
+        code_hash: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
-        let CommandOutcome { answer, replayed, log_index, time } = self.sale(at, kind).await?;
-        if answer.is_use_unknown {
-            return Err(no_such_use(at, true));
+        let outcome = self.commit_sale(leader, kind).await?;
+        if outcome.answer.is_use_unknown {
+            return Err(no_such_use(leader, true));
         }
-        let receipt =
-            convert::receipt(at.partition.number(), &CommandOutcome { answer: (), replayed, log_index, time });
-        Ok((self.shown_voucher(at, answer, code)?, receipt, replayed))
+        let receipt = convert::receipt(leader.partition.number(), &outcome);
+        Ok((self.voucher_response(leader, outcome.answer, code_hash)?, receipt, outcome.replayed))
     }
 }
 
 /// Returns the error for the return of an unknown use. Only one that was named by its id is remembered.
-fn no_such_use(at: LeaderContext<'_>, is_remembered: bool) -> Error {
+fn no_such_use(leader: LeaderContext<'_>, is_remembered: bool) -> Error {
     let outlook = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
     let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
     let refusal = Refusal::named("WRONG_STATE", format!("the voucher has no such use{outlook}"), details);
-    Error::Domain { partition: at.partition.number(), refusal }
+    Error::Domain { partition: leader.partition.number(), refusal }
 }
 
 impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetVoucherRequest,
     ) -> Result<v1::GetVoucherResponse, Error> {
-        let code = self.voucher_hash(at.namespace, &message.code)?;
-        let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
-        let found = found.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
-        let mut shown = self.shown_voucher(at, found.answer(), &code)?;
+        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        let stored = leader.partition.find(|rows| sale::voucher(rows, leader.namespace, &code_hash)).await?;
+        let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
+        let mut response = self.voucher_response(leader, stored.answer(), &code_hash)?;
         // A key that this node does not know may be that of a shop.
-        if !matches!(self.node.keys().shop_key(at.call.key_id()), Ok(None)) {
-            shown.order_id.clear();
+        if !matches!(self.node.keys().shop_key(leader.call.key_id()), Ok(None)) {
+            response.order_id.clear();
         }
-        Ok(shown)
+        Ok(response)
     }
 }
 
 impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::UseVoucherRequest,
     ) -> Result<v1::UseVoucherResponse, Error> {
         let mut v = Violations::new();
@@ -100,7 +107,7 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
-        let shop_key = self.node.keys().shop_key(at.call.key_id())?;
+        let shop_key = self.node.keys().shop_key(leader.call.key_id())?;
         let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
         let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
         for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
@@ -110,10 +117,10 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
             "expected a sale id when item_id or show is set: other sales may use the same names".into()
         });
         v.finish(())?;
-        let code = self.voucher_hash(at.namespace, &message.code)?;
-        let key_id = at.call.key_id().to_owned();
+        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        let key_id = leader.call.key_id().to_owned();
         let command = Kind::UseVoucher(UseVoucher {
-            code: code.clone(),
+            code: code_hash.clone(),
             request,
             shop,
             amount_won,
@@ -123,8 +130,8 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
             item,
             show,
         });
-        let (shown, receipt, replayed) = self.change_voucher(at, command, &code).await?;
-        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
+        let (response, receipt, replayed) = self.change_voucher(leader, command, &code_hash).await?;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = response;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }
 }
@@ -132,28 +139,28 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
 impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ReturnVoucherRequest,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
-        let shop_key = self.node.keys().shop_key(at.call.key_id())?;
+        let shop_key = self.node.keys().shop_key(leader.call.key_id())?;
         let number = message.use_number;
         v.require(number == 0 || message.use_id.is_empty(), "use_number", || {
             "expected no value when use_id is set".into()
         });
         let request = v.request_id("use_id", &message.use_id);
         v.finish(())?;
-        let code = self.voucher_hash(at.namespace, &message.code)?;
-        let command = ReturnVoucher { code: code.clone(), request, shop_key, number };
-        let (shown, receipt, replayed) =
-            match self.change_voucher(at, Kind::ReturnVoucher(command.clone()), &code).await {
+        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        let command = ReturnVoucher { code: code_hash.clone(), request, shop_key, number };
+        let (response, receipt, replayed) =
+            match self.change_voucher(leader, Kind::ReturnVoucher(command.clone()), &code_hash).await {
                 // The uses of a gift have no numbers.
                 Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && number == 0 => {
-                    return self.return_gift(at, &message.code, command).await;
+                    return self.return_gift(leader, &message.code, command).await;
                 }
                 result => result?,
             };
-        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = response;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }
 }

@@ -2,19 +2,19 @@
 
 use domain::sale::{self, Kind, ReissueVoucher};
 use node::cluster::at::Query;
-use node::error::{Error, invalid, not_found};
+use node::error::{Error, invalid};
 use node::partition::Replica;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::session_token::slot_of_id;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::sale::{SaleHandler, convert};
+use crate::sale::{SaleHandler, find_order, order_with_codes};
 
 impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ReissueVoucherRequest,
     ) -> Result<v1::ReissueVoucherResponse, Error> {
         let vault = self.node.gift_vault()?;
@@ -31,11 +31,10 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         });
         let request = v.request_id("request_id", &message.request_id);
         let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
-        self.check_holder(at, &command).await?;
+        self.check_holder(leader, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
-        let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
-        let order =
-            convert::order(order, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))?;
+        let order = self.commit_with_codes(leader, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
+        let order = order_with_codes(leader, order, vault)?;
         Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }
 }
@@ -43,16 +42,15 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
 impl SaleHandler {
     /// Rejects a new holder who could never read the code. Only the ids of `UserService` can be checked, and a buyer
     /// with such an id shows that the namespace uses them.
-    async fn check_holder(&self, at: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
-        let found = at.partition.find(|rows| sale::order(rows, at.namespace, &command.sale, &command.order)).await?;
-        let buyer = found.ok_or_else(|| not_found(at.partition.number(), "order"))?.user;
+    async fn check_holder(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
+        let buyer = find_order(leader, &command.sale, &command.order).await?.user;
         if command.user.is_empty() || command.user == buyer {
             return Ok(());
         }
         let is_known = match slot_of_id(&command.user) {
             Some(slot) => {
-                let query = UserExists { namespace: at.namespace.to_owned(), id: command.user.clone() };
-                self.node.at(self.node.partition_of_slot(slot), &query, at.call).await?
+                let query = UserExistsQuery { namespace: leader.namespace.to_owned(), id: command.user.clone() };
+                self.node.at(self.node.partition_of_slot(slot), &query, leader.call).await?
             }
             None => slot_of_id(&buyer).is_none(),
         };
@@ -63,14 +61,14 @@ impl SaleHandler {
 
 /// Asks whether a user exists.
 #[derive(prost::Message)]
-pub(in crate::sale) struct UserExists {
+pub(in crate::sale) struct UserExistsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     id: String,
 }
 
-impl Query for UserExists {
+impl Query for UserExistsQuery {
     const NAME: &'static str = "vouchers.user";
     type Response = bool;
 
