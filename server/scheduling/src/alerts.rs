@@ -1,4 +1,6 @@
 //! Schedules the alerts that were raised on this node.
+//!
+//! An alert is a text for operators. It becomes a trigger in `alerts.namespace`, so that an executor delivers it.
 
 use std::time::Duration;
 
@@ -26,13 +28,13 @@ pub(crate) struct AlertHandler {
 
 rpc::handler!(AlertHandler: AlertService);
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-const CALL_WITHIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of tries with one id. After that a new id is generated, which may belong to a partition that has a
 /// leader.
-const TRIES: usize = 8;
+const CALLS_PER_ID: usize = 8;
 /// With the default backoff, the delivery of an alert is retried for an hour and a half.
-const ATTEMPTS: u32 = 100;
+const DELIVERY_ATTEMPTS: u32 = 100;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
@@ -45,22 +47,22 @@ pub(crate) async fn run(handler: AlertHandler) {
     loop {
         let next = raised().next(handler.node.clock().mono());
         match next {
-            Some(text) => schedule(&handler, namespace, &text).await,
-            None => sleep(LOOK_EVERY).await,
+            Some(text) => schedule_until_stored(&handler, namespace, &text).await,
+            None => sleep(POLL_INTERVAL).await,
         }
     }
 }
 
-async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
+async fn schedule_until_stored(handler: &AlertHandler, namespace: &str, text: &str) {
     loop {
-        let request = request(&handler.node, namespace, text).await;
-        for _ in 0..TRIES {
+        let request = alert_request(&handler.node, namespace, text).await;
+        for _ in 0..CALLS_PER_ID {
             if let Ok(Ok(_)) =
-                timeout(CALL_WITHIN, handler.triggers.call_leader(request.clone(), Call::within(CALL_WITHIN))).await
+                timeout(CALL_TIMEOUT, handler.triggers.call_leader(request.clone(), Call::within(CALL_TIMEOUT))).await
             {
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -78,11 +80,11 @@ impl Query for WatermarkQuery {
     }
 }
 
-async fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
+async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
     let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
     let id = format!("alert-{}", uuid::Uuid::now_v7());
     // A due time in the past fires at once, even while the clock is held after a jump.
-    let watermark = node.at(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::within(LOOK_EVERY)).await;
+    let watermark = node.at(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::within(POLL_INTERVAL)).await;
     let due = watermark.map_or_else(|_| node.present(), Timestamp::from_millis);
     let at = v1::when::When::At(wire::moment(due));
     v1::ScheduleRequest {
@@ -91,7 +93,7 @@ async fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleReques
         topic: ALERT_TOPIC.to_owned(),
         when: Some(v1::When { when: Some(at) }),
         payload: serde_json::json!({ "text": text }).to_string().into(),
-        retry: Some(v1::RetryPolicy { max_attempts: ATTEMPTS, ..Default::default() }),
+        retry: Some(v1::RetryPolicy { max_attempts: DELIVERY_ATTEMPTS, ..Default::default() }),
         ..Default::default()
     }
 }
@@ -100,8 +102,10 @@ impl AnyNodeHandler<TestAlertRequest> for AlertHandler {
     async fn handle_on_any_node(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
         let namespace =
             self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
-        let scheduled =
-            self.triggers.call_leader(request(&self.node, &namespace, "this is a test alert").await, call).await?;
+        let scheduled = self
+            .triggers
+            .call_leader(alert_request(&self.node, &namespace, "this is a test alert").await, call)
+            .await?;
         Ok(TestAlertResponse { namespace, id: scheduled.id })
     }
 }

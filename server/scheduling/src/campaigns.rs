@@ -1,20 +1,22 @@
 //! ListCampaigns: adds up the counts of campaigns that the partitions keep.
+//!
+//! A campaign is a group of triggers in one topic that share a label.
 
 use std::collections::BTreeMap;
 
+use node::Node;
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::{Replica, backlog};
 use node::security::api_keys::Scope;
 use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED, Violations};
-use node::{Node, wire};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
-use scheduler::time::Timestamp;
 
+use crate::convert::time_field;
 use crate::topics::{TopicHandler, delivery};
 
 /// Lets the other nodes send the query of this module.
@@ -39,7 +41,7 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
             format!("expected at most {LABEL_VALUE_CHARS_MAX} characters")
         });
         let size = v.page_size("page_size", message.page_size);
-        let after = place_of(&message.page_token);
+        let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let (after_topic, after_name) = v.finish(after.unwrap_or_default())?;
         // The gateway has checked the request's topic against the key.
@@ -49,12 +51,12 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         };
         let limit = size as u64 + 1;
         let query = CampaignsQuery { namespace, topics, name: message.name, after_topic, after_name, limit };
-        Ok(page(self.node.at_all(&query, call).await?, size))
+        Ok(merge_page(self.node.at_all(&query, call).await?, size))
     }
 }
 
 /// Returns the topic and the name after which a page begins.
-fn place_of(token: &str) -> Option<(String, String)> {
+fn parse_page_token(token: &str) -> Option<(String, String)> {
     if token.is_empty() {
         return Some(Default::default());
     }
@@ -63,12 +65,12 @@ fn place_of(token: &str) -> Option<(String, String)> {
 }
 
 /// Merges the parts. Each has its first `size + 1` campaigns, so the sums of the first `size` are complete.
-fn page(parts: Vec<Part>, size: usize) -> v1::ListCampaignsResponse {
+fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsResponse {
     let mut sums = BTreeMap::<(String, String), Campaign>::new();
     let mut topics = BTreeMap::<String, v1::CampaignTopic>::new();
     for part in parts {
-        for Row { topic, name, counts } in part.rows {
-            add(sums.entry((topic, name)).or_default(), &counts);
+        for CampaignRow { topic, name, counts } in part.rows {
+            add_counts(sums.entry((topic, name)).or_default(), &counts);
         }
         for topic in part.topics {
             let sum = topics.entry(topic.name.clone()).or_insert_with(|| topic.clone());
@@ -86,7 +88,7 @@ fn page(parts: Vec<Part>, size: usize) -> v1::ListCampaignsResponse {
         completed: sum.completed,
         failed: sum.dead + sum.dropped,
         cancelled: sum.cancelled,
-        created: Some(wire::moment(Timestamp::from_millis(sum.created))),
+        created: time_field(sum.created),
         dead_lettered: sum.dead,
     });
     v1::ListCampaignsResponse {
@@ -96,7 +98,7 @@ fn page(parts: Vec<Part>, size: usize) -> v1::ListCampaignsResponse {
     }
 }
 
-fn add(sum: &mut Campaign, part: &Campaign) {
+fn add_counts(sum: &mut Campaign, part: &Campaign) {
     if sum.is_empty() || !part.is_empty() && part.created < sum.created {
         sum.created = part.created;
     }
@@ -107,7 +109,7 @@ fn add(sum: &mut Campaign, part: &Campaign) {
     sum.cancelled += part.cancelled;
 }
 
-/// Asks a leader for its first campaigns after a place, and for the state of their topics.
+/// Asks a leader for its first campaigns after a topic and a name, and for the state of their topics.
 #[derive(prost::Message)]
 struct CampaignsQuery {
     #[prost(string, tag = "1")]
@@ -126,15 +128,15 @@ struct CampaignsQuery {
 }
 
 #[derive(prost::Message)]
-struct Part {
+struct PartitionCampaigns {
     #[prost(message, repeated, tag = "1")]
-    rows: Vec<Row>,
+    rows: Vec<CampaignRow>,
     #[prost(message, repeated, tag = "2")]
     topics: Vec<v1::CampaignTopic>,
 }
 
 #[derive(prost::Message)]
-struct Row {
+struct CampaignRow {
     #[prost(string, tag = "1")]
     topic: String,
     #[prost(string, tag = "2")]
@@ -146,17 +148,19 @@ struct Row {
 impl Query for CampaignsQuery {
     const NAME: &'static str = "campaigns.list";
     const LEADER_ONLY: bool = true;
-    type Response = Part;
+    type Response = PartitionCampaigns;
 
-    async fn run(&self, replica: &Replica) -> Result<Part, Error> {
-        let standing = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
-        let (namespace, scope) = (self.namespace.as_str(), Scope { topics: self.topics.clone(), ..Scope::default() });
+    async fn run(&self, replica: &Replica) -> Result<PartitionCampaigns, Error> {
+        let dispatch_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let namespace = self.namespace.as_str();
+        let scope = Scope { topics: self.topics.clone(), ..Scope::default() };
         let has_topic = |topic: &str| scope.has_topic(topic) && !topic.starts_with(RESERVED);
-        let (served, stored) = (delivery::served(&standing), replica.feed().topics());
+        let served = delivery::served_topics(&dispatch_state);
+        let stored = replica.feed().topics();
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);
         let mut paused: BTreeMap<&str, bool> = stored.map(|topic| (topic.name.as_str(), topic.is_paused())).collect();
         replica.read_local(|rows| {
-            for (_, name) in served.iter().filter(|(of, _)| *of == namespace) {
+            for (_, name) in served.iter().filter(|(served_namespace, _)| *served_namespace == namespace) {
                 *paused.entry(name).or_default() |= read::paused_namespace(rows, namespace, name)?.is_some();
             }
             let topics = paused.iter().filter(|(name, _)| has_topic(name)).map(|(name, paused)| v1::CampaignTopic {
@@ -164,11 +168,12 @@ impl Query for CampaignsQuery {
                 paused: *paused,
                 has_executor: served.contains(&(namespace, *name)),
             });
-            let (after, limit) = ((&*self.after_topic, &*self.after_name), self.limit as usize);
+            let after = (&*self.after_topic, &*self.after_name);
+            let limit = self.limit as usize;
             let query = CampaignQuery { namespace, has_topic: &has_topic, name: &self.name, after, limit };
-            let found = read::campaigns(rows, &query)?.into_iter();
-            let rows = found.map(|((topic, name), counts)| Row { topic, name, counts });
-            Ok(Part { rows: rows.collect(), topics: topics.collect() })
+            let campaigns = read::campaigns(rows, &query)?.into_iter();
+            let rows = campaigns.map(|((topic, name), counts)| CampaignRow { topic, name, counts });
+            Ok(PartitionCampaigns { rows: rows.collect(), topics: topics.collect() })
         })
     }
 }

@@ -78,8 +78,8 @@ impl Scheduling {
         topics::serve(node);
         triggers::serve(node);
         verdict::serve(node);
-        let waits = Arc::new(tokio::sync::Semaphore::new(node.config().waits_max));
-        let triggers = TriggerHandler { node: node.clone(), waits };
+        let wait_permits = Arc::new(tokio::sync::Semaphore::new(node.config().waits_max));
+        let triggers = TriggerHandler { node: node.clone(), wait_permits };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),
             topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
@@ -92,7 +92,8 @@ impl Scheduling {
 
     /// Returns the tasks that must run for as long as the node serves.
     pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
-        let (node, mut tasks) = (&self.series.node, vec![alerts::run(self.alerts.clone()).boxed()]);
+        let node = &self.series.node;
+        let mut tasks = vec![alerts::run(self.alerts.clone()).boxed()];
         tasks.push(topics::activity::run(node.clone()).boxed());
         tasks.push(verdict::refresh_metrics(node).boxed());
         for partition in node.partitions() {
@@ -106,12 +107,12 @@ impl Scheduling {
         tasks
     }
 
-    /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [Replica]) -> BoxFuture<'a, ()> {
+    /// Writes the metrics that are read at scrape time. `led_replicas` has the partitions that the node leads.
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led_replicas: &'a [Replica]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             topics::delivery_metrics::delivery_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;
-            series::write_metrics(page, led);
+            series::write_metrics(page, led_replicas);
             verdict::write_metrics(page, node).await;
         })
     }
@@ -131,9 +132,11 @@ impl Scheduling {
 
     /// Returns the routes of the methods whose callers send a stream.
     pub fn stream_routes(&self) -> Router {
-        let (triggers, executors) = (self.triggers.clone(), self.executors.clone());
+        let triggers = self.triggers.clone();
+        let executors = self.executors.clone();
         let schedule = stream_router("/bosingak.v1.SchedulerService/ScheduleStream", move |request| {
-            let responses = triggers.schedule_each(request).map_ok(|response| Bytes::from(response.encode_to_vec()));
+            let responses =
+                triggers.open_schedule_stream(request).map_ok(|response| Bytes::from(response.encode_to_vec()));
             future::ok(responses.boxed())
         });
         schedule.merge(stream_router("/bosingak.v1.ExecutorService/Work", move |request| {

@@ -13,7 +13,7 @@ use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-const STEP: Delay = Delay::from_millis(1);
+const UNBLOCK_DELAY: Delay = Delay::from_millis(1);
 
 /// Moves the virtual clock whenever an unblocked trigger of this partition waits for it.
 pub(crate) async fn run(node: Node, partition: Partition) {
@@ -26,7 +26,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
             loop {
                 let now = node.clock().wall();
                 if has_unblocked(&replica, now) {
-                    node.clock().advance_to(now.after(STEP));
+                    node.clock().advance_to(now.after(UNBLOCK_DELAY));
                 }
                 if progress.changed().await.is_err() {
                     return;
@@ -42,13 +42,15 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 /// Returns whether a trigger was unblocked at `now`, and waits only for the next millisecond.
 pub fn has_unblocked(replica: &Replica, now: Timestamp) -> bool {
-    let next = now.after(STEP);
+    let next = now.after(UNBLOCK_DELAY);
     let find = |rows: &dyn Read| -> Result<bool, StoreError> {
-        for (_, lane, count) in read::count_dues(rows, next, next.after(STEP))? {
+        for (_, lane, count) in read::count_dues(rows, next, next.after(UNBLOCK_DELAY))? {
             let Some(topic) = read::topic(rows, lane.topic())?.filter(|_| lane.class().is_first_attempt()) else {
                 continue;
             };
-            let (namespace, topic, states) = (topic.namespace, Some(topic.name), vec![Outcome::Scheduled]);
+            let namespace = topic.namespace;
+            let topic = Some(topic.name);
+            let states = vec![Outcome::Scheduled];
             let query = ListQuery { namespace, topic, states, limit: count as usize, ..ListQuery::default() };
             let page = read::list(rows, &query, Some(Cursor { lane, position: Position::end_of(now) }))?;
             if page.items.iter().any(|view| view.content.as_ref().is_some_and(|content| content.blocked_ms > 0)) {
@@ -67,7 +69,7 @@ pub fn unfired(replica: &Replica) -> u64 {
         if !crate::bulk::has_blocked(rows, |_| true)? {
             return Ok(0);
         }
-        let counts = read::count_dues(rows, Timestamp::MIN, read::status(rows)?.watermark().after(STEP))?;
+        let counts = read::count_dues(rows, Timestamp::MIN, read::status(rows)?.watermark().after(UNBLOCK_DELAY))?;
         Ok(counts.into_iter().filter(|(_, lane, _)| lane.class() == Class::Blocked).map(|(.., count)| count).sum())
     };
     replica.feed().pending() + replica.read_local(overdue).unwrap_or(0)

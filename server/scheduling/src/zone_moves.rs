@@ -22,18 +22,19 @@ const PAGE_ROWS: usize = 1_000;
 const SERIES_PAGE_ROWS: usize = 200;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of unresolvable local times that one pass logs.
-const NAMED_MAX: u64 = 100;
+const LOGGED_MAX: u64 = 100;
 
 /// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let (mut terms, mut settled) = (partition.dispatchers(), None);
+    let mut terms = partition.dispatchers();
+    let mut handled_agreement = None;
     loop {
         let leads = terms.borrow_and_update().is_some();
         // Only leaders resolve local times, so older data has no effect for as long as this term lasts.
         let agreement = node::health::warnings::zone_agreement(&node);
-        if leads && (agreement.is_none() || agreement != settled) {
+        if leads && (agreement.is_none() || agreement != handled_agreement) {
             tokio::select! {
-                () = until_passed(&node, &partition) => settled = agreement,
+                () = run_pass_with_retry(&node, &partition) => handled_agreement = agreement,
                 Ok(()) = terms.changed() => continue,
             }
         }
@@ -43,16 +44,16 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     }
 }
 
-async fn until_passed(node: &Node, partition: &Partition) {
+async fn run_pass_with_retry(node: &Node, partition: &Partition) {
     // Without a replica the term is about to end.
     let Some(partition) = &partition.local() else { return std::future::pending().await };
     let number = partition.number();
-    let mut pass = Pass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
-    while let Err(error) = pass.all().await {
+    let mut pass = ZoneMovePass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
+    while let Err(error) = pass.move_all().await {
         tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying");
         tokio::time::sleep(RETRY_AFTER).await;
     }
-    let Pass { zones, moved, unresolved, .. } = pass;
+    let ZoneMovePass { zones, moved, unresolved, .. } = pass;
     if moved + unresolved > 0 {
         tracing::info!(
             partition = number,
@@ -66,7 +67,7 @@ async fn until_passed(node: &Node, partition: &Partition) {
 
 /// One scan of the pending work in a partition. A moved record gets the new version of the zone data, so a pass is
 /// idempotent.
-struct Pass<'a> {
+struct ZoneMovePass<'a> {
     node: &'a Node,
     partition: &'a Replica,
     zones: &'a Zones,
@@ -74,36 +75,38 @@ struct Pass<'a> {
     unresolved: u64,
 }
 
-impl Pass<'_> {
-    async fn all(&mut self) -> Result<(), Error> {
+impl ZoneMovePass<'_> {
+    async fn move_all(&mut self) -> Result<(), Error> {
         self.partition.barrier().await?;
-        self.gifts().await?;
+        self.move_gifts().await?;
         // A trigger that moves may pass the slot of its key to a blocked one, which then moves behind the cursor.
         let unresolved = self.unresolved;
         loop {
             let moved = self.moved;
-            self.triggers().await?;
+            self.move_triggers().await?;
             if self.moved == moved {
                 break;
             }
             self.unresolved = unresolved;
         }
-        self.series().await
+        self.move_series().await
     }
 
-    async fn series(&mut self) -> Result<(), Error> {
-        let (node, partition, mut from) = (self.node, self.partition, None::<Vec<u8>>);
+    async fn move_series(&mut self) -> Result<(), Error> {
+        let node = self.node;
+        let partition = self.partition;
+        let mut cursor = None::<Vec<u8>>;
         // A series stores no version of the zone data, so only this check keeps older data from moving it back.
         if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
             return Ok(());
         }
         loop {
             let (page, next) = partition.read_local(|rows| {
-                stored::page::<Series>(rows, "series", keys::SERIES, from.as_deref(), SERIES_PAGE_ROWS)
+                stored::page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
             })?;
-            let mut awaited = Vec::new();
+            let mut moves = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
-                awaited.push(async move {
+                moves.push(async move {
                     match crate::series::recalculate(node, partition, &namespace, &series.id).await {
                         // The series was deleted meanwhile, or this node does not know its zone, which its timer
                         // reports.
@@ -112,33 +115,35 @@ impl Pass<'_> {
                     }
                 });
             }
-            self.moved += try_join_all(awaited).await?.into_iter().sum::<u64>();
-            from = next;
-            if from.is_none() {
+            self.moved += try_join_all(moves).await?.into_iter().sum::<u64>();
+            cursor = next;
+            if cursor.is_none() {
                 return Ok(());
             }
             tokio::task::yield_now().await;
         }
     }
 
-    async fn triggers(&mut self) -> Result<(), Error> {
+    async fn move_triggers(&mut self) -> Result<(), Error> {
         let mut after = None;
         loop {
             let (page, next) = self.partition.read_local(|rows| read::local_triggers(rows, after, PAGE_ROWS))?;
-            let mut awaited = Vec::new();
+            let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
             for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED)) {
                 let LocalTrigger { namespace, id, generation, resolved, local } = trigger;
-                if let Some((to, local)) = self.changed(&namespace, &id, resolved.as_millis(), local) {
-                    let (expected_generation, when, local) = (generation.number(), Some(When::At(to)), Some(local));
+                if let Some((to, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
+                    let expected_generation = generation.number();
+                    let when = Some(When::At(to));
+                    let local = Some(local);
                     let command =
                         Reschedule { namespace, id, expected_generation, when, local, ..Reschedule::default() };
-                    awaited.push(self.partition.proposer().propose(Kind::Reschedule(command))?.answer());
+                    moves.push(self.partition.proposer().propose(Kind::Reschedule(command))?.answer());
                 }
             }
             // A rejection means that the trigger has fired or was changed meanwhile.
-            let answers = try_join_all(awaited).await?;
-            self.moved += answers.iter().filter(|answer| matches!(answer.reply, Reply::Moved(_))).count() as u64;
+            let responses = try_join_all(moves).await?;
+            self.moved += responses.iter().filter(|response| matches!(response.reply, Reply::Moved(_))).count() as u64;
             after = next;
             if after.is_none() {
                 return Ok(());
@@ -147,26 +152,27 @@ impl Pass<'_> {
         }
     }
 
-    async fn gifts(&mut self) -> Result<(), Error> {
-        let (partition, mut from) = (self.partition, None::<Vec<u8>>);
+    async fn move_gifts(&mut self) -> Result<(), Error> {
+        let partition = self.partition;
+        let mut cursor = None::<Vec<u8>>;
         loop {
-            let (page, next) = partition.read_local(|rows| gift::local_gifts(rows, from.as_deref(), PAGE_ROWS))?;
-            let mut awaited = Vec::new();
+            let (page, next) = partition.read_local(|rows| gift::local_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
+            let mut moves = Vec::new();
             for LocalGift { namespace, id, send_at, local } in page {
-                if let Some((to, local)) = self.changed(&namespace, &id, send_at, local) {
+                if let Some((to, local)) = self.resolve_again(&namespace, &id, send_at, local) {
                     let command = ZoneMove { gift: id, from: send_at, to, local: Some(local) };
-                    awaited.push(async move {
+                    moves.push(async move {
                         match partition.commit_as::<ZoneMoves>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
-                            answer => answer.map(|answered| u64::from(answered.answer)),
+                            response => response.map(|outcome| u64::from(outcome.answer)),
                         }
                     });
                 }
             }
-            self.moved += try_join_all(awaited).await?.into_iter().sum::<u64>();
-            from = next;
-            if from.is_none() {
+            self.moved += try_join_all(moves).await?.into_iter().sum::<u64>();
+            cursor = next;
+            if cursor.is_none() {
                 return Ok(());
             }
             tokio::task::yield_now().await;
@@ -175,17 +181,17 @@ impl Pass<'_> {
 
     /// Returns the new timestamp of a local time, if this node's zone data is newer than the data that resolved it, and
     /// gives another result.
-    fn changed(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
+    fn resolve_again(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
         if !is_newer(self.zones.version(), &local.tzdb) {
             return None;
         }
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
             // A zone that the directory lacks comes from the built-in data, with its version.
-            Ok(found) => (found.moment.as_millis() != at && is_newer(&found.tzdb, &local.tzdb))
-                .then(|| (found.moment.as_millis(), LocalTime { tzdb: found.tzdb, ..local })),
+            Ok(resolved) => (resolved.moment.as_millis() != at && is_newer(&resolved.tzdb, &local.tzdb))
+                .then(|| (resolved.moment.as_millis(), LocalTime { tzdb: resolved.tzdb, ..local })),
             Err(error) => {
                 self.unresolved += 1;
-                if self.unresolved <= NAMED_MAX {
+                if self.unresolved <= LOGGED_MAX {
                     tracing::warn!(namespace, id, %error, "the new zone data cannot resolve a local time; it keeps its old timestamp");
                 }
                 None
@@ -196,6 +202,6 @@ impl Pass<'_> {
 
 /// Compares versions such as `2026e`, which sort by age. The first release stored a word if it found no version.
 fn is_newer(version: &str, than: &str) -> bool {
-    let dated = |version: &str| version.starts_with(|first: char| first.is_ascii_digit());
-    (dated(version), version) > (dated(than), than)
+    let is_dated = |version: &str| version.starts_with(|first: char| first.is_ascii_digit());
+    (is_dated(version), version) > (is_dated(than), than)
 }

@@ -24,8 +24,8 @@ use scheduler::time::{Delay, Timestamp};
 use scheduler::wheel::forecast::Grid;
 use scheduling::convert;
 use scheduling::executors::service::hello_of;
-use scheduling::triggers::dead_letters::{bytes_of, position_of};
-use scheduling::triggers::list::{PageToken, query_of};
+use scheduling::triggers::dead_letters::{decode_position, encode_position};
+use scheduling::triggers::list::{PageToken, filter_to_query};
 use scheduling::triggers::watch::{cursor_text, parse_cursor};
 
 use super::ZONES;
@@ -199,7 +199,7 @@ fn list(request: v1::ListRequest) -> bool {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
     let limit = v.page_size("page_size", request.page_size);
-    let query = query_of(&mut v, namespace, request.filter.unwrap_or_default());
+    let query = filter_to_query(&mut v, namespace, request.filter.unwrap_or_default());
     let token = page(&mut v, &request.page_token, Cursor::from_bytes, |cursor| cursor.to_bytes().to_vec());
     if checked(v.finish(())).is_none() {
         return false;
@@ -225,7 +225,7 @@ fn dead_letters(request: v1::ListDeadLettersRequest) -> bool {
         v.topic("topic", &request.topic);
     }
     let limit = v.page_size("page_size", request.page_size);
-    let token = page(&mut v, &request.page_token, position_of, bytes_of);
+    let token = page(&mut v, &request.page_token, decode_position, encode_position);
     if checked(v.finish(())).is_none() {
         return false;
     }
@@ -239,7 +239,7 @@ fn dead_letters(request: v1::ListDeadLettersRequest) -> bool {
 fn watch(request: v1::WatchRequest) -> bool {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
-    let query = query_of(&mut v, namespace, request.filter.unwrap_or_default());
+    let query = filter_to_query(&mut v, namespace, request.filter.unwrap_or_default());
     let places = parse_cursor(&request.cursor);
     v.require(places.is_some(), "cursor", || "expected the cursor of an earlier event".into());
     if let Some(places) = &places {

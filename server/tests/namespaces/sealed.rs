@@ -96,7 +96,7 @@ async fn encryption_is_transparent_to_callers_and_executors() {
         replica(&site.one.server.node().partitions()[0]).read_local(|rows| read::first_reply(rows, "default", "batch"));
     assert_ne!(
         first.unwrap().unwrap().0,
-        scheduling::convert::Sent::of(&sent).fingerprint(),
+        scheduling::convert::EncodedRequest::of(&sent).fingerprint(),
         "it would confirm a guess"
     );
     for sealed in [true, false] {

@@ -5,7 +5,7 @@ use node::time::zones::Zones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
 use scheduler::memory::MemoryStore;
-use scheduling::series::{Calendar, Occurrence, Snapshot, settings};
+use scheduling::series::{Calendar, CalendarSnapshot, Occurrence, settings};
 
 use super::{job, ms};
 
@@ -22,7 +22,7 @@ fn the_end_of_a_built_in_table_has_a_warning() {
         let (start, calendars) = ("2099-01-01T09:00".into(), vec!["kr-holidays".into()]);
         let (zones, series) = (Zones::bundled(), Series { start, calendars, ..job(rule, "Asia/Seoul") });
         let rule = settings(series, &zones).expect("a series").rule;
-        let snapshot = Snapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
+        let snapshot = CalendarSnapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
         Calendar::of(&rule, &zones).expect("a rule").with(snapshot).warnings(ms(now)).join("; ")
     };
     let lunar = "RSCALE=DANGI;FREQ=YEARLY;BYMONTH=8;BYMONTHDAY=15";

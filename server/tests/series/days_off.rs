@@ -3,7 +3,7 @@
 use domain::calendar::{self, KOREAN, Update};
 use domain::series::{Date, Exclude, Kind, NotRunReason};
 use proto::series::v1::{DayOff, Missed, Series};
-use scheduling::series::Snapshot;
+use scheduling::series::CalendarSnapshot;
 
 use super::job;
 use super::world::{NAMESPACE, World, at};
@@ -96,7 +96,7 @@ fn a_date_on_an_election_day_runs_once_while_leaders_of_two_releases_alternate()
         let election = vec!["2028-04-12".to_owned()];
         let old =
             start(calendar::Kind::Update(Update { remove: election.clone(), built_in: election, ..Update::default() }));
-        let old = Snapshot::read(&old.store, NAMESPACE, &old.series().settings.rule).expect("read");
+        let old = CalendarSnapshot::read(&old.store, NAMESPACE, &old.series().settings.rule).expect("read");
         // Each bit chooses the release that leads until one of the times.
         for leaders in 0..1 << times.len() {
             let mut world = start(add(&[1]));

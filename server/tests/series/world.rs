@@ -11,7 +11,7 @@ use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
-use scheduling::series::{Calendar, Snapshot, plan, settings};
+use scheduling::series::{Calendar, CalendarSnapshot, plan, settings};
 
 use super::ms;
 
@@ -30,7 +30,7 @@ pub struct World {
     /// The number of completed timers.
     pub timers: u32,
     /// The calendars as the leader's build sees them, if its built-in holidays differ from this build's.
-    leader_calendars: Option<Snapshot>,
+    leader_calendars: Option<CalendarSnapshot>,
 }
 
 /// Parses a time in February 2027 in Seoul, such as `15T09:00`, or one with its own year and month.
@@ -78,7 +78,7 @@ impl World {
     }
 
     fn calendar(&self, rule: &Rule) -> Calendar {
-        let snapshot = Snapshot::read(&self.store, NAMESPACE, rule).expect("read");
+        let snapshot = CalendarSnapshot::read(&self.store, NAMESPACE, rule).expect("read");
         Calendar::of(rule, &Zones::bundled()).expect("a rule").with(self.leader_calendars.clone().unwrap_or(snapshot))
     }
 
@@ -96,7 +96,7 @@ impl World {
     }
 
     /// Begins the term of a leader that sees these calendars, or else the stored ones.
-    pub fn change_leader(&mut self, calendars: Option<Snapshot>) {
+    pub fn change_leader(&mut self, calendars: Option<CalendarSnapshot>) {
         self.leader_calendars = calendars;
         self.move_timer();
     }

@@ -16,14 +16,14 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
 
-use super::passes::{Pass, needs_passes, without_awaited};
-use super::plan::{Action, Plan, Verdict};
-use super::token::{Token, encode_cursor};
-use super::total::{self, Tally};
+use super::passes::{BulkPass, needs_passes, without_awaited};
+use super::plan::{BulkAction, BulkEffect, BulkPlan};
+use super::token::{BulkToken, encode_cursor};
+use super::total::{self, ChangeTally};
 use super::{BulkHandler, shifts};
 
 /// The interval for checking whether a dispatcher has stopped.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
     async fn handle_on_any_node(
@@ -32,8 +32,9 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
         mut message: v1::ApplyBulkRequest,
         call: Call,
     ) -> Result<v1::ApplyBulkResponse, Error> {
-        let plan = Plan::of(namespace, message.change.as_ref())?;
-        let (mut sum, reserve) = (v1::ApplyBulkResponse::default(), call.left() * 2 / 3);
+        let plan = BulkPlan::new(namespace, message.change.as_ref())?;
+        let mut sum = v1::ApplyBulkResponse::default();
+        let time_reserve = call.left() * 2 / 3;
         loop {
             let page = match self.apply_page(&plan, &message, call).await {
                 Ok(page) => page,
@@ -46,7 +47,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
             sum.outstanding += page.outstanding;
             sum.changed_total = page.changed_total;
             sum.next_page_token = page.next_page_token;
-            if sum.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
+            if sum.next_page_token.is_empty() || call.forwarded || call.left() < time_reserve {
                 return Ok(sum);
             }
             message.page_token.clone_from(&sum.next_page_token);
@@ -55,144 +56,156 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
 }
 
 impl BulkHandler {
+    /// Changes or recounts one page, on the leader of the partition that the page token names.
     async fn apply_page(
         &self,
-        plan: &Plan,
+        plan: &BulkPlan,
         message: &v1::ApplyBulkRequest,
         call: Call,
     ) -> Result<v1::ApplyBulkResponse, Error> {
-        let preview = Token::read("token", &message.token, plan)?;
-        let mut at = Token { marks: preview.marks, ..Token::read("page_token", &message.page_token, plan)? };
-        if at.marks.len() != self.node.partitions().len() {
+        let preview = BulkToken::read("token", &message.token, plan)?;
+        let mut progress =
+            BulkToken { marks: preview.marks, ..BulkToken::read("page_token", &message.page_token, plan)? };
+        if progress.marks.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
         }
         if message.page_token.is_empty() {
-            at.tally = Some(Tally::default());
+            progress.tally = Some(ChangeTally::default());
         }
-        let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
-            return Ok(answer);
+        let partition = self.node.partition(progress.partition)?;
+        if let Some(response) = self.node.forward_to_leader(partition, message, call).await? {
+            return Ok(response);
         }
         let partition = &partition.replica()?;
-        let _slot = self.take_slot()?;
+        let _permit = self.acquire_page_permit()?;
         if message.page_token.is_empty() {
             shifts::record(partition, plan, message, false).await?;
         }
-        let mark = at.marks[at.partition as usize].clone();
+        let mark = progress.marks[progress.partition as usize].clone();
         // Without the count of the preview there is no total.
-        let mut tally = at.tally.filter(|_| mark.counted.is_some());
+        let mut tally = progress.tally.filter(|_| mark.counted.is_some());
         let mut next_pass = None;
-        let (mut answer, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
+        let (mut response, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
             let query = total::recount_query(plan);
-            let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
-            tally.add_recounted(page.items.iter().filter(|view| total::shows_change(plan, view, &mark)).count() as u64);
+            let page = partition.read(|rows| read::list(rows, &query, progress.cursor())).await?;
+            tally
+                .add_recounted(page.items.iter().filter(|view| total::looks_changed(plan, view, &mark)).count() as u64);
             (v1::ApplyBulkResponse::default(), page.next.map(encode_cursor))
         } else {
-            let is_linked = || partition.read_local(|rows| needs_passes(rows, plan));
-            if at.pass() == Pass::Only && at.after.is_empty() && is_linked()? {
-                at.set_pass(partition.read(|rows| Pass::opening(rows, plan)).await?);
+            let is_first_page = progress.pass() == BulkPass::Only && progress.after.is_empty();
+            let has_linked_work = || partition.read_local(|rows| needs_passes(rows, plan));
+            if is_first_page && has_linked_work()? {
+                progress.set_pass(partition.read(|rows| BulkPass::opening(rows, plan)).await?);
             }
-            let (answer, cursor) = self.change_page(plan, partition, &mut at).await?;
-            at.has_changed |= answer.changed > 0;
+            let (response, cursor) = self.change_page(plan, partition, &mut progress).await?;
+            progress.has_changed |= response.changed > 0;
             if cursor.is_none() {
-                next_pass = at.pass().next(plan, at.has_changed, is_linked()?);
-                (at.pass, at.has_changed) = (next_pass.unwrap_or_default().into(), false);
+                next_pass = progress.pass().next(plan, progress.has_changed, has_linked_work()?);
+                progress.pass = next_pass.unwrap_or_default().into();
+                progress.has_changed = false;
             }
-            (answer, cursor)
+            (response, cursor)
         };
         if let Some(tally) = &mut tally {
-            tally.add_page(answer.changed, answer.fired + answer.outstanding);
+            tally.add_page(response.changed, response.fired + response.outstanding);
             if cursor.is_none() && next_pass.is_none() {
                 tally.end_pass(mark.counted());
             }
         }
-        at.tally = tally;
+        progress.tally = tally;
         let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
-        answer.next_page_token = if starts_recount || next_pass.is_some() {
-            Token { after: Default::default(), ..at }.text()
+        response.next_page_token = if starts_recount || next_pass.is_some() {
+            BulkToken { after: Default::default(), ..progress }.to_text()
         } else {
-            at.next(cursor, self.node.config().partitions)
+            progress.next(cursor, self.node.config().partitions)
         };
-        if answer.next_page_token.is_empty() {
+        if response.next_page_token.is_empty() {
             shifts::record(partition, plan, message, true).await?;
-            answer.changed_total = tally.map(|tally| tally.total);
+            response.changed_total = tally.map(|tally| tally.total);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Changes the triggers of one page. Returns the counts, and the cursor of the partition's next page.
     async fn change_page(
         &self,
-        plan: &Plan,
+        plan: &BulkPlan,
         partition: &Replica,
-        at: &mut Token,
+        progress: &mut BulkToken,
     ) -> Result<(v1::ApplyBulkResponse, Option<Bytes>), Error> {
-        let pass = at.pass();
-        let (items, mut next) = partition.read(|rows| pass.read_page(rows, plan, &at.after)).await?;
+        let pass = progress.pass();
+        let (items, mut next) = partition.read(|rows| pass.read_page(rows, plan, &progress.after)).await?;
         if pass.goes_backwards(plan) {
-            if next.is_some() && at.postpone_page() {
+            if next.is_some() && progress.postpone_page() {
                 return Ok((v1::ApplyBulkResponse::default(), next));
             }
-            next = at.previous_page();
+            next = progress.previous_page();
         }
-        let (mut answer, mark) = (v1::ApplyBulkResponse::default(), &at.marks[at.partition as usize]);
+        let mut response = v1::ApplyBulkResponse::default();
+        let mark = &progress.marks[progress.partition as usize];
         let mut views = Vec::new();
         for view in items {
-            match plan.judge(&view, mark) {
-                Verdict::Change if pass.includes(plan, &view) => views.push(view),
-                Verdict::Fired => answer.fired += u64::from(pass.counts_fired()),
-                Verdict::Change | Verdict::Keep | Verdict::Pending | Verdict::Ignore => {}
+            match plan.effect_on(&view, mark) {
+                BulkEffect::Change if pass.includes(plan, &view) => views.push(view),
+                BulkEffect::Fired => response.fired += u64::from(pass.counts_fired()),
+                BulkEffect::Change | BulkEffect::Keep | BulkEffect::Pending | BulkEffect::Ignore => {}
             }
         }
-        if plan.stops() && pass == Pass::First {
+        if plan.ends_triggers() && pass == BulkPass::First {
             views = partition.read_local(|rows| without_awaited(rows, plan, mark, views))?;
         }
-        if plan.action == Action::Skip {
-            let held = self.held_when_stopped(partition, plan, &views).await?;
-            answer.outstanding = held.iter().filter(|held| **held).count() as u64;
+        if plan.action == BulkAction::Skip {
+            let held = self.await_stop_and_find_held(partition, plan, &views).await?;
+            response.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
         }
         // A blocked trigger that has fired since is counted when the pass reaches its new lane.
         let is_counted = |view: &TriggerView| {
-            pass.counts_fired() && !matches!(plan.action, Action::Skip | Action::Abort) && view.blocked.is_none()
+            pass.counts_fired()
+                && !matches!(plan.action, BulkAction::Skip | BulkAction::Abort)
+                && view.blocked.is_none()
         };
         let counted: Vec<bool> = views.iter().map(is_counted).collect();
         for (reply, is_counted) in propose(plan, partition, pass, views).await?.into_iter().zip(counted) {
             match reply {
                 Reply::Refused(Refusal::AlreadyFired(receipt) | Refusal::AlreadyEnded(receipt)) => {
-                    answer.fired += u64::from(is_counted && receipt.fired.is_some());
+                    response.fired += u64::from(is_counted && receipt.fired.is_some());
                 }
                 Reply::Refused(Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_)) => {}
                 // A trigger that was to be skipped has been blocked since.
                 Reply::Refused(Refusal::Invalid { field: "generation", .. }) => {}
-                Reply::Refused(refusal) => return Err(Error::Refused { partition: at.partition, refusal }),
+                Reply::Refused(refusal) => return Err(Error::Refused { partition: progress.partition, refusal }),
                 Reply::AlreadyDecided(_) => {}
-                _ => answer.changed += 1,
+                _ => response.changed += 1,
             }
         }
-        Ok((answer, next))
+        Ok((response, next))
     }
 
     /// Waits until the dispatcher has stopped delivering these triggers. Returns for each whether an executor holds it.
-    async fn held_when_stopped(
+    async fn await_stop_and_find_held(
         &self,
         partition: &Replica,
-        plan: &Plan,
+        plan: &BulkPlan,
         views: &[TriggerView],
     ) -> Result<Vec<bool>, Error> {
         let dispatcher = partition.ready().await?;
         loop {
             views.iter().try_for_each(|view| plan.check_paused(partition, view))?;
-            let (reply, standing) = oneshot::channel();
+            let (reply, dispatch_state) = oneshot::channel();
             dispatcher.send(partition.number(), Event::Status(reply)).await?;
-            let standing = standing.await.map_err(|_| partition.not_leader())?;
+            let dispatch_state = dispatch_state.await.map_err(|_| partition.not_leader())?;
             let is_stopped = |view: &TriggerView| {
-                standing.status.lanes.iter().any(|lane| lane.lane == view.lane && lane.cause == Some(Cause::Paused))
+                dispatch_state
+                    .status
+                    .lanes
+                    .iter()
+                    .any(|lane| lane.lane == view.lane && lane.cause == Some(Cause::Paused))
             };
-            if crate::topics::backlog::knows_leases(&self.node, &standing) && views.iter().all(is_stopped) {
+            if crate::topics::backlog::knows_leases(&self.node, &dispatch_state) && views.iter().all(is_stopped) {
                 break;
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let (reply, held) = oneshot::channel();
         let rows = views.iter().map(|view| (view.lane, view.position)).collect();
@@ -202,11 +215,16 @@ impl BulkHandler {
 }
 
 /// Proposes the change of each trigger, and returns the replies in order.
-async fn propose(plan: &Plan, partition: &Replica, pass: Pass, views: Vec<TriggerView>) -> Result<Vec<Reply>, Error> {
-    if plan.action == Action::Abort && pass != Pass::First {
+async fn propose(
+    plan: &BulkPlan,
+    partition: &Replica,
+    pass: BulkPass,
+    views: Vec<TriggerView>,
+) -> Result<Vec<Reply>, Error> {
+    if plan.action == BulkAction::Abort && pass != BulkPass::First {
         return futures::future::try_join_all(views.into_iter().map(|view| abort(partition, view))).await;
     }
-    if pass != Pass::Only && !views.is_empty() {
+    if pass != BulkPass::Only && !views.is_empty() {
         // An entry unblocks triggers only after its commands, so none of these can release another.
         let mut commands = Commands::default();
         views.into_iter().for_each(|view| commands.append(Commands::of(plan.command(view))));
@@ -216,8 +234,8 @@ async fn propose(plan: &Plan, partition: &Replica, pass: Pass, views: Vec<Trigge
     let proposed: Result<Vec<_>, _> =
         views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
     let mut replies = Vec::new();
-    for awaited in proposed? {
-        replies.push(awaited.answer().await?.reply);
+    for proposal in proposed? {
+        replies.push(proposal.answer().await?.reply);
     }
     Ok(replies)
 }

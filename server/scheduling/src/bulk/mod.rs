@@ -27,7 +27,7 @@ pub(crate) use passes::has_blocked;
 pub(crate) struct BulkHandler {
     pub(crate) node: Node,
     /// Bounds the work that bulk calls put on a node.
-    slots: Arc<Semaphore>,
+    page_permits: Arc<Semaphore>,
 }
 
 rpc::handler!(BulkHandler: BulkService);
@@ -37,12 +37,13 @@ const PAGES_MAX: usize = 4;
 
 impl BulkHandler {
     pub(crate) fn new(node: Node) -> BulkHandler {
-        node.serve::<shifts::RecentQuery>();
-        BulkHandler { node, slots: Arc::new(Semaphore::new(PAGES_MAX)) }
+        node.serve::<shifts::RecentShiftsQuery>();
+        BulkHandler { node, page_permits: Arc::new(Semaphore::new(PAGES_MAX)) }
     }
 
-    fn take_slot(&self) -> Result<SemaphorePermit<'_>, Error> {
-        let full = |_| Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
-        self.slots.try_acquire().map_err(full)
+    fn acquire_page_permit(&self) -> Result<SemaphorePermit<'_>, Error> {
+        let overloaded =
+            |_| Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
+        self.page_permits.try_acquire().map_err(overloaded)
     }
 }

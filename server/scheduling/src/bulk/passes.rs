@@ -1,11 +1,16 @@
 //! The passes of a bulk change over a partition that has blocked triggers.
 //!
 //! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
-//! changes the triggers that others would release. Triggers also move between lanes, and so past the cursor, which the
-//! last passes make up for. No trigger is changed twice, because a change gives it a generation after the mark.
+//! changes the triggers that others would release. A trigger that moves to another lane can also get behind the cursor,
+//! so the last passes search again. No trigger is changed twice, because a change gives it a generation after the mark.
 //!
 //! The jobs of a key can start while the change runs. They keep their order, because the passes follow it across all
 //! topics: forwards if the change lets jobs start sooner, and otherwise backwards.
+//!
+//! ```text
+//! no blocked triggers at the start:  Only, then Repeat if some are blocked by then
+//! otherwise:                         Queues (large shifts only), First, Main, Repeat
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +20,23 @@ use scheduler::read::{self, Cursor, ListQuery, Obstacles, TriggerView};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
-use super::plan::{Action, Plan, Verdict};
+use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::queues;
-use super::token::{Mark, encode_cursor};
+use super::token::{PreviewMark, encode_cursor};
 
 /// The most rows that a page reads.
 const ROWS_MAX: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub(super) enum Pass {
+pub(super) enum BulkPass {
     /// The pass over a partition that had no blocked trigger at its start.
     Only = 0,
     /// Changes only the blocked triggers. For a shift to earlier times it changes only the others, because a trigger
     /// that is shifted first would take the slot of an earlier one. A cancellation repeats it, because it leaves the
     /// triggers that others still wait for.
     First = 1,
+    /// Changes all matching triggers that the earlier passes have left.
     Main = 2,
     /// Looks for triggers that have moved, until it finds none.
     Repeat = 3,
@@ -38,37 +44,37 @@ pub(super) enum Pass {
     Queues = 4,
 }
 
-impl Pass {
+impl BulkPass {
     /// Returns the pass that begins a change of linked triggers. One page is sorted as a whole, so only a larger shift
     /// has to read the queues.
-    pub fn opening(rows: &dyn Read, plan: &Plan) -> Result<Pass, StoreError> {
-        let is_large_shift = matches!(plan.action, Action::Shift(_))
+    pub fn opening(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
+        let is_large_shift = matches!(plan.action, BulkAction::Shift(_))
             && read::list_by_time(rows, &plan.query, None, ROWS_MAX)?.next.is_some();
-        Ok(if is_large_shift { Pass::Queues } else { Pass::First })
+        Ok(if is_large_shift { BulkPass::Queues } else { BulkPass::First })
     }
 
     /// Returns whether it counts the triggers that have fired. Exactly one pass does.
     pub fn counts_fired(self) -> bool {
-        matches!(self, Pass::Only | Pass::Main)
+        matches!(self, BulkPass::Only | BulkPass::Main)
     }
 
-    pub fn goes_backwards(self, plan: &Plan) -> bool {
-        matches!(self, Pass::Queues | Pass::First) && !plan.shifts_earlier()
+    pub fn goes_backwards(self, plan: &BulkPlan) -> bool {
+        matches!(self, BulkPass::Queues | BulkPass::First) && !plan.shifts_earlier()
     }
 
     /// Returns the triggers of a page, and the cursor of the next one.
     pub fn read_page(
         self,
         rows: &dyn Read,
-        plan: &Plan,
+        plan: &BulkPlan,
         cursor: &[u8],
     ) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
-        if self == Pass::Queues {
+        if self == BulkPass::Queues {
             return queues::read_page(rows, plan, cursor);
         }
         let after = Cursor::from_bytes(cursor);
         let query = ListQuery { blocked: plan.query.blocked || self.goes_backwards(plan), ..plan.query.clone() };
-        if self == Pass::Only && plan.action != Action::Requeue {
+        if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
         }
         // A cursor from a node of release 0.4.0 is in the order of lanes, so the pass begins again.
@@ -78,24 +84,24 @@ impl Pass {
         Ok((page.items, page.next.map(|position| encode_cursor(Cursor { lane: LaneId::default(), position }))))
     }
 
-    pub fn includes(self, plan: &Plan, view: &TriggerView) -> bool {
+    pub fn includes(self, plan: &BulkPlan, view: &TriggerView) -> bool {
         let is_blocked = view.lane.class() == Class::Blocked;
         match self {
-            Pass::Queues => is_blocked || plan.shifts_earlier(),
-            Pass::First => is_blocked != plan.shifts_earlier(),
-            Pass::Only | Pass::Main | Pass::Repeat => true,
+            BulkPass::Queues => is_blocked || plan.shifts_earlier(),
+            BulkPass::First => is_blocked != plan.shifts_earlier(),
+            BulkPass::Only | BulkPass::Main | BulkPass::Repeat => true,
         }
     }
 
     /// Returns the pass that follows this one, given whether it has changed a trigger, and whether any is blocked now.
-    pub fn next(self, plan: &Plan, has_changed: bool, has_blocked: bool) -> Option<Pass> {
+    pub fn next(self, plan: &BulkPlan, has_changed: bool, has_blocked: bool) -> Option<BulkPass> {
         match self {
-            Pass::Queues => Some(Pass::First),
-            Pass::First if has_changed && has_blocked && plan.stops() => Some(Pass::First),
-            Pass::First => Some(Pass::Main),
-            Pass::Only => has_blocked.then_some(Pass::Repeat),
-            Pass::Main => Some(Pass::Repeat),
-            Pass::Repeat => has_changed.then_some(Pass::Repeat),
+            BulkPass::Queues => Some(BulkPass::First),
+            BulkPass::First if has_changed && has_blocked && plan.ends_triggers() => Some(BulkPass::First),
+            BulkPass::First => Some(BulkPass::Main),
+            BulkPass::Only => has_blocked.then_some(BulkPass::Repeat),
+            BulkPass::Main => Some(BulkPass::Repeat),
+            BulkPass::Repeat => has_changed.then_some(BulkPass::Repeat),
         }
     }
 }
@@ -104,42 +110,46 @@ impl Pass {
 /// them would let that trigger fire. Links have no cycles, so a pass always finds some that it can cancel.
 pub(super) fn without_awaited(
     rows: &dyn Read,
-    plan: &Plan,
-    mark: &Mark,
+    plan: &BulkPlan,
+    mark: &PreviewMark,
     mut views: Vec<TriggerView>,
 ) -> Result<Vec<TriggerView>, StoreError> {
-    let is_selected = |view: &TriggerView| plan.matches(view) && plan.judge(view, mark) == Verdict::Change;
+    let is_selected = |view: &TriggerView| plan.matches(view) && plan.effect_on(view, mark) == BulkEffect::Change;
     // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
     let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked.clone())).collect();
     let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for view in &views {
         let Some(links) = view.content.as_ref().and_then(|content| content.links.as_ref()) else { continue };
-        let others = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent[..]]);
-        for other in others.filter(|other| !other.is_empty()) {
-            if !obstacles.contains_key(other) {
-                let found = read::get(rows, &view.namespace, other)?;
-                obstacles.insert(other, found.filter(is_selected).and_then(|found| found.blocked));
+        let waiter_ids = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent[..]]);
+        for waiter_id in waiter_ids.filter(|waiter_id| !waiter_id.is_empty()) {
+            if !obstacles.contains_key(waiter_id) {
+                let waiter = read::get(rows, &view.namespace, waiter_id)?;
+                obstacles.insert(waiter_id, waiter.filter(is_selected).and_then(|waiter| waiter.blocked));
             }
-            let waits = |it: &Obstacles| it.dependencies.contains(&view.id) || it.children && other == links.parent;
-            if obstacles[other].as_ref().is_some_and(waits) {
-                awaited.entry(other).or_default().push(&view.id);
+            let waits_for_view = |blocked_by: &Obstacles| {
+                blocked_by.dependencies.contains(&view.id) || blocked_by.children && waiter_id == links.parent
+            };
+            if obstacles[waiter_id].as_ref().is_some_and(waits_for_view) {
+                awaited.entry(waiter_id).or_default().push(&view.id);
             }
         }
     }
-    let mut free: BTreeSet<String> = views.iter().map(|view| view.id.clone()).collect();
-    let mut waiting: Vec<&str> = awaited.keys().copied().filter(|id| !free.contains(*id)).collect();
+    let mut safe_to_end: BTreeSet<String> = views.iter().map(|view| view.id.clone()).collect();
+    let mut waiting: Vec<&str> = awaited.keys().copied().filter(|id| !safe_to_end.contains(*id)).collect();
     while let Some(id) = waiting.pop() {
-        waiting.extend(awaited.remove(id).into_iter().flatten().filter(|id| free.remove(*id)));
+        waiting.extend(awaited.remove(id).into_iter().flatten().filter(|id| safe_to_end.remove(*id)));
     }
-    views.retain(|view| free.contains(&view.id));
+    views.retain(|view| safe_to_end.contains(&view.id));
     Ok(views)
 }
 
 /// Returns whether a change needs more than one pass. Dead letters do not move, and a skip leaves blocked triggers.
-pub(super) fn needs_passes(rows: &dyn Read, plan: &Plan) -> Result<bool, StoreError> {
+pub(super) fn needs_passes(rows: &dyn Read, plan: &BulkPlan) -> Result<bool, StoreError> {
     let ListQuery { namespace, topic: name, .. } = &plan.query;
-    let is_wanted = |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|it| *it == topic.name);
-    Ok(matches!(plan.action, Action::Cancel | Action::Abort | Action::Shift(_)) && has_blocked(rows, is_wanted)?)
+    let is_wanted =
+        |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|wanted| *wanted == topic.name);
+    Ok(matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_))
+        && has_blocked(rows, is_wanted)?)
 }
 
 /// Returns whether one of the wanted topics has a blocked trigger.

@@ -13,17 +13,17 @@ use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 use sha2::{Digest, Sha256};
 
-use super::token::Mark;
+use super::token::PreviewMark;
 use crate::convert;
-use crate::triggers::list::query_of;
+use crate::triggers::list::filter_to_query;
 
 /// The number of triggers in a page, which is also the number of commands in flight.
-const PAGE: usize = 500;
+const PAGE_TRIGGERS: usize = 500;
 /// The prefix of the timers that clean up after debounced calls. A preview would count each such call twice.
 const DEBOUNCE_TIMER: &str = "bosingak.debounce-timer.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum BulkAction {
     Cancel,
     Abort,
     /// Moves the due time by this many milliseconds.
@@ -35,7 +35,7 @@ pub(super) enum Action {
 
 /// The effect of a change on a trigger that matches its filter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum BulkEffect {
     Change,
     /// It belongs to a gift, an order or another record, is debounced, or is the timer of a series. A skip also
     /// keeps blocked triggers.
@@ -47,14 +47,15 @@ pub(super) enum Verdict {
     Ignore,
 }
 
-pub(super) struct Plan {
-    pub action: Action,
+pub(super) struct BulkPlan {
+    pub action: BulkAction,
     pub query: ListQuery,
+    /// The hash of the namespace and the change, which ties a token to this plan.
     pub digest: u64,
 }
 
-impl Plan {
-    pub fn of(namespace: &str, change: Option<&v1::BulkChange>) -> Result<Plan, Error> {
+impl BulkPlan {
+    pub fn new(namespace: &str, change: Option<&v1::BulkChange>) -> Result<BulkPlan, Error> {
         let change = change.cloned().unwrap_or_default();
         let hash =
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
@@ -64,14 +65,14 @@ impl Plan {
         let is_shift = change.action() == v1::BulkAction::Shift;
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
         let action = match change.action() {
-            v1::BulkAction::Cancel => Action::Cancel,
-            v1::BulkAction::Abort => Action::Abort,
-            v1::BulkAction::Skip => Action::Skip,
-            v1::BulkAction::Requeue => Action::Requeue,
-            v1::BulkAction::Drop => Action::Drop,
+            v1::BulkAction::Cancel => BulkAction::Cancel,
+            v1::BulkAction::Abort => BulkAction::Abort,
+            v1::BulkAction::Skip => BulkAction::Skip,
+            v1::BulkAction::Requeue => BulkAction::Requeue,
+            v1::BulkAction::Drop => BulkAction::Drop,
             v1::BulkAction::Shift => {
-                let by = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
-                Action::Shift(by.as_millis() as i64 * if change.earlier { -1 } else { 1 })
+                let shift = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
+                BulkAction::Shift(shift.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
             v1::BulkAction::Unspecified => {
                 return Err(Error::invalid("change.action", "expected CANCEL, ABORT, SHIFT, SKIP, REQUEUE or DROP"));
@@ -86,7 +87,7 @@ impl Plan {
             filter.states.clear();
         }
         v.require(
-            !is_for_dead_letters || matches!(action, Action::Requeue | Action::Drop),
+            !is_for_dead_letters || matches!(action, BulkAction::Requeue | BulkAction::Drop),
             "filter.dead_letters",
             || "expected only with the actions REQUEUE and DROP".into(),
         );
@@ -97,31 +98,31 @@ impl Plan {
             "expected none: the action determines the states".into()
         });
         v.not_reserved("filter.topic", &filter.topic);
-        let mut query = ListQuery { limit: PAGE, ..query_of(&mut v, namespace.to_owned(), filter) };
-        if matches!(action, Action::Requeue | Action::Drop) {
+        let mut query = ListQuery { limit: PAGE_TRIGGERS, ..filter_to_query(&mut v, namespace.to_owned(), filter) };
+        if matches!(action, BulkAction::Requeue | BulkAction::Drop) {
             query.states = vec![Outcome::DeadLettered];
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
-        v.finish(Plan { action, query, digest })
+        v.finish(BulkPlan { action, query, digest })
     }
 
     /// Returns whether the change ends triggers that others may wait for.
-    pub fn stops(&self) -> bool {
-        matches!(self.action, Action::Cancel | Action::Abort)
+    pub fn ends_triggers(&self) -> bool {
+        matches!(self.action, BulkAction::Cancel | BulkAction::Abort)
     }
 
     pub fn shifts_earlier(&self) -> bool {
-        matches!(self.action, Action::Shift(..0))
+        matches!(self.action, BulkAction::Shift(..0))
     }
 
     /// Returns the states that a preview lists.
     pub fn previewed_states(&self) -> Vec<Outcome> {
         match self.action {
-            Action::Cancel | Action::Abort | Action::Shift(_) | Action::Skip => {
+            BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_) | BulkAction::Skip => {
                 vec![Outcome::Scheduled, Outcome::Fired]
             }
-            Action::Requeue | Action::Drop => vec![Outcome::DeadLettered],
+            BulkAction::Requeue | BulkAction::Drop => vec![Outcome::DeadLettered],
         }
     }
 
@@ -130,49 +131,54 @@ impl Plan {
         self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
     }
 
-    pub fn judge(&self, view: &TriggerView, mark: &Mark) -> Verdict {
-        let is_open = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
-        let is_owned = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
+    /// Returns the effect of the change on a trigger that matches the filter.
+    pub fn effect_on(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
+        let is_unfinished = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
+        let belongs_to_record = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
         match self.action {
-            _ if view.generation.index() > mark.index => Verdict::Ignore,
-            Action::Requeue | Action::Drop => self.judge_dead_letter(view, mark),
+            _ if view.generation.index() > mark.index => BulkEffect::Ignore,
+            BulkAction::Requeue | BulkAction::Drop => self.judge_dead_letter(view, mark),
             // The server's own topics cannot be paused.
-            Action::Skip if is_open && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) => {
-                if view.lane.class() == Class::Blocked { Verdict::Keep } else { Verdict::Change }
+            BulkAction::Skip
+                if is_unfinished && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) =>
+            {
+                if view.lane.class() == Class::Blocked { BulkEffect::Keep } else { BulkEffect::Change }
             }
-            Action::Skip if is_open && !is_owned => Verdict::Pending,
-            Action::Skip => Verdict::Ignore,
-            _ if view.id.starts_with(DEBOUNCE_TIMER) => Verdict::Ignore,
-            _ if is_open && is_owned => Verdict::Keep,
-            Action::Abort if is_open => Verdict::Change,
-            Action::Abort => Verdict::Ignore,
-            _ if view.state == Outcome::Scheduled => Verdict::Change,
-            _ if !is_owned && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => Verdict::Fired,
-            _ if is_open => Verdict::Pending,
-            _ => Verdict::Ignore,
+            BulkAction::Skip if is_unfinished && !belongs_to_record => BulkEffect::Pending,
+            BulkAction::Skip => BulkEffect::Ignore,
+            _ if view.id.starts_with(DEBOUNCE_TIMER) => BulkEffect::Ignore,
+            _ if is_unfinished && belongs_to_record => BulkEffect::Keep,
+            BulkAction::Abort if is_unfinished => BulkEffect::Change,
+            BulkAction::Abort => BulkEffect::Ignore,
+            _ if view.state == Outcome::Scheduled => BulkEffect::Change,
+            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => {
+                BulkEffect::Fired
+            }
+            _ if is_unfinished => BulkEffect::Pending,
+            _ => BulkEffect::Ignore,
         }
     }
 
-    fn judge_dead_letter(&self, view: &TriggerView, mark: &Mark) -> Verdict {
+    fn judge_dead_letter(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
         // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
         if view.lane.class() != Class::Dead || view.receipt.log_index > mark.index {
-            return Verdict::Ignore;
+            return BulkEffect::Ignore;
         }
         // Reuse the validation of the single calls, which decides which internal triggers a caller may change.
         let id = view.id.clone();
-        let is_allowed = if self.action == Action::Requeue {
+        let is_allowed = if self.action == BulkAction::Requeue {
             convert::requeue(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
         } else {
             convert::drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
         };
-        if is_allowed { Verdict::Change } else { Verdict::Keep }
+        if is_allowed { BulkEffect::Change } else { BulkEffect::Keep }
     }
 
     /// Rejects a skip if the trigger's topic is not paused.
     pub fn check_paused(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
         let is_paused =
             || partition.feed().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused());
-        if self.action == Action::Skip && !is_paused() {
+        if self.action == BulkAction::Skip && !is_paused() {
             Err(Error::NotPaused { topic: view.topic.clone() })
         } else {
             Ok(())
@@ -180,15 +186,17 @@ impl Plan {
     }
 
     pub fn command(&self, view: TriggerView) -> Kind {
-        let (namespace, id, expected_generation) = (view.namespace, view.id, view.generation.number());
+        let namespace = view.namespace;
+        let id = view.id;
+        let expected_generation = view.generation.number();
         match self.action {
-            Action::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
-            Action::Abort => Kind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
-            Action::Shift(by) => {
+            BulkAction::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
+            BulkAction::Abort => Kind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
+            BulkAction::Shift(shift) => {
                 let links = view.content.as_ref().and_then(|content| content.links.as_ref());
                 let is_shift = links.is_some_and(|links| links.concurrency.is_some());
-                let own_due = view.due.as_millis().saturating_sub(view.content.map_or(0, |it| it.blocked_ms));
-                let when = Some(When::At(own_due.saturating_add_signed(by)));
+                let own_due = view.due.as_millis().saturating_sub(view.content.map_or(0, |stored| stored.blocked_ms));
+                let when = Some(When::At(own_due.saturating_add_signed(shift)));
                 Kind::Reschedule(Reschedule {
                     namespace,
                     id,
@@ -198,9 +206,9 @@ impl Plan {
                     ..Default::default()
                 })
             }
-            Action::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
-            Action::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
-            Action::Drop => Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() }),
+            BulkAction::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
+            BulkAction::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
+            BulkAction::Drop => Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() }),
         }
     }
 }

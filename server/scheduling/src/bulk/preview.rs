@@ -7,8 +7,8 @@ use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, ListQuery, TriggerView};
 
-use super::plan::{Action, Plan, Verdict};
-use super::token::{Mark, Token, encode_cursor};
+use super::plan::{BulkAction, BulkEffect, BulkPlan};
+use super::token::{BulkToken, PreviewMark, encode_cursor};
 use super::{BulkHandler, shifts};
 
 /// The number of sample triggers in a preview.
@@ -21,8 +21,9 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
         mut message: v1::PreviewBulkRequest,
         call: Call,
     ) -> Result<v1::PreviewBulkResponse, Error> {
-        let plan = Plan::of(namespace, message.change.as_ref())?;
-        let (mut sum, reserve) = (v1::PreviewBulkResponse::default(), call.left() / 2);
+        let plan = BulkPlan::new(namespace, message.change.as_ref())?;
+        let mut sum = v1::PreviewBulkResponse::default();
+        let time_reserve = call.left() / 2;
         loop {
             let page = self.preview_page(&plan, &message, call).await?;
             page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
@@ -33,8 +34,10 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES);
-            if page.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
-                let (next_page_token, token, earlier_shifts) = (page.next_page_token, page.token, page.earlier_shifts);
+            if page.next_page_token.is_empty() || call.forwarded || call.left() < time_reserve {
+                let next_page_token = page.next_page_token;
+                let token = page.token;
+                let earlier_shifts = page.earlier_shifts;
                 return Ok(v1::PreviewBulkResponse { next_page_token, token, earlier_shifts, ..sum });
             }
             message.page_token = page.next_page_token;
@@ -45,64 +48,66 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
 impl BulkHandler {
     async fn preview_page(
         &self,
-        plan: &Plan,
+        plan: &BulkPlan,
         message: &v1::PreviewBulkRequest,
         call: Call,
     ) -> Result<v1::PreviewBulkResponse, Error> {
-        let mut at = Token::read("page_token", &message.page_token, plan)?;
-        let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
-            return Ok(answer);
+        let mut progress = BulkToken::read("page_token", &message.page_token, plan)?;
+        let partition = self.node.partition(progress.partition)?;
+        if let Some(response) = self.node.forward_to_leader(partition, message, call).await? {
+            return Ok(response);
         }
         let partition = &partition.replica()?;
-        let _slot = self.take_slot()?;
+        let _permit = self.acquire_page_permit()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
         let (status, page) =
-            partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, at.cursor())?))).await?;
-        if at.marks.len() == at.partition as usize {
-            at.marks.push(Mark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
+            partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, progress.cursor())?))).await?;
+        if progress.marks.len() == progress.partition as usize {
+            progress.marks.push(PreviewMark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
         }
-        let mut answer = v1::PreviewBulkResponse::default();
+        let mut response = v1::PreviewBulkResponse::default();
         for view in page.items {
-            let mark = &at.marks[at.partition as usize];
-            match plan.judge(&view, mark) {
-                Verdict::Change | Verdict::Fired if may_be_counted(&view, mark) => {}
+            let mark = &progress.marks[progress.partition as usize];
+            match plan.effect_on(&view, mark) {
+                BulkEffect::Change | BulkEffect::Fired if may_be_counted(&view, mark) => {}
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
-                Verdict::Change | Verdict::Fired => {
+                BulkEffect::Change | BulkEffect::Fired => {
                     plan.check_paused(partition, &view)?;
-                    at.oldest = Some(at.oldest.unwrap_or(u64::MAX).min(view.created.as_millis()));
-                    *answer.topics.entry(view.topic.clone()).or_default() += 1;
-                    answer.first.push(v1::BulkSample {
+                    progress.oldest = Some(progress.oldest.unwrap_or(u64::MAX).min(view.created.as_millis()));
+                    *response.topics.entry(view.topic.clone()).or_default() += 1;
+                    response.first.push(v1::BulkSample {
                         id: view.id,
                         topic: view.topic,
                         due: Some(wire::moment(view.due)),
                     });
                 }
-                Verdict::Keep => {
-                    answer.kept += 1;
-                    if matches!(plan.action, Action::Cancel | Action::Abort | Action::Shift(_)) {
-                        answer.kept_debounced += u64::from(view.id.starts_with(domain::debounce::PREFIX));
-                        answer.kept_series += u64::from(view.topic == domain::series::TIMER_TOPIC);
+                BulkEffect::Keep => {
+                    response.kept += 1;
+                    if matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_)) {
+                        response.kept_debounced += u64::from(view.id.starts_with(domain::debounce::PREFIX));
+                        response.kept_series += u64::from(view.topic == domain::series::TIMER_TOPIC);
                     }
                 }
-                Verdict::Pending => answer.left_pending += 1,
-                Verdict::Ignore => {}
+                BulkEffect::Pending => response.left_pending += 1,
+                BulkEffect::Ignore => {}
             }
         }
-        if let Some(counted) = &mut at.marks[at.partition as usize].counted {
-            *counted = counted.saturating_add(answer.first.len() as u64);
+        if let Some(counted) = &mut progress.marks[progress.partition as usize].counted {
+            *counted = counted.saturating_add(response.first.len() as u64);
         }
-        answer.next_page_token = at.next(page.next.map(encode_cursor), self.node.config().partitions);
-        if answer.next_page_token.is_empty() {
-            answer.token = Token { digest: at.digest, marks: at.marks, ..Token::default() }.text();
-            answer.earlier_shifts = shifts::earlier(&self.node, partition, plan, at.oldest, call).await?;
+        response.next_page_token = progress.next(page.next.map(encode_cursor), self.node.config().partitions);
+        if response.next_page_token.is_empty() {
+            response.token =
+                BulkToken { digest: progress.digest, marks: progress.marks, ..BulkToken::default() }.to_text();
+            response.earlier_shifts =
+                shifts::earlier_shifts(&self.node, partition, plan, progress.oldest, call).await?;
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
 /// Returns whether an earlier page may have counted a trigger in the blocked lane, which a list reads first.
-fn may_be_counted(view: &TriggerView, mark: &Mark) -> bool {
+fn may_be_counted(view: &TriggerView, mark: &PreviewMark) -> bool {
     // A trigger that had to wait is due one millisecond after it was unblocked.
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
     has_waited && view.due.as_millis().saturating_sub(1) > mark.time && mark.counted() > 0

@@ -10,7 +10,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::record::links::{self, Queued};
 use scheduler::store::{Read, StoreError};
 
-use super::plan::Plan;
+use super::plan::BulkPlan;
 
 /// The size of the jobs at which a page ends early.
 const PAGE_BYTES: usize = 4 << 20;
@@ -19,7 +19,7 @@ const PAGE_BYTES: usize = 4 << 20;
 /// page begins with its holders, because those may have left the queue since the last page.
 pub(super) fn read_page(
     rows: &dyn Read,
-    plan: &Plan,
+    plan: &BulkPlan,
     cursor: &[u8],
 ) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
     let namespace = &plan.query.namespace;
@@ -50,10 +50,10 @@ pub(super) fn read_page(
 fn queue_rows(rows: &dyn Read, cursor: &[u8], limit: usize) -> Result<Vec<(Bytes, Queued)>, StoreError> {
     let table: &[u8] = &[keys::KEY_QUEUE];
     let from = if cursor.starts_with(table) { cursor } else { table };
-    let mut found = Vec::new();
+    let mut queued = Vec::new();
     rows.scan(from, &[keys::KEY_QUEUE + 1], &mut |key, value| {
-        found.push(links::decode::<Queued>(value).map(|row| (Bytes::copy_from_slice(key), row)));
-        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        queued.push(links::decode::<Queued>(value).map(|row| (Bytes::copy_from_slice(key), row)));
+        if queued.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    found.into_iter().collect()
+    queued.into_iter().collect()
 }

@@ -1,94 +1,108 @@
 //! Records shifts, and finds those that may have moved the triggers of a new preview.
+//!
+//! A shift is a bulk change that moves due times. Repeating one moves the triggers twice, so a preview lists the recent
+//! shifts.
 
 use domain::shifts::{self, Command, Shift, Shifts};
+use node::Node;
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::Replica;
-use node::{Node, wire};
 use prost::Message;
 use proto::v1;
-use scheduler::time::Timestamp;
 
-use super::plan::{Action, Plan};
-use super::token::Token;
+use super::plan::{BulkAction, BulkPlan};
+use super::token::BulkToken;
+use crate::convert::time_field;
 
 /// Records the start of a shift in the first partition, or its end in the last one.
 pub(super) async fn record(
     partition: &Replica,
-    plan: &Plan,
+    plan: &BulkPlan,
     message: &v1::ApplyBulkRequest,
     is_finished: bool,
 ) -> Result<(), Error> {
-    if !matches!(plan.action, Action::Shift(_)) {
+    if !matches!(plan.action, BulkAction::Shift(_)) {
         return Ok(());
     }
-    let preview = Token::read("token", &message.token, plan)?;
+    let preview = BulkToken::read("token", &message.token, plan)?;
     if preview.marks.iter().any(|mark| mark.counted != Some(0)) {
-        let token = Token { digest: preview.digest, marks: preview.marks, ..Token::default() }.text();
+        let token = BulkToken { digest: preview.digest, marks: preview.marks, ..BulkToken::default() }.to_text();
         let change = message.change.as_ref().map(Message::encode_to_vec).unwrap_or_default().into();
         partition.commit_despite_disk::<Shifts>(&plan.query.namespace, Command { token, change, is_finished }).await?;
     }
     Ok(())
 }
 
-/// Returns the shifts that may have moved the triggers of a preview, newest first. `last` is the last partition,
-/// and `oldest` the time at which the first of those triggers was created.
-pub(super) async fn earlier(
+/// Returns the shifts that may have moved the triggers of a preview, newest first. `oldest_created_ms` is the time at
+/// which the first of those triggers was created.
+pub(super) async fn earlier_shifts(
     node: &Node,
-    last: &Replica,
-    plan: &Plan,
-    oldest: Option<u64>,
+    last_partition: &Replica,
+    plan: &BulkPlan,
+    oldest_created_ms: Option<u64>,
     call: Call,
 ) -> Result<Vec<v1::BulkShift>, Error> {
-    if !matches!(plan.action, Action::Shift(_)) {
+    if !matches!(plan.action, BulkAction::Shift(_)) {
         return Ok(Vec::new());
     }
-    let query = RecentQuery { namespace: plan.query.namespace.clone() };
-    let (started, ended) = (node.at(node.partition(0)?, &query, call).await?, query.run(last).await?);
+    let query = RecentShiftsQuery { namespace: plan.query.namespace.clone() };
+    let started = node.at(node.partition(0)?, &query, call).await?;
+    let ended = query.run(last_partition).await?;
     let describe = |shift: Shift| {
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
         // A restore into more partitions makes a token useless.
-        let token = Token::parse(&shift.token).filter(|token| token.marks.len() == node.partitions().len())?;
+        let token = BulkToken::parse(&shift.token).filter(|token| token.marks.len() == node.partitions().len())?;
         // A shift never moves triggers that were created after its preview.
-        if oldest.is_some_and(|oldest| token.marks.iter().all(|mark| mark.time < oldest)) {
+        if oldest_created_ms
+            .is_some_and(|oldest_created_ms| token.marks.iter().all(|mark| mark.time < oldest_created_ms))
+        {
             return None;
         }
-        let finished = ended.shifts.iter().find(|it| it.token == shift.token).and_then(|it| it.finished);
-        let moment = |millis| wire::moment(Timestamp::from_millis(millis));
-        let (started, finished) = (Some(moment(shift.recorded)), finished.map(moment));
+        let finished =
+            ended.shifts.iter().find(|recorded| recorded.token == shift.token).and_then(|recorded| recorded.finished);
+
+        let started = time_field(shift.recorded);
+        let finished = finished.and_then(time_field);
         Some(v1::BulkShift { change: Some(change), token: shift.token, started, finished })
     };
     Ok(started.shifts.into_iter().rev().filter_map(describe).collect())
 }
 
 /// Returns whether a trigger can match both changes. Due ranges decide nothing, because a shift changes due times.
-fn may_overlap(plan: &Plan, other: &v1::BulkChange) -> bool {
+fn may_overlap(plan: &BulkPlan, other: &v1::BulkChange) -> bool {
     other.filter.as_ref().is_some_and(|other| {
         (other.topic.is_empty() || plan.query.topic.as_ref().is_none_or(|topic| *topic == other.topic))
-            && plan.query.labels.iter().all(|own| other.labels.get(&own.key).is_none_or(|value| *value == own.value))
+            && plan
+                .query
+                .labels
+                .iter()
+                .all(|label| other.labels.get(&label.key).is_none_or(|value| *value == label.value))
     })
 }
 
 /// Asks for the shifts that a partition remembers.
 #[derive(prost::Message)]
-pub(super) struct RecentQuery {
+pub(super) struct RecentShiftsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
 #[derive(prost::Message)]
-pub(super) struct Recent {
+pub(super) struct RecentShifts {
     #[prost(message, repeated, tag = "1")]
     shifts: Vec<Shift>,
 }
 
-impl Query for RecentQuery {
+impl Query for RecentShiftsQuery {
     const NAME: &'static str = "bulk.shifts";
     const LEADER_ONLY: bool = true;
-    type Response = Recent;
+    type Response = RecentShifts;
 
-    async fn run(&self, replica: &Replica) -> Result<Recent, Error> {
-        Ok(Recent { shifts: replica.read_local(|rows| shifts::recent(rows, &self.namespace, replica.present()))? })
+    async fn run(&self, replica: &Replica) -> Result<RecentShifts, Error> {
+        Ok(RecentShifts {
+            shifts: replica.read_local(|rows| shifts::recent(rows, &self.namespace, replica.present()))?,
+        })
     }
 }

@@ -1,20 +1,23 @@
 //! The preview token and the page token of bulk calls, which share one format.
+//!
+//! Some passes must change the last trigger first, but rows can only be read forwards. Such a *backward pass* first
+//! walks to the last page and stores the cursor of each page in the token. It then changes the pages in reverse order.
 
 use bytes::Bytes;
 use node::error::Error;
 use prost::Message;
 use scheduler::read::Cursor;
 
-use super::passes::Pass;
-use super::plan::Plan;
-use super::total::Tally;
+use super::passes::BulkPass;
+use super::plan::BulkPlan;
+use super::total::ChangeTally;
 
 /// The most pages that a backward pass covers. A later pass changes the rest.
 const POSTPONED_MAX: usize = 2_048;
 
 /// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Mark {
+pub(super) struct PreviewMark {
     /// The applied index.
     #[prost(uint64, tag = "1")]
     pub index: u64,
@@ -26,15 +29,16 @@ pub(super) struct Mark {
     pub counted: Option<u64>,
 }
 
-/// A token is neither signed nor stored: a caller who may make the call may change these triggers anyway.
+/// The progress of a preview or a change. It is neither signed nor stored: a caller who may make the call may change
+/// these triggers anyway.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Token {
+pub(super) struct BulkToken {
     /// The hash of the namespace and the change.
     #[prost(uint64, tag = "1")]
     pub digest: u64,
     /// One mark for each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
-    pub marks: Vec<Mark>,
+    pub marks: Vec<PreviewMark>,
     /// The partition of the next page.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
@@ -43,9 +47,9 @@ pub(super) struct Token {
     pub after: Bytes,
     /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
     #[prost(message, optional, tag = "5")]
-    pub tally: Option<Tally>,
+    pub tally: Option<ChangeTally>,
     /// The pass of a change over that partition.
-    #[prost(enumeration = "Pass", tag = "6")]
+    #[prost(enumeration = "BulkPass", tag = "6")]
     pub pass: i32,
     /// Whether that pass has changed a trigger.
     #[prost(bool, tag = "7")]
@@ -65,23 +69,24 @@ pub(super) fn encode_cursor(cursor: Cursor) -> Bytes {
     cursor.to_bytes().to_vec().into()
 }
 
-impl Token {
+impl BulkToken {
     /// Parses a token, which must belong to this plan. An empty text means the first page.
-    pub fn read(field: &str, text: &str, plan: &Plan) -> Result<Token, Error> {
+    pub fn read(field: &str, text: &str, plan: &BulkPlan) -> Result<BulkToken, Error> {
         if text.is_empty() {
-            return Ok(Token { digest: plan.digest, ..Token::default() });
+            return Ok(BulkToken { digest: plan.digest, ..BulkToken::default() });
         }
-        let fits = |token: &Token| token.digest == plan.digest && token.partition as usize <= token.marks.len();
-        Token::parse(text).filter(fits).ok_or_else(|| {
+        let belongs_to_plan =
+            |token: &BulkToken| token.digest == plan.digest && token.partition as usize <= token.marks.len();
+        BulkToken::parse(text).filter(belongs_to_plan).ok_or_else(|| {
             Error::invalid(field, "expected the token of an earlier response for the same filter and change")
         })
     }
 
-    pub fn parse(text: &str) -> Option<Token> {
-        Token::decode(&hex::decode(text.trim()).ok()?[..]).ok()
+    pub fn parse(text: &str) -> Option<BulkToken> {
+        BulkToken::decode(&hex::decode(text.trim()).ok()?[..]).ok()
     }
 
-    pub fn text(&self) -> String {
+    pub fn to_text(&self) -> String {
         hex::encode(self.encode_to_vec())
     }
 
@@ -89,7 +94,8 @@ impl Token {
         Cursor::from_bytes(&self.after)
     }
 
-    /// Remembers the current page for the way back, unless that has begun. Rows can only be read forwards.
+    /// Stores the cursor of the current page, so that a backward pass changes it later. Returns `false` if the page
+    /// must be changed now: the pass has turned back, or the token is full.
     pub fn postpone_page(&mut self) -> bool {
         let postpones = !self.is_returning && self.postponed.len() < POSTPONED_MAX;
         if postpones {
@@ -109,6 +115,6 @@ impl Token {
     pub fn next(&self, cursor: Option<Bytes>, partitions: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
         let after = cursor.unwrap_or_default();
-        if partition < partitions { Token { partition, after, ..self.clone() }.text() } else { String::new() }
+        if partition < partitions { BulkToken { partition, after, ..self.clone() }.to_text() } else { String::new() }
     }
 }

@@ -9,12 +9,12 @@ use scheduler::lane::Class;
 use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 
-use super::plan::{Action, Plan};
-use super::token::Mark;
+use super::plan::{BulkAction, BulkPlan};
+use super::token::PreviewMark;
 
 /// The counts of a change so far.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(super) struct Tally {
+pub(super) struct ChangeTally {
     /// Triggers changed in the finished partitions.
     #[prost(uint64, tag = "1")]
     pub total: u64,
@@ -29,7 +29,7 @@ pub(super) struct Tally {
     recounted: Option<u64>,
 }
 
-impl Tally {
+impl ChangeTally {
     pub fn is_recounting(&self) -> bool {
         self.recounted.is_some()
     }
@@ -39,8 +39,8 @@ impl Tally {
         self.unchanged = self.unchanged.saturating_add(unchanged);
     }
 
-    pub fn add_recounted(&mut self, found: u64) {
-        self.recounted = self.recounted.map(|before| before.saturating_add(found));
+    pub fn add_recounted(&mut self, count: u64) {
+        self.recounted = self.recounted.map(|before| before.saturating_add(count));
     }
 
     /// Ends a pass over a partition in which the preview counted `previewed` triggers. Starts a recount if one is
@@ -52,25 +52,25 @@ impl Tally {
             return;
         }
         let changed = self.recounted.unwrap_or(0).min(changed_max).max(self.confirmed);
-        *self = Tally { total: self.total.saturating_add(changed), ..Tally::default() };
+        *self = ChangeTally { total: self.total.saturating_add(changed), ..ChangeTally::default() };
     }
 }
 
 /// Returns the query of a recount. It is wider than the filter, because a change can remove labels and errors, move due
 /// times or unblock triggers. An ended trigger also loses its requested due time.
-pub(super) fn recount_query(plan: &Plan) -> ListQuery {
+pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
     let query =
         ListQuery { labels: Vec::new(), blocked: false, dead_letters: None, due_to: None, ..plan.query.clone() };
     match plan.action {
-        Action::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
-        Action::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
-        Action::Skip | Action::Drop => ListQuery { states: vec![Outcome::DeadLettered], ..query },
-        Action::Shift(_) | Action::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
+        BulkAction::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
+        BulkAction::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
+        BulkAction::Skip | BulkAction::Drop => ListQuery { states: vec![Outcome::DeadLettered], ..query },
+        BulkAction::Shift(_) | BulkAction::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
     }
 }
 
 /// Returns whether a trigger of the recount looks as the action would have left it.
-pub(super) fn shows_change(plan: &Plan, view: &TriggerView, mark: &Mark) -> bool {
+pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewMark) -> bool {
     // An ended trigger has no content.
     let content = view.content.as_ref();
     let has_labels = content.is_none_or(|content| plan.query.labels.iter().all(|label| content.labels.contains(label)));
@@ -84,10 +84,10 @@ pub(super) fn shows_change(plan: &Plan, view: &TriggerView, mark: &Mark) -> bool
     let has_ended_since = has_ended_since && (may_be_delayed || plan.query.due_to.is_none_or(|to| view.due < to));
     has_labels
         && match plan.action {
-            Action::Cancel | Action::Abort => has_ended_since,
-            Action::Skip => has_ended_since && view.receipt.executor.is_empty(),
-            Action::Drop => has_ended_since && view.lane.class() != Class::Dead,
-            Action::Shift(_) | Action::Requeue => was_moved_since,
+            BulkAction::Cancel | BulkAction::Abort => has_ended_since,
+            BulkAction::Skip => has_ended_since && view.receipt.executor.is_empty(),
+            BulkAction::Drop => has_ended_since && view.lane.class() != Class::Dead,
+            BulkAction::Shift(_) | BulkAction::Requeue => was_moved_since,
         }
 }
 
@@ -101,15 +101,15 @@ mod tests {
         for (confirmed, unchanged, recount, total) in
             [(10, 0, None, 10), (7, 3, None, 7), (4, 1, Some(8), 8), (4, 1, Some(50), 9), (4, 1, Some(0), 4)]
         {
-            let mut tally = Tally { total: 100, ..Tally::default() };
+            let mut tally = ChangeTally { total: 100, ..ChangeTally::default() };
             tally.add_page(confirmed, unchanged);
             tally.end_pass(10);
             assert_eq!(tally.is_recounting(), recount.is_some());
-            if let Some(found) = recount {
-                tally.add_recounted(found);
+            if let Some(count) = recount {
+                tally.add_recounted(count);
                 tally.end_pass(10);
             }
-            assert_eq!(tally, Tally { total: 100 + total, ..Tally::default() });
+            assert_eq!(tally, ChangeTally { total: 100 + total, ..ChangeTally::default() });
         }
     }
 }

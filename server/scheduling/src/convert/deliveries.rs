@@ -13,7 +13,7 @@ use scheduler::lane::Generation;
 use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
 
-use super::within;
+use super::prefix_fields;
 
 const DAY_MS: u64 = 86_400_000;
 /// The message of a progress report is cut to this many characters.
@@ -21,7 +21,7 @@ const PROGRESS_CHARS_MAX: usize = 200;
 
 /// Converts deliveries to messages for an executor.
 pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
-    deliveries.into_iter().map(|one| delivery(partition, one)).collect()
+    deliveries.into_iter().map(|item| delivery(partition, item)).collect()
 }
 
 fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
@@ -71,10 +71,10 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
 
 /// Validates a lease that an executor sent. `field` is its path in the request.
 pub fn held_of(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
-    held(lease).map_err(|error| within(&format!("{field}."), error))
+    check_lease(lease).map_err(|error| prefix_fields(&format!("{field}."), error))
 }
 
-fn held(lease: v1::HeldLease) -> Result<HeldLease, Error> {
+fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", lease.namespace);
     v.id("id", &lease.id);
@@ -108,12 +108,12 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
 
 /// Validates an outcome that an executor reported. `sequence` replaces the executor's own number.
 pub fn outcome_of(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
-    let given = outcome.sequence;
-    outcome_in(outcome, sequence).map_err(|error| within(&format!("outcomes[{given}]."), error))
+    let reported_sequence = outcome.sequence;
+    check_outcome(outcome, sequence).map_err(|error| prefix_fields(&format!("outcomes[{reported_sequence}]."), error))
 }
 
-fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
-    let lease = held(v1::HeldLease {
+fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
+    let lease = check_lease(v1::HeldLease {
         namespace: outcome.namespace,
         id: outcome.id,
         generation: outcome.generation,
@@ -121,10 +121,10 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
         attempt: outcome.attempt,
         progress: None,
     })?;
-    use v1::delivery_outcome::Outcome as Given;
+    use v1::delivery_outcome::Outcome as ProtoOutcome;
     let mut v = Violations::new();
     let result = match outcome.outcome {
-        Some(Given::Success(success)) => {
+        Some(ProtoOutcome::Success(success)) => {
             v.require(success.result.is_some() || !domain::results::is_needed(&lease.id), "success.result", || {
                 "expected a result: a gift or an order waits for it".into()
             });
@@ -139,15 +139,15 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
             v.payload("success.output", &output);
             done.unwrap_or(Done::Success { business: Bytes::new(), output })
         }
-        Some(Given::Retry(failure)) => {
+        Some(ProtoOutcome::Retry(failure)) => {
             let after =
-                failure.retry_after.map(|given| delay_of(&mut v, "retry.retry_after", &given, Range(0, DAY_MS)));
+                failure.retry_after.map(|duration| delay_of(&mut v, "retry.retry_after", &duration, Range(0, DAY_MS)));
             let hints = Hints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
             Done::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO), hints }
         }
-        Some(Given::Fail(failure)) => Done::Fail { error: validate::kept(failure.error) },
-        Some(Given::Release(release)) => Done::Release { no_effect: release.no_effect },
-        Some(Given::Snooze(snooze)) => {
+        Some(ProtoOutcome::Fail(failure)) => Done::Fail { error: validate::kept(failure.error) },
+        Some(ProtoOutcome::Release(release)) => Done::Release { no_effect: release.no_effect },
+        Some(ProtoOutcome::Snooze(snooze)) => {
             let after = delay_of(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), Range(1, DAY_MS));
             let cause = snooze.cause();
             let hints = Hints {
@@ -189,7 +189,7 @@ fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
     v1::OutcomeResult {
         sequence: result.sequence,
         verdict: verdict as i32,
-        receipt: result.receipt.map(|found| receipt(partition, &found)),
+        receipt: result.receipt.map(|stored| receipt(partition, &stored)),
         error: error.map(status::rpc_status),
     }
 }

@@ -32,19 +32,20 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         depends_on: take(&mut request.depends_on),
         ignore_failed_dependencies: request.ignore_failed_dependencies,
         parent: take(&mut request.parent),
-        children: request.children.map(|it| Children { wait_for_dead_letters: it.wait_for_dead_letters }),
-        concurrency: request.concurrency.take().map(|it| Concurrency {
-            key: it.key,
-            limit: it.limit,
-            strict: it.strict,
+        children: request.children.map(|settings| Children { wait_for_dead_letters: settings.wait_for_dead_letters }),
+        concurrency: request.concurrency.take().map(|settings| Concurrency {
+            key: settings.key,
+            limit: settings.limit,
+            strict: settings.strict,
         }),
     });
-    let (id, parent) = (&request.id, &links.parent);
+    let id = &request.id;
+    let parent = &links.parent;
     let key = links.concurrency.as_ref().map_or("", |concurrency| &concurrency.key);
-    one_tag(v, id, &links, key);
-    dependencies(v, id, &links);
+    check_same_tag(v, id, &links, key);
+    check_dependencies(v, id, &links);
     if !parent.is_empty() {
-        other_trigger(v, "parent", id, parent);
+        check_linked_id(v, "parent", id, parent);
     }
     if let Some(Concurrency { limit, .. }) = links.concurrency.as_ref().filter(|_| !key.is_empty()) {
         v.id("concurrency.key", key);
@@ -53,24 +54,26 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         });
     }
     let added = [(PARENT_LABEL, parent.as_str()), (KEY_LABEL, key)].into_iter().filter(|(_, value)| !value.is_empty());
-    let (own, own_max) = (request.labels.len(), LABELS_MAX - added.clone().count());
-    v.require(own <= own_max || own > LABELS_MAX, "labels", || {
-        format!("expected at most {own_max} labels, because the server adds those of the links, got {own}")
+    let label_count = request.labels.len();
+    let labels_max = LABELS_MAX - added.clone().count();
+    v.require(label_count <= labels_max || label_count > LABELS_MAX, "labels", || {
+        format!("expected at most {labels_max} labels, because the server adds those of the links, got {label_count}")
     });
     // An invalid link is reported on its own field.
-    for (name, value) in added.filter(|(_, value)| own <= own_max && value.len() <= ID_CHARS_MAX) {
+    for (name, value) in added.filter(|(_, value)| label_count <= labels_max && value.len() <= ID_CHARS_MAX) {
         let is_new = request.labels.insert(name.to_owned(), value.to_owned()).is_none();
         v.require(is_new, "labels", || format!("expected no label {name} beside that link: the server adds it"));
     }
     links
 }
 
-fn dependencies(v: &mut Violations, id: &str, links: &Links) {
-    let (ids, max) = (&links.depends_on, Links::DEPENDENCIES_MAX);
+fn check_dependencies(v: &mut Violations, id: &str, links: &Links) {
+    let ids = &links.depends_on;
+    let max = Links::DEPENDENCIES_MAX;
     v.require(ids.len() <= max, "depends_on", || format!("expected at most {max} ids, got {}", ids.len()));
-    for (at, other) in ids.iter().enumerate().take(max) {
-        other_trigger(v, "depends_on", id, other);
-        v.require(!ids[..at].contains(other), "depends_on", || {
+    for (index, other) in ids.iter().enumerate().take(max) {
+        check_linked_id(v, "depends_on", id, other);
+        v.require(!ids[..index].contains(other), "depends_on", || {
             format!("expected each id once, got {} twice", shown(other))
         });
     }
@@ -79,7 +82,7 @@ fn dependencies(v: &mut Violations, id: &str, links: &Links) {
     });
 }
 
-fn other_trigger(v: &mut Violations, field: &str, id: &str, other: &str) {
+fn check_linked_id(v: &mut Violations, field: &str, id: &str, other: &str) {
     v.not_reserved(field, other);
     v.require(other != id || id.is_empty(), field, || {
         "expected the id of another trigger, got the trigger's own".into()
@@ -90,32 +93,35 @@ fn other_trigger(v: &mut Violations, field: &str, id: &str, other: &str) {
 /// Checks that the id and all links have one tag. Only that puts them into one partition.
 ///
 /// All advice names the same tag. It is that of a linked trigger if there is one, because its id cannot change.
-fn one_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
+fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
     let dependencies = links.depends_on.iter().take(Links::DEPENDENCIES_MAX).map(|other| ("depends_on", &other[..]));
     let mut linked: Vec<_> = dependencies.chain([("parent", &links.parent[..]), ("concurrency.key", key)]).collect();
     linked.retain(|(_, other)| !other.is_empty());
     let (first_field, first) = linked.first().copied().unwrap_or_default();
     v.require(!id.is_empty(), "id", || {
-        format!("expected an id for a trigger with links, such as {}, got none", example("job", first))
+        format!("expected an id for a trigger with links, such as {}, got none", example_id("job", first))
     });
     v.require(id.is_empty() || first.is_empty() || tag(id) == tag(first), first_field, || {
-        let [own, found] = [id, first].map(|it| shown(tag(it)));
+        let [own_tag, other_tag] = [id, first].map(|text| shown(tag(text)));
         format!(
-            "expected the tag of the trigger's id, {own}, got the tag {found}; a tag is the part in braces, so give \
-             the trigger an id such as {}",
-            example("job", first)
+            "expected the tag of the trigger's id, {own_tag}, got the tag {other_tag}; a tag is the part in braces, so \
+             give the trigger an id such as {}",
+            example_id("job", first)
         )
     });
     for (field, other) in linked.into_iter().filter(|(_, other)| tag(other) != tag(first)) {
-        let [wanted, found] = [first, other].map(|it| shown(tag(it)));
+        let [first_tag, other_tag] = [first, other].map(|text| shown(tag(text)));
         let advice = if field == "concurrency.key" { "use a key" } else { "schedule that trigger with an id" };
-        let example = example(&other.replace(['{', '}'], ""), first);
-        v.push(field, format!("expected one tag in all links, {wanted}, got {found}; {advice} such as {example}"));
+        let example = example_id(&other.replace(['{', '}'], ""), first);
+        v.push(
+            field,
+            format!("expected one tag in all links, {first_tag}, got {other_tag}; {advice} such as {example}"),
+        );
     }
 }
 
 /// Returns another valid id with the tag of `other`, or a general example if there is none.
-fn example(name: &str, other: &str) -> String {
+fn example_id(name: &str, other: &str) -> String {
     let mut id = format!("{name}-{{{}}}", tag(other));
     if id == other {
         id += "-2";

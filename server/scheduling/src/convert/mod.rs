@@ -17,18 +17,24 @@ use node::error::Error;
 pub use debounce::debounce;
 pub use deliveries::{deliveries, held_of, lease, outcome_failed, outcome_of, outcome_results};
 pub use requests::{
-    Scheduled, cancel, close_children, drop_letter, requeue, reschedule, run_now, schedule, topic_settings, when_of,
+    ValidatedSchedule, cancel, close_children, drop_letter, requeue, reschedule, run_now, schedule, topic_settings,
+    when_of,
 };
-pub(crate) use requests::{class_of, retry_of};
-pub use sent::Sent;
+pub(crate) use requests::{parse_priority, parse_retry_policy};
+pub use sent::EncodedRequest;
 pub use topics::topic;
 pub use transact::transact;
 
+/// Converts Unix milliseconds to a timestamp field of a message.
+pub(crate) fn time_field(ms: u64) -> Option<prost_types::Timestamp> {
+    Some(node::wire::moment(scheduler::time::Timestamp::from_millis(ms)))
+}
+
 /// Prefixes the invalid fields of an error with the path of their item, such as `items[3].`.
-pub(crate) fn within(item: &str, error: Error) -> Error {
-    let Error::Invalid(mut found) = error else { return error };
-    for violation in &mut found {
-        violation.field = format!("{item}{}", violation.field);
+pub(crate) fn prefix_fields(item_path: &str, error: Error) -> Error {
+    let Error::Invalid(mut violations) = error else { return error };
+    for violation in &mut violations {
+        violation.field = format!("{item_path}{}", violation.field);
     }
-    Error::Invalid(found)
+    Error::Invalid(violations)
 }

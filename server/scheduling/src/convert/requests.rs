@@ -11,7 +11,7 @@ use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
 use super::links;
-use super::sent::Sent;
+use super::sent::EncodedRequest;
 
 /// Longest delay from now, in milliseconds: the horizon of ten years and some leap days.
 const AFTER_MS_MAX: u64 = 3_653 * 86_400_000;
@@ -23,14 +23,14 @@ pub(super) const NO_REQUEST_ID: &str = "expected a request id with if_exists RES
 
 /// A validated Schedule request.
 #[derive(Clone, Debug)]
-pub struct Scheduled {
+pub struct ValidatedSchedule {
     pub command: command::Schedule,
     /// The original request, for recognizing a retry.
-    pub sent: Sent,
+    pub original: EncodedRequest,
 }
 
 /// Validates a Schedule request. `prefix` is put before the paths of invalid fields, such as `items[3].`.
-pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
+pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<ValidatedSchedule, Error> {
     let mut v = Violations::under(prefix);
     if request.restarts() {
         v.require(!request.id.is_empty(), "id", || "expected the id of the trigger to restart, got none".into());
@@ -40,20 +40,24 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Re
 }
 
 /// Works like [`schedule`], for an operation of a transaction, which uses the request id of the transaction.
-pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
+pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &Zones) -> Result<ValidatedSchedule, Error> {
     checked_schedule(Violations::new(), request, zones)
 }
 
-fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
+fn checked_schedule(
+    mut v: Violations,
+    mut request: v1::ScheduleRequest,
+    zones: &Zones,
+) -> Result<ValidatedSchedule, Error> {
     // These fields are not content, so they are removed before the request is hashed.
-    let if_exists = if_exists_of(&mut v, take(&mut request.if_exists));
+    let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
     let request_id = v.request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.traceparent(&take(&mut request.traceparent));
     let has_links = request.has_links();
     if has_links {
         links::fill_defaults(&mut v, &mut request);
     }
-    let sent = Sent::of(&request);
+    let original = EncodedRequest::of(&request);
     let links = has_links.then(|| links::take_links(&mut v, &mut request));
     let namespace = v.namespace("namespace", request.namespace);
     v.not_reserved_namespace("namespace", &namespace);
@@ -66,10 +70,12 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
     v.payload("payload", &request.payload);
     v.labels("labels", &request.labels);
     let (when, local) = when_of(&mut v, request.when, zones);
-    let priority = class_of(&mut v, request.priority);
-    let retry = request.retry.map(|retry| retry_of(&mut v, "retry", &retry));
+    let priority = parse_priority(&mut v, request.priority);
+    let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
-        Some(given) => delay_of(&mut v, "late.skip_when_later_than", &given, Range(1_000, 30 * DAY_MS)).as_millis(),
+        Some(requested) => {
+            delay_of(&mut v, "late.skip_when_later_than", &requested, Range(1_000, 30 * DAY_MS)).as_millis()
+        }
         None => 0,
     };
     let command = command::Schedule {
@@ -83,7 +89,7 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
         priority: priority as u32,
         retry,
         skip_when_later_ms,
-        fingerprint: sent.fingerprint(),
+        fingerprint: original.fingerprint(),
         local,
         if_exists: if_exists.into(),
         request: if matches!(if_exists, IfExists::Replace | IfExists::Restart) {
@@ -94,7 +100,7 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
         traceparent,
         links,
     };
-    v.finish(Scheduled { command, sent })
+    v.finish(ValidatedSchedule { command, original })
 }
 
 /// Validates a Cancel request.
@@ -151,8 +157,8 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     v.id("id", &id);
     if domain::triggers::TriggerOwner::of(&id).is_none() {
         v.callers_id("id", &id);
-    } else if let Err(instead) = domain::triggers::check_requeue(&id) {
-        v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {instead}"));
+    } else if let Err(advice) = domain::triggers::check_requeue(&id) {
+        v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
     }
     let request = v.request_id("request_id", &request_id);
     v.finish(command::Requeue { namespace, id, expected_generation, request })
@@ -168,8 +174,8 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     let is_timer = domain::series::series_of_timer(&id).is_some();
     if !is_timer && domain::triggers::TriggerOwner::of(&id).is_none() {
         v.callers_id("id", &id);
-    } else if let Err(instead) = domain::triggers::check_drop(&id) {
-        v.push("id", format!("expected a dead letter that nothing waits for; {instead}"));
+    } else if let Err(advice) = domain::triggers::check_drop(&id) {
+        v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
     }
     let request = v.request_id("request_id", &request_id);
     v.finish(command::Drop { namespace, id, expected_generation, request })
@@ -183,18 +189,22 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     if let Some(lease) = &limits.lease {
         after.lease_ms = delay_of(&mut v, "lease", lease, Range(1_000, 12 * HOUR_MS)).as_millis();
     }
-    if let Some(given) = &limits.retry {
-        let given = retry_of(&mut v, "retry", given);
+    if let Some(requested) = &limits.retry {
+        let requested = parse_retry_policy(&mut v, "retry", requested);
         let policy = after.retry.get_or_insert_default();
-        set_unless_zero(&mut policy.max_attempts, given.max_attempts);
-        set_unless_zero(&mut policy.multiplier_percent, given.multiplier_percent);
-        set_unless_zero(&mut policy.jitter_percent_plus_one, given.jitter_percent_plus_one);
-        set_unless_zero(&mut policy.initial_backoff_ms, given.initial_backoff_ms);
-        if scheduler::record::default_settings().retry.is_some_and(|it| it.max_backoff_ms == policy.max_backoff_ms) {
-            policy.max_backoff_ms = policy.max_backoff_ms.max(given.initial_backoff_ms);
+        set_unless_zero(&mut policy.max_attempts, requested.max_attempts);
+        set_unless_zero(&mut policy.multiplier_percent, requested.multiplier_percent);
+        set_unless_zero(&mut policy.jitter_percent_plus_one, requested.jitter_percent_plus_one);
+        set_unless_zero(&mut policy.initial_backoff_ms, requested.initial_backoff_ms);
+        if scheduler::record::default_settings()
+            .retry
+            .is_some_and(|default| default.max_backoff_ms == policy.max_backoff_ms)
+        {
+            policy.max_backoff_ms = policy.max_backoff_ms.max(requested.initial_backoff_ms);
         }
-        set_unless_zero(&mut policy.max_backoff_ms, given.max_backoff_ms);
-        let (initial, max) = (policy.initial_backoff_ms, policy.max_backoff_ms);
+        set_unless_zero(&mut policy.max_backoff_ms, requested.max_backoff_ms);
+        let initial = policy.initial_backoff_ms;
+        let max = policy.max_backoff_ms;
         v.require(initial <= max, "retry.initial_backoff", || {
             let [max, initial] = [max, initial].map(node::validate::shown_millis);
             format!("expected at most max_backoff, {max}, got {initial}")
@@ -218,49 +228,49 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     v.finish(after)
 }
 
-fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, given: T) {
-    if given != T::default() {
-        *setting = given;
+fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, requested: T) {
+    if requested != T::default() {
+        *setting = requested;
     }
 }
 
 /// Validates a due time. For a local time, also returns how it was resolved.
 pub fn when_of(
     v: &mut Violations,
-    given: Option<v1::When>,
+    requested: Option<v1::When>,
     zones: &Zones,
 ) -> (Option<When>, Option<command::LocalTime>) {
-    use v1::when::When as Given;
-    match given.and_then(|when| when.when) {
+    use v1::when::When as ProtoWhen;
+    match requested.and_then(|when| when.when) {
         None => {
             v.push("when", "expected one of at, after, local, got none");
             (None, None)
         }
-        Some(Given::At(at)) => (Some(When::At(moment_of(v, "when.at", &at).as_millis())), None),
-        Some(Given::After(after)) => {
+        Some(ProtoWhen::At(at)) => (Some(When::At(moment_of(v, "when.at", &at).as_millis())), None),
+        Some(ProtoWhen::After(after)) => {
             let after = delay_of(v, "when.after", &after, Range(0, AFTER_MS_MAX));
             (Some(When::After(after.as_millis())), None)
         }
-        Some(Given::Local(local)) => {
+        Some(ProtoWhen::Local(local)) => {
             local_time_of(v, "when.local", &local, zones).map(|(at, local)| (When::At(at), local)).unzip()
         }
     }
 }
 
-fn if_exists_of(v: &mut Violations, given: i32) -> IfExists {
-    match v1::IfExists::try_from(given) {
+fn parse_if_exists(v: &mut Violations, requested: i32) -> IfExists {
+    match v1::IfExists::try_from(requested) {
         Ok(v1::IfExists::Same | v1::IfExists::Unspecified) => IfExists::Same,
         Ok(v1::IfExists::Keep) => IfExists::Keep,
         Ok(v1::IfExists::Replace) => IfExists::Replace,
         Ok(v1::IfExists::Restart) => IfExists::Restart,
         Err(_) => {
-            v.push("if_exists", format!("expected a value of IfExists, got {given}"));
+            v.push("if_exists", format!("expected a value of IfExists, got {requested}"));
             IfExists::Same
         }
     }
 }
 
-pub(crate) fn class_of(v: &mut Violations, priority: i32) -> Class {
+pub(crate) fn parse_priority(v: &mut Violations, priority: i32) -> Class {
     match v1::Priority::try_from(priority) {
         Ok(v1::Priority::High) => Class::High,
         Ok(v1::Priority::Normal | v1::Priority::Unspecified) => Class::Normal,
@@ -272,26 +282,32 @@ pub(crate) fn class_of(v: &mut Violations, priority: i32) -> Class {
     }
 }
 
-pub(crate) fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command::RetryPolicy {
+pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1::RetryPolicy) -> command::RetryPolicy {
     let path = |name: &str| format!("{field}.{name}");
-    v.require(given.max_attempts <= 100, &path("max_attempts"), || {
-        format!("expected 1 to 100, or 0 for the topic's setting, got {}", given.max_attempts)
+    v.require(requested.max_attempts <= 100, &path("max_attempts"), || {
+        format!("expected 1 to 100, or 0 for the topic's setting, got {}", requested.max_attempts)
     });
-    let multiplier = given.multiplier_percent;
+    let multiplier = requested.multiplier_percent;
     v.require(multiplier == 0 || (100..=1_000).contains(&multiplier), &path("multiplier_percent"), || {
         format!("expected 100 to 1000, or 0 for the topic's setting, got {multiplier}")
     });
-    v.require(given.jitter_percent <= 100 || given.jitter_percent == proto::NONE, &path("jitter_percent"), || {
-        format!("expected at most 100, got {}", given.jitter_percent)
-    });
-    let initial = given.initial_backoff.as_ref().map(|d| delay_of(v, &path("initial_backoff"), d, Range(1, HOUR_MS)));
-    let max = given.max_backoff.as_ref().map(|d| delay_of(v, &path("max_backoff"), d, Range(1, DAY_MS)));
+    v.require(
+        requested.jitter_percent <= 100 || requested.jitter_percent == proto::NONE,
+        &path("jitter_percent"),
+        || format!("expected at most 100, got {}", requested.jitter_percent),
+    );
+    let initial = requested
+        .initial_backoff
+        .as_ref()
+        .map(|duration| delay_of(v, &path("initial_backoff"), duration, Range(1, HOUR_MS)));
+    let max =
+        requested.max_backoff.as_ref().map(|duration| delay_of(v, &path("max_backoff"), duration, Range(1, DAY_MS)));
     command::RetryPolicy {
-        max_attempts: given.max_attempts,
+        max_attempts: requested.max_attempts,
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
         max_backoff_ms: max.map_or(0, |delay| delay.as_millis()),
         multiplier_percent: multiplier,
-        jitter_percent_plus_one: match given.jitter_percent {
+        jitter_percent_plus_one: match requested.jitter_percent {
             0 => 0,
             proto::NONE => 1,
             percent => percent.min(100) + 1,
@@ -387,7 +403,7 @@ mod tests {
             when: Some(v1::When { when: Some(v1::when::When::After(prost_types::Duration { seconds, nanos: 0 })) }),
             ..request()
         };
-        let fingerprint = |request: &v1::ScheduleRequest| Sent::of(request).fingerprint();
+        let fingerprint = |request: &v1::ScheduleRequest| EncodedRequest::of(request).fingerprint();
         assert_eq!(fingerprint(&delayed(5)), fingerprint(&delayed(5)));
         assert_ne!(fingerprint(&delayed(5)), fingerprint(&delayed(6)));
     }

@@ -26,28 +26,28 @@ pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
     if result.value.len() > RESULT_BYTES_MAX {
         return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
     }
-    results::done(trigger, command_of(result)?)
+    results::done(trigger, result_to_command(result)?)
 }
 
-fn command_of(result: &Any) -> Result<Kind, String> {
+fn result_to_command(result: &Any) -> Result<Kind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {
-        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(settle(read(result)?)),
-        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(read(result)?)),
+        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(settle_payment(decode_result(result)?)),
+        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(decode_result(result)?)),
         "bosingak.gift.v1.Sent" => {
-            let v1::Sent { gift, round, channel, provider_id } = read(result)?;
+            let v1::Sent { gift, round, channel, provider_id } = decode_result(result)?;
             Kind::Sent(Sent { gift, round, channel: channel_of(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
-            let v1::SendLater { gift, round, error, outage, after_ms, turn } = read(result)?;
+            let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
             Kind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
         }
         "bosingak.gift.v1.SendUnknown" => {
-            let v1::SendUnknown { gift, round, error, turn } = read(result)?;
+            let v1::SendUnknown { gift, round, error, turn } = decode_result(result)?;
             Kind::SendUnknown(SendUnknown { gift, round, error, turn })
         }
         "bosingak.gift.v1.SendFound" => {
-            let found: v1::SendFound = read(result)?;
+            let found: v1::SendFound = decode_result(result)?;
             let kind = match found.kind() {
                 v1::send_found::Kind::Unspecified => SendCheckResult::Nothing,
                 v1::send_found::Kind::Sent => SendCheckResult::Sent,
@@ -65,7 +65,7 @@ fn command_of(result: &Any) -> Result<Kind, String> {
             })
         }
         "bosingak.notification.v1.Told" => {
-            let notification::Told { gift, channel, provider_id, moot } = read(result)?;
+            let notification::Told { gift, channel, provider_id, moot } = decode_result(result)?;
             Kind::Told(NotificationReport {
                 gift,
                 number: 0,
@@ -80,11 +80,11 @@ fn command_of(result: &Any) -> Result<Kind, String> {
     })
 }
 
-fn read<M: Message + Default>(result: &Any) -> Result<M, String> {
+fn decode_result<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
 }
 
-fn settle(outcome: payment::PaymentOutcome) -> SettlePayment {
+fn settle_payment(outcome: payment::PaymentOutcome) -> SettlePayment {
     use payment::payment_outcome::Kind;
     let kind = match outcome.kind() {
         Kind::Unspecified => Outcome::Unspecified,

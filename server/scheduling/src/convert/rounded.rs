@@ -1,12 +1,12 @@
 //! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::rounded) when it was
-//! stored, as releases up to 0.3.0 did. [`Sent`](super::Sent) does the same for single triggers.
+//! stored, as releases up to 0.3.0 did. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
 
 use bytes::Bytes;
 use node::admission::Intake;
 use node::error::Error;
 use node::time::zones::Zones;
 use proto::v1;
-use proto::v1::operation::Operation as Given;
+use proto::v1::operation::Operation as ProtoOperation;
 use rpc::calls::LeaderContext;
 use scheduler::command::{Change, Transact};
 
@@ -15,7 +15,7 @@ use scheduler::command::{Change, Transact};
 pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Transact> {
     let mut rounded = exact.clone();
     for operation in &mut rounded.operations {
-        if let Some(Given::Schedule(request)) = &mut operation.operation
+        if let Some(ProtoOperation::Schedule(request)) = &mut operation.operation
             && let Some(payload) = protojson::rounded(&request.payload)
         {
             request.payload = payload.into();
@@ -24,7 +24,8 @@ pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Tran
     if rounded == exact {
         return None;
     }
-    let (mut command, rounded) = (super::transact(exact, zones).ok()?, super::transact(rounded, zones).ok()?);
+    let mut command = super::transact(exact, zones).ok()?;
+    let rounded = super::transact(rounded, zones).ok()?;
     for (operation, rounded) in command.operations.iter_mut().zip(rounded.operations) {
         if let (Some(Change::Schedule(schedule)), Some(Change::Schedule(rounded))) =
             (&mut operation.change, rounded.change)
@@ -35,11 +36,12 @@ pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Tran
     Some(command)
 }
 
-/// Seals the payload of a series. If the expected version is outdated, the request can only be a retry, and takes the
-/// stored payload if that is the rounded form of its own. Any other request stores the exact payload.
+/// Encrypts the payload of a series, if its namespace requires that. If the expected version is outdated, the request
+/// can only be a retry, and takes the stored payload if that is the rounded form of its own. Any other request stores
+/// the exact payload.
 pub(crate) fn seal_series(
     intake: &Intake<'_>,
-    at: LeaderContext<'_>,
+    leader: LeaderContext<'_>,
     id: &str,
     expected_version: u64,
     payload: &mut Bytes,
@@ -48,7 +50,7 @@ pub(crate) fn seal_series(
     intake.seal(id, payload)?;
     let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
     intake.seal(id, &mut rounded)?;
-    let stored = at.partition.find_local(|rows| domain::series::get(rows, at.namespace, id))?;
+    let stored = leader.partition.find_local(|rows| domain::series::get(rows, leader.namespace, id))?;
     if stored.is_some_and(|series| series.version > expected_version && series.settings.template.payload == rounded) {
         *payload = rounded;
     }

@@ -5,7 +5,7 @@ use proto::v1;
 use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
-/// Returns the message for a topic, without its counts. `partitions` is the number of partitions in the cluster.
+/// Returns the message for a topic, without its counts.
 pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
     let ms = |ms: u64| Some(delay(Delay::from_millis(ms)));
     v1::Topic {

@@ -7,7 +7,7 @@ use node::time::zones::Zones;
 use node::validate::{Violations, shown};
 use prost::Message;
 use proto::v1;
-use proto::v1::operation::Operation as Given;
+use proto::v1::operation::Operation as ProtoOperation;
 use scheduler::command::{Change, Operation, Transact};
 
 use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_operation};
@@ -17,29 +17,30 @@ const BYTES_MAX: usize = 256 << 10;
 
 /// Validates a Transact request.
 pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact, Error> {
-    size(&request.operations)?;
+    check_size(&request.operations)?;
     let mut v = Violations::new();
     let request_id = v.request_id("request_id", &request.request_id);
     let traceparent = v.traceparent(&request.traceparent);
-    ids(&mut v, &request.operations);
+    check_ids(&mut v, &request.operations);
     let mut operations = Vec::with_capacity(request.operations.len());
-    for (index, given) in request.operations.into_iter().enumerate() {
+    for (index, requested) in request.operations.into_iter().enumerate() {
         let path = format!("operations[{index}]");
-        let Some(given) = given.operation else {
+        let Some(requested) = requested.operation else {
             v.push(&path, "expected one of schedule, cancel, reschedule, run_now, got none");
             continue;
         };
-        let restarts = matches!(&given, Given::Schedule(request) if request.restarts());
+        let restarts = matches!(&requested, ProtoOperation::Schedule(request) if request.restarts());
         v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
-        let change = v.include(change(given, &path, &request.namespace, &traceparent, zones))?;
+        let change = v.include(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }
     v.finish(Transact { operations, request: request_id })
 }
 
-fn size(operations: &[v1::Operation]) -> Result<(), Error> {
+fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
     let mut v = Violations::new();
-    let (count, max) = (operations.len(), Transact::OPERATIONS_MAX);
+    let count = operations.len();
+    let max = Transact::OPERATIONS_MAX;
     v.require((1..=max).contains(&count), "operations", || format!("expected 1 to {max} operations, got {count}"));
     let bytes: usize = operations.iter().map(Message::encoded_len).sum();
     v.require(bytes <= BYTES_MAX, "operations", || format!("expected at most {BYTES_MAX} bytes in all, got {bytes}"));
@@ -48,16 +49,18 @@ fn size(operations: &[v1::Operation]) -> Result<(), Error> {
 
 /// Checks that the ids are distinct and have the same tag, because only that puts them into one partition in every
 /// cluster. A missing id is reported when its operation is validated.
-fn ids(v: &mut Violations, operations: &[v1::Operation]) {
-    let named: Vec<_> = operations.iter().map(v1::Operation::id).enumerate().filter(|(_, id)| !id.is_empty()).collect();
-    let Some(&(_, first)) = named.first() else { return };
-    for (count, &(index, id)) in named.iter().enumerate() {
+fn check_ids(v: &mut Violations, operations: &[v1::Operation]) {
+    let indexed_ids: Vec<_> =
+        operations.iter().map(v1::Operation::id).enumerate().filter(|(_, id)| !id.is_empty()).collect();
+    let Some(&(_, first)) = indexed_ids.first() else { return };
+    for (count, &(index, id)) in indexed_ids.iter().enumerate() {
         let path = format!("operations[{index}]");
         v.require(tag(id) == tag(first), &path, || {
-            let (wanted, found) = (shown(tag(first)), shown(tag(id)));
+            let wanted = shown(tag(first));
+            let found = shown(tag(id));
             format!("expected an id with the tag {wanted}, got the tag {found}; the tag of pay-{{order-1}} is order-1")
         });
-        if let Some((other, _)) = named[..count].iter().find(|(_, earlier)| *earlier == id) {
+        if let Some((other, _)) = indexed_ids[..count].iter().find(|(_, earlier)| *earlier == id) {
             v.push(&path, format!("expected each id once, got {} in operation {other} too", shown(id)));
         }
     }
@@ -65,12 +68,18 @@ fn ids(v: &mut Violations, operations: &[v1::Operation]) {
 
 /// Validates one operation like the single call of its kind, after filling in the namespace and the trace of the
 /// transaction.
-fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zones: &Zones) -> Result<Change, Error> {
-    let (kind, own_namespace, request_id) = match &mut given {
-        Given::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
-        Given::Cancel(request) => ("cancel", &mut request.namespace, &request.request_id),
-        Given::Reschedule(request) => ("reschedule", &mut request.namespace, &request.request_id),
-        Given::RunNow(request) => ("run_now", &mut request.namespace, &request.request_id),
+fn check_operation(
+    mut requested: ProtoOperation,
+    path: &str,
+    namespace: &str,
+    traceparent: &str,
+    zones: &Zones,
+) -> Result<Change, Error> {
+    let (kind, own_namespace, request_id) = match &mut requested {
+        ProtoOperation::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
+        ProtoOperation::Cancel(request) => ("cancel", &mut request.namespace, &request.request_id),
+        ProtoOperation::Reschedule(request) => ("reschedule", &mut request.namespace, &request.request_id),
+        ProtoOperation::RunNow(request) => ("run_now", &mut request.namespace, &request.request_id),
     };
     let mut v = Violations::under(format!("{path}.{kind}."));
     v.require(own_namespace.is_empty() || *own_namespace == or_default(namespace), "namespace", || {
@@ -80,8 +89,8 @@ fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zone
     v.require(request_id.is_empty(), "request_id", || {
         "expected none: set request_id on the transaction instead".into()
     });
-    let checked = match given {
-        Given::Schedule(mut request) => {
+    let checked = match requested {
+        ProtoOperation::Schedule(mut request) => {
             v.require(!request.id.is_empty(), "id", || {
                 "expected an id with the same tag as the others, got none".into()
             });
@@ -90,9 +99,9 @@ fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zone
             }
             schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
         }
-        Given::Cancel(request) => cancel(request, "").map(Change::Cancel),
-        Given::Reschedule(request) => reschedule(request, zones).map(Change::Reschedule),
-        Given::RunNow(request) => run_now(request).map(Change::RunNow),
+        ProtoOperation::Cancel(request) => cancel(request, "").map(Change::Cancel),
+        ProtoOperation::Reschedule(request) => reschedule(request, zones).map(Change::Reschedule),
+        ProtoOperation::RunNow(request) => run_now(request).map(Change::RunNow),
     };
     let change = v.include(checked)?;
     v.finish(change)?.ok_or_else(|| Error::Internal("an operation was rejected without a reason".into()))

@@ -3,6 +3,9 @@
 //!
 //! This module is pure: the current time and the zone data are arguments. Timestamps are milliseconds since 1970, as in
 //! commands.
+//!
+//! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp. A *day* is a calendar
+//! day in the zone of the rule. A *clock change* is a change of that zone's offset, as for daylight saving time.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +21,9 @@ use proto::v1::LocalTimePolicy as Policy;
 use scheduler::machine::HORIZON;
 
 use super::cron::{Cron, Dialect};
-use super::days_off::{Day, DaysOff, MOVE_DAYS_MAX, Snapshot};
-use super::expiry::Expiry;
-use super::times::{self, Given};
+use super::days_off::{CalendarSnapshot, DayPlan, DaysOff, MOVE_DAYS_MAX};
+use super::expiry::CalendarExpiry;
+use super::times::{self, TimeInput};
 
 /// An upper bound for the size of a clock change.
 const CHANGE_MAX_S: i64 = 2 * 86_400;
@@ -31,20 +34,20 @@ const DAY_CHARS: usize = 10;
 #[derive(Debug)]
 pub struct Calendar {
     zone: TimeZone,
-    steps: Steps,
+    recurrence: Recurrence,
     days_off: Option<DaysOff>,
 }
 
 #[derive(Debug)]
-enum Steps {
+enum Recurrence {
     Every { first_s: i64, step_s: i64 },
-    Local(Box<Local>),
+    Local(Box<LocalRule>),
 }
 
 /// A rule that names local times.
 #[derive(Debug)]
-struct Local {
-    days: Days,
+struct LocalRule {
+    days: DayRule,
     /// The times of each matching day, in order.
     times: Vec<Time>,
     start: DateTime,
@@ -54,7 +57,7 @@ struct Local {
 }
 
 #[derive(Debug)]
-enum Days {
+enum DayRule {
     Cron(Box<Cron>),
     Rrule(Rrule),
 }
@@ -65,12 +68,12 @@ pub struct Occurrence {
     /// The name and the timestamp. A rejected date has the timestamp that the default policy would give it.
     pub date: Date,
     /// `None` if this local time occurs exactly once.
-    pub change: Option<Change>,
+    pub change: Option<ClockChange>,
 }
 
 /// The effect of a clock change on a local time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum ClockChange {
     /// The local time does not exist.
     Skipped,
     /// The local time occurs twice, and this is the first pass.
@@ -82,33 +85,37 @@ pub enum Change {
 impl Calendar {
     /// Parses a rule. The error names the invalid field of `series`. Add its calendars with [`with`](Self::with).
     pub fn of(rule: &Rule, zones: &Zones) -> Result<Calendar, Error> {
-        let wrong = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
+        let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
         let zone = match rule.zone.as_str() {
             "" if rule.every_s > 0 => TimeZone::UTC,
             "" => return Err(Error::invalid("series.time_zone", "expected an IANA name such as \"Asia/Seoul\"")),
             name => zones.zone(name).map_err(|error| Error::invalid("series.time_zone", error.to_string()))?.1,
         };
         let policy = Policy::try_from(rule.clock_change).unwrap_or(Policy::Compatible);
-        let start = (!rule.start.is_empty()).then(|| times::start(&rule.start)).transpose()?;
+        let start = (!rule.start.is_empty()).then(|| times::parse_start(&rule.start)).transpose()?;
         let days_off = rule.days_off.as_ref().map(DaysOff::new);
         if rule.every_s > 0 {
-            let first_s = start.map_or(0, |start| moments(&zone, start, policy, false)[0].0);
-            return Ok(Calendar { zone, steps: Steps::Every { first_s, step_s: rule.every_s.into() }, days_off });
+            let first_s = start.map_or(0, |start| resolve_local(&zone, start, policy, false)[0].0);
+            return Ok(Calendar {
+                zone,
+                recurrence: Recurrence::Every { first_s, step_s: rule.every_s.into() },
+                days_off,
+            });
         }
         let (times, is_hourly, days) = if rule.rrule.is_empty() {
-            let cron = Cron::parse(&rule.cron, dialect(rule.dialect)).map_err(wrong)?;
-            (cron.times(), cron.is_hourly(), Days::Cron(Box::new(cron)))
+            let cron = Cron::parse(&rule.cron, dialect(rule.dialect)).map_err(invalid_rule)?;
+            (cron.times(), cron.is_hourly(), DayRule::Cron(Box::new(cron)))
         } else {
             let expected = "expected the first day and the time of day of the rrule, such as \"2027-01-06T14:00\"";
             let start = start.ok_or_else(|| Error::invalid("series.start", expected))?;
-            (vec![start.time()], false, Days::Rrule(Rrule::parse(&rule.rrule, start).map_err(wrong)?))
+            (vec![start.time()], false, DayRule::Rrule(Rrule::parse(&rule.rrule, start).map_err(invalid_rule)?))
         };
-        let local = Local { days, times, start: start.unwrap_or(DateTime::MIN), policy, is_hourly };
-        Ok(Calendar { zone, steps: Steps::Local(Box::new(local)), days_off })
+        let local = LocalRule { days, times, start: start.unwrap_or(DateTime::MIN), policy, is_hourly };
+        Ok(Calendar { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
     }
 
     /// Adds the calendars that the rule names.
-    pub fn with(mut self, snapshot: Snapshot) -> Calendar {
+    pub fn with(mut self, snapshot: CalendarSnapshot) -> Calendar {
         if let Some(days_off) = &mut self.days_off {
             days_off.snapshot = snapshot;
         }
@@ -124,15 +131,16 @@ impl Calendar {
     /// Works like [`dates`](Self::dates). With `is_start`, the series can run nothing up to `after`, so a later day
     /// that moves to before it is returned as a day off.
     pub(super) fn walk(&self, after: u64, until: u64, is_start: bool) -> impl Iterator<Item = Occurrence> + Clone {
-        let (after_s, until_s) = ((after / 1_000).cast_signed(), (until / 1_000).cast_signed());
-        let (every, local) = match self.steps {
-            Steps::Every { first_s, step_s } => {
-                let passed = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
+        let after_s = (after / 1_000).cast_signed();
+        let until_s = (until / 1_000).cast_signed();
+        let (every, local) = match self.recurrence {
+            Recurrence::Every { first_s, step_s } => {
+                let elapsed_steps = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
                 let step = move |at_s: i64| (at_s <= until_s).then(|| self.step(at_s, step_s));
                 let next = move |date: &Date| step((date.at / 1_000).cast_signed() + step_s);
-                (Some(std::iter::successors(step(first_s + passed * step_s), next)), None)
+                (Some(std::iter::successors(step(first_s + elapsed_steps * step_s), next)), None)
             }
-            Steps::Local(ref local) => (None, Some(Walk::new(self, local, after_s, until_s, is_start))),
+            Recurrence::Local(ref local) => (None, Some(LocalTimeWalk::new(self, local, after_s, until_s, is_start))),
         };
         let every = every.into_iter().flatten().take_while(move |date| date.at <= until);
         every.map(|date| Occurrence { date, change: None }).chain(local.into_iter().flatten())
@@ -141,11 +149,11 @@ impl Calendar {
     /// Returns the timestamps of the dates from `first` up to `until`, which is on the same day. This is much faster
     /// than [`dates`](Self::dates), but returns `None` if a clock change or a moved day makes the day irregular.
     pub(super) fn rest_of_day(&self, first: u64, until: u64) -> Option<Vec<u64>> {
-        let (start, last) = self.span(self.day_of(first));
-        match &self.steps {
-            Steps::Every { step_s, .. } => Some((first..=until).step_by(*step_s as usize * 1_000).collect()),
-            Steps::Local(_) if self.moves_dates() || last - start != 86_399_999 => None,
-            Steps::Local(local) => {
+        let (start, last) = self.day_bounds(self.day_of(first));
+        match &self.recurrence {
+            Recurrence::Every { step_s, .. } => Some((first..=until).step_by(*step_s as usize * 1_000).collect()),
+            Recurrence::Local(_) if self.moves_dates() || last - start != 86_399_999 => None,
+            Recurrence::Local(local) => {
                 let at = |time: &Time| start + time.duration_since(Time::midnight()).as_millis() as u64;
                 Some(local.times.iter().map(at).filter(|at| (first..=until).contains(at)).collect())
             }
@@ -156,11 +164,11 @@ impl Calendar {
     fn step(&self, at_s: i64, step_s: i64) -> Date {
         let day = || self.day_of(at_s.cast_unsigned() * 1_000);
         let Some(note) = self.days_off.as_ref().and_then(|days_off| days_off.reason(day())) else {
-            return date(times::utc_name(at_s), at_s);
+            return new_date(times::utc_name(at_s), at_s);
         };
-        let rest_s = ((self.span(day()).1 / 1_000).cast_signed() - at_s).max(0);
+        let rest_s = ((self.day_bounds(day()).1 / 1_000).cast_signed() - at_s).max(0);
         let last_s = at_s + rest_s / step_s * step_s;
-        Date { is_day_off: true, note, ..date(times::utc_name(last_s), last_s) }
+        Date { is_day_off: true, note, ..new_date(times::utc_name(last_s), last_s) }
     }
 
     /// Describes the rule and its days off in English.
@@ -171,11 +179,13 @@ impl Calendar {
 
     /// Returns the ways in which the rule may not do what a caller intended.
     pub fn warnings(&self, now: u64) -> Vec<String> {
-        let mut warnings = match &self.steps {
-            Steps::Every { first_s, step_s } => self.interval_warning(*first_s, *step_s, now).into_iter().collect(),
-            Steps::Local(local) => match &local.days {
-                Days::Cron(cron) => cron.warnings(),
-                Days::Rrule(_) => Vec::new(),
+        let mut warnings = match &self.recurrence {
+            Recurrence::Every { first_s, step_s } => {
+                self.interval_warning(*first_s, *step_s, now).into_iter().collect()
+            }
+            Recurrence::Local(local) => match &local.days {
+                DayRule::Cron(cron) => cron.warnings(),
+                DayRule::Rrule(_) => Vec::new(),
             },
         };
         warnings
@@ -186,23 +196,24 @@ impl Calendar {
 
     /// Returns the warnings about calendars that end before the rule does.
     fn expiry_warnings(&self, now: u64) -> impl Iterator<Item = String> {
-        let rrule = match &self.steps {
-            Steps::Local(local) => match &local.days {
-                Days::Rrule(rrule) => Some(rrule),
-                Days::Cron(_) => None,
+        let rrule = match &self.recurrence {
+            Recurrence::Local(local) => match &local.days {
+                DayRule::Rrule(rrule) => Some(rrule),
+                DayRule::Cron(_) => None,
             },
-            Steps::Every { .. } => None,
+            Recurrence::Every { .. } => None,
         };
         let today = self.day_of(now);
-        let named = self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars).filter_map(Expiry::of);
+        let named =
+            self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars).filter_map(CalendarExpiry::of);
         let named = named.filter_map(move |expiry| {
             let warning = expiry.warning(today)?;
-            let after = self.span(expiry.day).0.saturating_sub(1).max(now);
+            let after = self.day_bounds(expiry.day).0.saturating_sub(1).max(now);
             self.dates(after, after.saturating_add(HORIZON.as_millis())).next().map(|_| warning)
         });
         // A lunar rule has no dates after the end of its calendar, so only COUNT and UNTIL show where it ends.
         let lunar = rrule.filter(|rrule| rrule.is_lunar()).and_then(|rrule| {
-            let expiry = Expiry::lunar();
+            let expiry = CalendarExpiry::lunar();
             let end = DateTime::from(expiry.day);
             expiry.warning(today).filter(|_| rrule.until_utc().unwrap_or_else(|| rrule.last(end)) >= end)
         });
@@ -234,15 +245,15 @@ impl Calendar {
     }
 
     fn describe_rule(&self) -> String {
-        match &self.steps {
-            Steps::Every { step_s, .. } => {
+        match &self.recurrence {
+            Recurrence::Every { step_s, .. } => {
                 let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
                 let (size, unit) = units.into_iter().find(|(size, _)| step_s % size == 0).unwrap_or((1, "second"));
                 if *step_s == size { format!("Every {unit}.") } else { format!("Every {} {unit}s.", step_s / size) }
             }
-            Steps::Local(local) => match &local.days {
-                Days::Cron(cron) => cron.describe(),
-                Days::Rrule(rrule) => rrule.describe(),
+            Recurrence::Local(local) => match &local.days {
+                DayRule::Cron(cron) => cron.describe(),
+                DayRule::Rrule(rrule) => rrule.describe(),
             },
         }
     }
@@ -251,11 +262,11 @@ impl Calendar {
     pub fn note(&self, Occurrence { date, change }: &Occurrence) -> String {
         match (change, date.is_rejected) {
             (None, _) => String::new(),
-            (Some(Change::Skipped), true) => "the clock skips this time".into(),
+            (Some(ClockChange::Skipped), true) => "the clock skips this time".into(),
             (Some(_), true) => "this time happens twice".into(),
-            (Some(Change::First), false) => "this time happens twice, runs the first time".into(),
-            (Some(Change::Second), false) => "this time happens twice, runs the second time".into(),
-            (Some(Change::Skipped), false) => {
+            (Some(ClockChange::First), false) => "this time happens twice, runs the first time".into(),
+            (Some(ClockChange::Second), false) => "this time happens twice, runs the second time".into(),
+            (Some(ClockChange::Skipped), false) => {
                 let shown = self.zone.to_datetime(times::timestamp((date.at / 1_000).cast_signed()));
                 format!("the clock skips this time, runs at {}", shown.strftime("%H:%M"))
             }
@@ -263,11 +274,11 @@ impl Calendar {
     }
 
     /// Returns the timestamp of a time that a caller gave. A local time is in the zone of the rule.
-    pub(super) fn moment(&self, given: Given) -> u64 {
-        match given {
-            Given::Moment(at) => at,
-            Given::Local(local) => {
-                moments(&self.zone, local, Policy::Compatible, false)[0].0.max(0).cast_unsigned() * 1_000
+    pub(super) fn resolve_time(&self, requested: TimeInput) -> u64 {
+        match requested {
+            TimeInput::Moment(at) => at,
+            TimeInput::Local(local) => {
+                resolve_local(&self.zone, local, Policy::Compatible, false)[0].0.max(0).cast_unsigned() * 1_000
             }
         }
     }
@@ -278,19 +289,19 @@ impl Calendar {
     }
 
     /// Returns the first and the last timestamp of a day in the zone of the rule.
-    pub(super) fn span(&self, day: civil::Date) -> (u64, u64) {
-        let first = |day: civil::Date| self.moment(Given::Local(day.into()));
+    pub(super) fn day_bounds(&self, day: civil::Date) -> (u64, u64) {
+        let first = |day: civil::Date| self.resolve_time(TimeInput::Local(day.into()));
         (first(day), first(day.tomorrow().unwrap_or(day)).saturating_sub(1))
     }
 
     /// Returns whether `name` is a day, and the date is due on it or was moved away from it.
-    pub(super) fn is_on(&self, date: &Date, name: &str) -> bool {
+    pub(super) fn belongs_to_day(&self, date: &Date, name: &str) -> bool {
         name.len() == DAY_CHARS
             && (self.day_of(date.at).to_string() == name || (!self.is_in_utc() && date.name.starts_with(name)))
     }
 
     /// Returns the day to which the dates of a day move, or else the day itself.
-    pub(super) fn moved(&self, day: civil::Date) -> civil::Date {
+    pub(super) fn run_day(&self, day: civil::Date) -> civil::Date {
         self.days_off.as_ref().and_then(|days_off| days_off.target(day)).unwrap_or(day)
     }
 
@@ -301,7 +312,7 @@ impl Calendar {
 
     /// Returns the size of a clock change near this timestamp, or 0.
     pub(super) fn clock_change_ms(&self, at: u64) -> u64 {
-        let (smallest, largest) = offsets(&self.zone, (at / 1_000).cast_signed());
+        let (smallest, largest) = offset_range(&self.zone, (at / 1_000).cast_signed());
         (largest - smallest).cast_unsigned() * 1_000
     }
 
@@ -312,14 +323,15 @@ impl Calendar {
 
     /// Returns an estimate of the memory in use.
     pub(super) fn size_bytes(&self) -> usize {
-        let times = if let Steps::Local(local) = &self.steps { size_of_val(local.times.as_slice()) } else { 0 };
+        let times =
+            if let Recurrence::Local(local) = &self.recurrence { size_of_val(local.times.as_slice()) } else { 0 };
         let calendars = self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars);
         2_048 + times + calendars.map(|calendar| 5 * calendar.encoded_len()).sum::<usize>()
     }
 
     /// Returns whether the dates are named by their UTC time.
     pub(super) fn is_in_utc(&self) -> bool {
-        matches!(self.steps, Steps::Every { .. })
+        matches!(self.recurrence, Recurrence::Every { .. })
     }
 }
 
@@ -333,37 +345,42 @@ pub(super) fn dialect(number: i32) -> Option<Dialect> {
     }
 }
 
-fn date(name: String, at_s: i64) -> Date {
+fn new_date(name: String, at_s: i64) -> Date {
     Date { name, at: at_s.cast_unsigned() * 1_000, ..Date::default() }
 }
 
-/// Returns the timestamps of a local time, in seconds: one, or two in a repeated hour if `both` is set.
-fn moments(zone: &TimeZone, local: DateTime, policy: Policy, both: bool) -> Vec<(i64, Option<Change>)> {
-    let at = |offset: Offset, change| (times::seconds(local) - i64::from(offset.seconds()), change);
+/// Returns the timestamps of a local time, in seconds: one, or two in a repeated hour if `in_both_passes` is set.
+fn resolve_local(
+    zone: &TimeZone,
+    local: DateTime,
+    policy: Policy,
+    in_both_passes: bool,
+) -> Vec<(i64, Option<ClockChange>)> {
+    let at = |offset: Offset, change| (times::local_to_seconds(local) - i64::from(offset.seconds()), change);
     match zone.to_ambiguous_timestamp(local).offset() {
         AmbiguousOffset::Unambiguous { offset } => vec![at(offset, None)],
-        AmbiguousOffset::Gap { after, .. } if policy == Policy::Earlier => vec![at(after, Some(Change::Skipped))],
-        AmbiguousOffset::Gap { before, .. } => vec![at(before, Some(Change::Skipped))],
-        AmbiguousOffset::Fold { before, after } if both => {
-            vec![at(before, Some(Change::First)), at(after, Some(Change::Second))]
+        AmbiguousOffset::Gap { after, .. } if policy == Policy::Earlier => vec![at(after, Some(ClockChange::Skipped))],
+        AmbiguousOffset::Gap { before, .. } => vec![at(before, Some(ClockChange::Skipped))],
+        AmbiguousOffset::Fold { before, after } if in_both_passes => {
+            vec![at(before, Some(ClockChange::First)), at(after, Some(ClockChange::Second))]
         }
-        AmbiguousOffset::Fold { after, .. } if policy == Policy::Later => vec![at(after, Some(Change::Second))],
-        AmbiguousOffset::Fold { before, .. } => vec![at(before, Some(Change::First))],
+        AmbiguousOffset::Fold { after, .. } if policy == Policy::Later => vec![at(after, Some(ClockChange::Second))],
+        AmbiguousOffset::Fold { before, .. } => vec![at(before, Some(ClockChange::First))],
     }
 }
 
 /// Returns the smallest and the largest offset of a zone around a timestamp.
-fn offsets(zone: &TimeZone, at_s: i64) -> (i64, i64) {
-    let [a, b, c] =
-        [-CHANGE_MAX_S, 0, CHANGE_MAX_S].map(|away| i64::from(zone.to_offset(times::timestamp(at_s + away)).seconds()));
-    (a.min(b).min(c), a.max(b).max(c))
+fn offset_range(zone: &TimeZone, at_s: i64) -> (i64, i64) {
+    let [before, at, after] = [-CHANGE_MAX_S, 0, CHANGE_MAX_S]
+        .map(|distance_s| i64::from(zone.to_offset(times::timestamp(at_s + distance_s)).seconds()));
+    (before.min(at).min(after), before.max(at).max(after))
 }
 
 /// An iterator over the local times of a rule. Near a clock change their timestamps are out of order, so each waits in
-/// `found` until no later local time can precede it.
+/// `resolved` until no later local time can precede it.
 #[derive(Clone)]
-struct Walk<'a> {
-    rule: &'a Local,
+struct LocalTimeWalk<'a> {
+    rule: &'a LocalRule,
     zone: &'a TimeZone,
     days_off: Option<&'a DaysOff>,
     after_s: i64,
@@ -377,29 +394,42 @@ struct Walk<'a> {
     /// The next local time to resolve: a day with dates, and an index into the rule's times.
     next: Option<(civil::Date, usize)>,
     /// What happens on the day of `next`.
-    today: Day,
-    found: BTreeMap<i64, Occurrence>,
+    today: DayPlan,
+    resolved: BTreeMap<i64, Occurrence>,
 }
 
-impl<'a> Walk<'a> {
-    fn new(calendar: &'a Calendar, rule: &'a Local, after_s: i64, mut until_s: i64, is_start: bool) -> Walk<'a> {
-        let (zone, days_off) = (&calendar.zone, calendar.days_off.as_ref());
-        let reach_s = if calendar.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
+impl<'a> LocalTimeWalk<'a> {
+    fn new(
+        calendar: &'a Calendar,
+        rule: &'a LocalRule,
+        after_s: i64,
+        mut until_s: i64,
+        is_start: bool,
+    ) -> LocalTimeWalk<'a> {
+        let zone = &calendar.zone;
+        let days_off = calendar.days_off.as_ref();
+        let move_max_s = if calendar.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
         let end_s = until_s.saturating_add(CHANGE_MAX_S);
-        let mut last = times::local(end_s.saturating_add(reach_s));
-        if let Days::Rrule(rrule) = &rule.days {
+        let mut last = times::seconds_to_local(end_s.saturating_add(move_max_s));
+        if let DayRule::Rrule(rrule) = &rule.days {
             last = rrule.last(last);
-            match rrule.until_utc().map(times::seconds) {
+            match rrule.until_utc().map(times::local_to_seconds) {
                 // The end of the rule applies before a date moves.
-                Some(end_s) if reach_s > 0 => last = last.min(zone.to_datetime(times::timestamp(end_s))),
+                Some(end_s) if move_max_s > 0 => last = last.min(zone.to_datetime(times::timestamp(end_s))),
                 Some(end_s) => until_s = until_s.min(end_s),
                 None => {}
             }
         }
-        let last_day = times::local((times::seconds(last) + reach_s).min(until_s.saturating_add(CHANGE_MAX_S))).date();
-        let first = times::local(after_s + offsets(zone, after_s).0).max(rule.start);
-        let (next, today, found) = (None, Day::Own, BTreeMap::new());
-        let mut walk = Walk { rule, zone, days_off, after_s, until_s, is_start, last, last_day, next, today, found };
+        let last_day = times::seconds_to_local(
+            (times::local_to_seconds(last) + move_max_s).min(until_s.saturating_add(CHANGE_MAX_S)),
+        )
+        .date();
+        let first = times::seconds_to_local(after_s + offset_range(zone, after_s).0).max(rule.start);
+        let next = None;
+        let today = DayPlan::Own;
+        let resolved = BTreeMap::new();
+        let mut walk =
+            LocalTimeWalk { rule, zone, days_off, after_s, until_s, is_start, last, last_day, next, today, resolved };
         walk.seek(first.date(), rule.times.partition_point(|time| *time < first.time()));
         walk
     }
@@ -410,69 +440,75 @@ impl<'a> Walk<'a> {
         let count = self.rule.times.len();
         while day <= self.last_day {
             if index < count
-                && let Some(today) = self.on(day)
+                && let Some(today) = self.plan_for_day(day)
             {
-                self.next = Some((day, if matches!(today, Day::Off { .. }) { count - 1 } else { index }));
+                self.next = Some((day, if matches!(today, DayPlan::Off { .. }) { count - 1 } else { index }));
                 self.today = today;
                 return;
             }
             let Ok(tomorrow) = day.tomorrow() else { return };
-            (day, index) = (tomorrow, 0);
+            day = tomorrow;
+            index = 0;
         }
     }
 
     /// Returns what happens on a day, or `None` if nothing does.
-    fn on(&self, day: civil::Date) -> Option<Day> {
-        let Local { days, times, start, policy, .. } = self.rule;
-        let (earliest, latest) = (*times.first()?, *times.last()?);
+    fn plan_for_day(&self, day: civil::Date) -> Option<DayPlan> {
+        let LocalRule { days, times, start, policy, .. } = self.rule;
+        let earliest = *times.first()?;
+        let latest = *times.last()?;
         let matches = |day: civil::Date| {
             day.to_datetime(latest) >= *start
                 && day.to_datetime(earliest) <= self.last
                 && match days {
-                    Days::Cron(cron) => cron.matches(day),
-                    Days::Rrule(rrule) => rrule.matches(day),
+                    DayRule::Cron(cron) => cron.matches(day),
+                    DayRule::Rrule(rrule) => rrule.matches(day),
                 }
         };
         let is_too_early = |day: civil::Date| {
             let local = day.to_datetime(latest);
-            local < *start || (self.is_start && moments(self.zone, local, *policy, false)[0].0 <= self.after_s)
+            local < *start || (self.is_start && resolve_local(self.zone, local, *policy, false)[0].0 <= self.after_s)
         };
         match self.days_off {
-            Some(days_off) => days_off.on(day, matches, is_too_early),
-            None => matches(day).then_some(Day::Own),
+            Some(days_off) => days_off.plan_for_day(day, matches, is_too_early),
+            None => matches(day).then_some(DayPlan::Own),
         }
     }
 
     fn resolve(&mut self, local: DateTime) {
-        let Local { policy, is_hourly, start, .. } = *self.rule;
+        let LocalRule { policy, is_hourly, start, .. } = *self.rule;
         let (named, note, is_day_off) = match &self.today {
-            Day::Own => (local, "", false),
-            Day::Moved { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
-            Day::Off { note } => (local, note.as_str(), true),
+            DayPlan::Own => (local, "", false),
+            DayPlan::Moved { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
+            DayPlan::Off { note } => (local, note.as_str(), true),
         };
-        for (at_s, change) in moments(self.zone, local, policy, is_hourly) {
+        for (at_s, change) in resolve_local(self.zone, local, policy, is_hourly) {
             // Of two dates with the same timestamp, keep the one whose local time exists.
-            let is_taken = self.found.get(&at_s).is_some_and(|other| other.change != Some(Change::Skipped));
+            let is_taken = self.resolved.get(&at_s).is_some_and(|other| other.change != Some(ClockChange::Skipped));
             if at_s <= self.after_s || at_s > self.until_s || is_taken || named < start {
                 continue;
             }
-            let runs_twice = is_hourly && matches!(change, Some(Change::First | Change::Second));
-            let name = times::name(named, runs_twice && change == Some(Change::Second));
+            let runs_twice = is_hourly && matches!(change, Some(ClockChange::First | ClockChange::Second));
+            let name = times::local_name(named, runs_twice && change == Some(ClockChange::Second));
             let is_rejected = policy == Policy::Reject && change.is_some() && !runs_twice;
-            let date = Date { is_rejected, is_day_off, note: note.to_owned(), ..date(name, at_s) };
-            self.found.insert(at_s, Occurrence { date, change });
+            let date = Date { is_rejected, is_day_off, note: note.to_owned(), ..new_date(name, at_s) };
+            self.resolved.insert(at_s, Occurrence { date, change });
         }
     }
 }
 
-impl Iterator for Walk<'_> {
+impl Iterator for LocalTimeWalk<'_> {
     type Item = Occurrence;
 
     fn next(&mut self) -> Option<Occurrence> {
         while let Some((day, index)) = self.next {
             let local = day.to_datetime(self.rule.times[index]);
-            let local_s = times::seconds(local);
-            if self.found.first_key_value().is_some_and(|(first, _)| *first < local_s - offsets(self.zone, local_s).1) {
+            let local_s = times::local_to_seconds(local);
+            if self
+                .resolved
+                .first_key_value()
+                .is_some_and(|(first, _)| *first < local_s - offset_range(self.zone, local_s).1)
+            {
                 break;
             }
             self.resolve(local);
@@ -482,6 +518,6 @@ impl Iterator for Walk<'_> {
                 self.seek(day, index + 1);
             }
         }
-        self.found.pop_first().map(|(_, occurrence)| occurrence)
+        self.resolved.pop_first().map(|(_, occurrence)| occurrence)
     }
 }

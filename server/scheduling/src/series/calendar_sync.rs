@@ -19,7 +19,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const SERIES_PAGE_ROWS: usize = 200;
 
 /// The number of changes in partition 0, by namespace.
-type Changes = BTreeMap<String, u64>;
+type ChangeCounts = BTreeMap<String, u64>;
 
 /// Keeps the calendars and timers of a partition up to date whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
@@ -49,29 +49,31 @@ async fn follow(node: &Node, partition: &Partition) {
     }
 }
 
-/// Handles the namespaces whose calendars have changed since `done`, and returns the changes that are now handled.
-async fn pass(node: &Node, partition: &Partition, done: Option<&Changes>) -> Result<Changes, Error> {
-    let (owner, partition) = (&node.settings_replica()?, &partition.replica()?);
-    let changes = owner.read_local(calendar::all_changes)?;
-    if done == Some(&changes) {
+/// Handles the namespaces whose calendars have changed since `handled`, and returns the changes that are now handled.
+async fn pass(node: &Node, partition: &Partition, handled: Option<&ChangeCounts>) -> Result<ChangeCounts, Error> {
+    let settings_replica = &node.settings_replica()?;
+    let partition = &partition.replica()?;
+    let changes = settings_replica.read_local(calendar::all_changes)?;
+    if handled == Some(&changes) {
         return Ok(changes);
     }
-    let is_changed = |namespace: &String| done.is_none_or(|done| done.get(namespace) != changes.get(namespace));
+    let is_changed =
+        |namespace: &String| handled.is_none_or(|handled| handled.get(namespace) != changes.get(namespace));
     partition.barrier().await?;
     for namespace in changes.keys() {
         if is_changed(namespace) {
-            copy(owner, partition, namespace).await?;
+            copy_calendars(settings_replica, partition, namespace).await?;
         }
     }
-    let mut from = None::<Vec<u8>>;
+    let mut cursor = None::<Vec<u8>>;
     loop {
         let (page, next) = partition.read_local(|rows| {
-            stored::page::<Series>(rows, "series", keys::SERIES, from.as_deref(), SERIES_PAGE_ROWS)
+            stored::page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
         })?;
-        let mut awaited = Vec::new();
+        let mut moves = Vec::new();
         for (namespace, series) in page {
             if !series.settings.rule.calendars().is_empty() && is_changed(&namespace) {
-                awaited.push(async move {
+                moves.push(async move {
                     match recalculate(node, partition, &namespace, &series.id).await {
                         // This node does not know the zone of the series, which its timer reports.
                         Err(Error::Invalid(_)) => Ok(false),
@@ -80,18 +82,18 @@ async fn pass(node: &Node, partition: &Partition, done: Option<&Changes>) -> Res
                 });
             }
         }
-        try_join_all(awaited).await?;
-        from = next;
-        if from.is_none() {
+        try_join_all(moves).await?;
+        cursor = next;
+        if cursor.is_none() {
             return Ok(changes);
         }
         tokio::task::yield_now().await;
     }
 }
 
-async fn copy(owner: &Replica, partition: &Replica, namespace: &str) -> Result<(), Error> {
-    let all = owner.read_local(|rows| calendar::rows(rows, namespace))?;
-    for newest in all {
+async fn copy_calendars(settings_replica: &Replica, partition: &Replica, namespace: &str) -> Result<(), Error> {
+    let calendars = settings_replica.read_local(|rows| calendar::rows(rows, namespace))?;
+    for newest in calendars {
         if partition.find_local(|rows| calendar::row(rows, namespace, &newest.id))?.version < newest.version {
             let command = Command { id: newest.id.clone(), kind: Some(Kind::Copy(newest)) };
             partition.commit_as::<Calendars>(namespace, command).await?;

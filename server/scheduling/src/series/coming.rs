@@ -8,12 +8,12 @@ use prost::Message;
 use scheduler::store::{Read, StoreError};
 
 use super::calendar::Calendar;
-use super::days_off::Snapshot;
+use super::days_off::CalendarSnapshot;
 use super::plan;
 
 /// Active series of one namespace that differ in nothing but their ids and payloads.
 #[derive(Clone, prost::Message)]
-pub(crate) struct Alike {
+pub(crate) struct SeriesGroup {
     /// Only the rule, the overlap policy, the topic, the priority and the exclusions are set.
     #[prost(message, required, tag = "1")]
     pub series: Series,
@@ -29,8 +29,8 @@ pub(crate) fn read(
     rows: &dyn Read,
     is_wanted: impl Fn(&str) -> bool,
     (now, until): (u64, u64),
-) -> Result<Vec<(String, Alike)>, StoreError> {
-    let mut found = BTreeMap::new();
+) -> Result<Vec<(String, SeriesGroup)>, StoreError> {
+    let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
         let next = series.next.as_ref().map_or(0, |next| next.at);
         let is_owed = series.waiting.is_some() || series.carried.is_some() || (1..=now).contains(&next);
@@ -40,13 +40,13 @@ pub(crate) fn read(
             let settings = Settings { rule, overlap, template, ..Settings::default() };
             let series = Series { settings, excluded: series.excluded, ..Series::default() };
             let key = (namespace.to_owned(), series.encode_to_vec());
-            let alike = found.entry(key).or_insert(Alike { series, count: 0, owed: 0 });
-            alike.count += 1;
-            alike.owed += u64::from(is_owed);
+            let group = groups.entry(key).or_insert(SeriesGroup { series, count: 0, owed: 0 });
+            group.count += 1;
+            group.owed += u64::from(is_owed);
         }
         Ok(())
     })?;
-    Ok(found.into_iter().map(|((namespace, _), alike)| (namespace, alike)).collect())
+    Ok(groups.into_iter().map(|((namespace, _), group)| (namespace, group)).collect())
 }
 
 /// Returns the timestamps of the dates that run after `now` and up to `until`. `rows` must have the calendars of the
@@ -58,24 +58,29 @@ pub(crate) fn dates(
     (now, until): (u64, u64),
 ) -> Option<Vec<u64>> {
     let rule = &series.settings.rule;
-    let calendar = Calendar::of(rule, zones).ok()?.with(Snapshot::read(rows, namespace, rule).ok()?);
-    let (mut found, mut after) = (Vec::new(), now);
+    let calendar = Calendar::of(rule, zones).ok()?.with(CalendarSnapshot::read(rows, namespace, rule).ok()?);
+    let mut timestamps = Vec::new();
+    let mut after = now;
     while let Some(first) = calendar.dates(after, until).next().map(|first| first.date) {
-        let last = calendar.span(calendar.day_of(first.at)).1.clamp(first.at, until);
+        let last = calendar.day_bounds(calendar.day_of(first.at)).1.clamp(first.at, until);
         match calendar.rest_of_day(first.at, last) {
-            Some(_) if first.is_day_off || series.excluded.iter().any(|day| calendar.is_on(&first, &day.name)) => {}
+            Some(_)
+                if first.is_day_off || series.excluded.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {
+            }
             Some(mut day) => {
                 series.excluded.iter().for_each(|date| day.retain(|at| *at != date.at));
-                found.append(&mut day);
+                timestamps.append(&mut day);
             }
             None => {
-                let day = calendar.dates(after, last).filter(|one| plan::runs(series, &calendar, &one.date));
-                found.extend(day.map(|one| one.date.at));
+                let day = calendar
+                    .dates(after, last)
+                    .filter(|occurrence| plan::will_run(series, &calendar, &occurrence.date));
+                timestamps.extend(day.map(|occurrence| occurrence.date.at));
             }
         }
         after = last;
     }
-    Some(found)
+    Some(timestamps)
 }
 
 #[cfg(test)]
@@ -89,7 +94,8 @@ mod tests {
     /// The days cover a clock change in each direction, weekends and an exclusion.
     #[test]
     fn the_dates_are_those_that_the_timer_runs() {
-        let (zones, rows) = (Zones::bundled(), MemoryStore::default());
+        let zones = Zones::bundled();
+        let rows = MemoryStore::default();
         let rules = ["*/20 * * * *", "30 2 * * *", "0 9-17 * * 1-5", ""].map(|cron| Rule {
             cron: cron.into(),
             every_s: if cron.is_empty() { 5_000 } else { 0 },
@@ -103,13 +109,14 @@ mod tests {
                 (0..120).step_by(17).map(move |hours: u64| (start.parse::<jiff::Timestamp>().unwrap(), hours))
             }) {
                 let now = start.as_millisecond() as u64 + hours * 3_600_000;
-                let (mut series, until) = (Series { done_until: now, ..Series::default() }, now + 86_400_000);
+                let mut series = Series { done_until: now, ..Series::default() };
+                let until = now + 86_400_000;
                 series.settings.rule = Rule { days_off: days_off.clone(), ..rule.clone() };
                 let calendar = Calendar::of(&series.settings.rule, &zones).unwrap();
                 let second = calendar.dates(now, until).nth(1).map(|found| found.date);
                 series.excluded =
                     second.into_iter().chain([Date { name: "2036-03-28".into(), ..Date::default() }]).collect();
-                let running = plan::running(&series, &calendar, now, 80).into_iter().map(|found| found.date.at);
+                let running = plan::next_runs(&series, &calendar, now, 80).into_iter().map(|found| found.date.at);
                 let expected: Vec<u64> = running.filter(|at| *at <= until).collect();
                 compared += expected.len();
                 assert_eq!(dates(&rows, &zones, ("shop", &series), (now, until)), Some(expected), "{series:?}");

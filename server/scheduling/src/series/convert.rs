@@ -17,10 +17,10 @@ use scheduler::time::Delay;
 
 use super::calendar::{Calendar, dialect};
 use super::cron::{self, Cron};
-use super::days_off::{self, Snapshot};
+use super::days_off::{self, CalendarSnapshot};
 use super::status::status;
 use super::times;
-use crate::convert::{class_of, retry_of};
+use crate::convert::{parse_priority, parse_retry_policy};
 
 /// A series must be small, because apply copies its payload and rewrites its row for every occurrence.
 const SETTINGS_BYTES_MAX: usize = 4 * 1024;
@@ -30,25 +30,25 @@ const EVERY_S_MAX: i64 = 366 * 86_400;
 
 /// Validates a series, and returns the canonical form in which it is stored and compared. [`Calendar::of`] parses the
 /// text of its rule.
-pub fn settings(given: v1::Series, zones: &Zones) -> Result<Settings, Error> {
-    series::check_id("series.id", &given.id).map_err(invalid)?;
-    let rule = rule(&given, zones)?;
+pub fn settings(requested: v1::Series, zones: &Zones) -> Result<Settings, Error> {
+    series::check_id("series.id", &requested.id).map_err(invalid)?;
+    let rule = check_rule(&requested, zones)?;
     let mut v = Violations::under("series.");
     // Over HTTP, that path is the preview.
-    v.require(given.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
-    let missed = match v1::Missed::try_from(given.missed) {
+    v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
+    let missed = match v1::Missed::try_from(requested.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => Missed::Latest,
         Ok(v1::Missed::None) => Missed::Never,
         Ok(v1::Missed::All) => Missed::All,
         Err(_) => return Err(Error::invalid("series.missed", "expected LATEST, NONE or ALL")),
     };
-    let overlap = match v1::Overlap::try_from(given.overlap) {
+    let overlap = match v1::Overlap::try_from(requested.overlap) {
         Ok(v1::Overlap::Unspecified | v1::Overlap::Skip) => Overlap::Skip,
         Ok(v1::Overlap::BufferOne) => Overlap::BufferOne,
         Ok(v1::Overlap::Allow) => Overlap::Allow,
         Err(_) => return Err(Error::invalid("series.overlap", "expected SKIP, BUFFER_ONE or ALLOW")),
     };
-    let template = template(given.trigger.unwrap_or_default())?;
+    let template = check_template(requested.trigger.unwrap_or_default())?;
     let settings = Settings { rule, missed: missed.into(), overlap: overlap.into(), template };
     let size = settings.encoded_len();
     v.require(size <= SETTINGS_BYTES_MAX, "trigger.payload", || {
@@ -58,10 +58,10 @@ pub fn settings(given: v1::Series, zones: &Zones) -> Result<Settings, Error> {
 }
 
 /// Validates the fields that determine the dates of a series.
-pub(super) fn rule(given: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
+pub(super) fn check_rule(requested: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
     let mut v = Violations::under("series.");
     let mut rule = Rule::default();
-    match &given.rule {
+    match &requested.rule {
         None => v.push("cron", "expected one of cron, every, rrule, got none"),
         Some(RuleKind::Cron(text)) => rule.cron = rule_text(&mut v, "cron", text),
         Some(RuleKind::Rrule(text)) => rule.rrule = rule_text(&mut v, "rrule", text),
@@ -73,11 +73,13 @@ pub(super) fn rule(given: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
             v.push("every", format!("expected whole seconds from 1 s to 366 days, got {got}"));
         }
     }
-    match CronDialect::try_from(given.cron_dialect) {
+    match CronDialect::try_from(requested.cron_dialect) {
         Ok(CronDialect::Unspecified) => {}
-        Ok(_) if !matches!(given.rule, Some(RuleKind::Cron(_))) => v.push("cron_dialect", "expected only with cron"),
+        Ok(_) if !matches!(requested.rule, Some(RuleKind::Cron(_))) => {
+            v.push("cron_dialect", "expected only with cron")
+        }
         // The text alone has the same meaning, so the put equals one without a dialect.
-        Ok(CronDialect::Unix) if is_released_cron(&rule.cron, given.cron_dialect) => {}
+        Ok(CronDialect::Unix) if is_cron_of_0_2(&rule.cron, requested.cron_dialect) => {}
         Ok(dialect) => rule.dialect = dialect.into(),
         Err(_) => v.push("cron_dialect", "expected UNIX, SPRING or QUARTZ"),
     }
@@ -89,70 +91,72 @@ pub(super) fn rule(given: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
         Some(Ok(every_s)) => v.push("cron", format!("expected a rate of at most 366 days, got {every_s} s")),
         Some(Err(expected)) => v.push("cron", expected),
     }
-    rule.days_off = days_off::settings(&mut v, given, rule.every_s > 0);
-    if !given.time_zone.is_empty() {
-        match zones.zone(&given.time_zone) {
+    rule.days_off = days_off::settings(&mut v, requested, rule.every_s > 0);
+    if !requested.time_zone.is_empty() {
+        match zones.zone(&requested.time_zone) {
             Ok((name, _)) => rule.zone = name,
             Err(error) => v.push("time_zone", error.to_string()),
         }
     }
-    match Policy::try_from(given.clock_change) {
+    match Policy::try_from(requested.clock_change) {
         Ok(Policy::Unspecified) => rule.clock_change = Policy::Compatible.into(),
         Ok(policy) => rule.clock_change = policy.into(),
         Err(_) => v.push("clock_change", "expected COMPATIBLE, EARLIER, LATER or REJECT"),
     }
     v.finish(())?;
-    if !given.start.is_empty() {
-        rule.start = times::name(times::start(&given.start)?, false);
+    if !requested.start.is_empty() {
+        rule.start = times::local_name(times::parse_start(&requested.start)?, false);
     }
     Ok(rule)
 }
 
-fn is_released_cron(text: &str, number: i32) -> bool {
-    Cron::parse(text, dialect(number)).is_ok_and(|cron| cron.is_released())
+/// Returns whether release 0.2.0, which has no dialects, gives this text the same dates.
+fn is_cron_of_0_2(text: &str, number: i32) -> bool {
+    Cron::parse(text, dialect(number)).is_ok_and(|cron| cron.is_valid_in_0_2())
 }
 
-fn rule_text(v: &mut Violations, field: &str, given: &str) -> String {
-    if given.len() > RULE_BYTES_MAX {
-        v.push(field, format!("expected at most {RULE_BYTES_MAX} bytes, got {}", given.len()));
+fn rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
+    if requested.len() > RULE_BYTES_MAX {
+        v.push(field, format!("expected at most {RULE_BYTES_MAX} bytes, got {}", requested.len()));
         return String::new();
     }
-    let words: Vec<String> = given.split_whitespace().map(input::text::plain).filter(|word| !word.is_empty()).collect();
+    let words: Vec<String> =
+        requested.split_whitespace().map(input::text::plain).filter(|word| !word.is_empty()).collect();
     v.require(!words.is_empty(), field, || "expected a rule, got nothing".into());
     words.join(" ")
 }
 
-fn template(given: v1::Template) -> Result<Template, Error> {
+fn check_template(requested: v1::Template) -> Result<Template, Error> {
     let mut v = Violations::under("series.trigger.");
-    v.topic("topic", &given.topic);
-    v.not_reserved("topic", &given.topic);
-    v.shard_key("shard_key", &given.shard_key);
-    v.not_sealed("payload", &given.payload);
-    v.require(!given.unreadable, "unreadable", || {
+    v.topic("topic", &requested.topic);
+    v.not_reserved("topic", &requested.topic);
+    v.shard_key("shard_key", &requested.shard_key);
+    v.not_sealed("payload", &requested.payload);
+    v.require(!requested.unreadable, "unreadable", || {
         "expected false: this series was read without its sealed payload, and putting it would erase that".into()
     });
-    match given.labels.len() {
+    match requested.labels.len() {
         count @ LABELS_MAX.. => v.push("labels", format!("expected at most {} labels, got {count}", LABELS_MAX - 1)),
-        _ => v.labels("labels", &given.labels),
+        _ => v.labels("labels", &requested.labels),
     }
-    v.require(!given.labels.contains_key(LABEL), "labels", || {
+    v.require(!requested.labels.contains_key(LABEL), "labels", || {
         format!("expected no label {LABEL:?}: the server sets it to the id of the series")
     });
     let template = Template {
-        priority: class_of(&mut v, given.priority) as u32,
-        retry: given.retry.map(|retry| retry_of(&mut v, "retry", &retry)),
-        topic: given.topic,
-        shard_key: given.shard_key,
-        payload: given.payload,
-        labels: given.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
+        priority: parse_priority(&mut v, requested.priority) as u32,
+        retry: requested.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry)),
+        topic: requested.topic,
+        shard_key: requested.shard_key,
+        payload: requested.payload,
+        labels: requested.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
     };
     v.finish(template)
 }
 
 /// Converts a series to its message. Putting that message again changes nothing.
-pub(super) fn shown(
+pub(super) fn series_to_proto(
     series: Series,
-    snapshot: Snapshot,
+    snapshot: CalendarSnapshot,
     partition: &Partition,
     namespace: &str,
     now: u64,
@@ -183,16 +187,16 @@ pub(super) fn shown(
         clock_change: rule.clock_change,
         missed: missed.into(),
         overlap: overlap.into(),
-        trigger: Some(shown_template(template, partition, namespace)),
+        trigger: Some(template_to_proto(template, partition, namespace)),
         status: Some(status),
         cron_dialect: rule.dialect,
-        day_off: rule.days_off.as_ref().map_or(0, |off| off.policy),
-        weekend: rule.days_off.as_ref().map(|off| days_off::weekend_text(off.weekend)).unwrap_or_default(),
-        calendars: rule.days_off.map(|off| off.calendars).unwrap_or_default(),
+        day_off: rule.days_off.as_ref().map_or(0, |stored| stored.policy),
+        weekend: rule.days_off.as_ref().map(|stored| days_off::weekend_text(stored.weekend)).unwrap_or_default(),
+        calendars: rule.days_off.map(|stored| stored.calendars).unwrap_or_default(),
     }
 }
 
-fn shown_template(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
+fn template_to_proto(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
     let payload = partition.keyring().open(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let shown = retry_policy(retry);

@@ -20,18 +20,18 @@ const WHOLE_WEEK: u32 = 0b111_1111;
 
 /// The calendars of a rule, from one snapshot of a partition.
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot {
+pub struct CalendarSnapshot {
     pub(super) calendars: Vec<Calendar>,
     /// The number of changes of the namespace's calendars; 0 if the rule uses none.
     pub(super) changes: u64,
 }
 
-impl Snapshot {
+impl CalendarSnapshot {
     /// Reads the calendars of a rule. A calendar that does not exist has no days.
-    pub fn read(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<Snapshot, StoreError> {
+    pub fn read(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<CalendarSnapshot, StoreError> {
         let calendars =
             rule.calendars().iter().map(|id| calendar::row(rows, namespace, id)).collect::<Result<_, _>>()?;
-        Ok(Snapshot { calendars, changes: Snapshot::changes(rows, namespace, rule)? })
+        Ok(CalendarSnapshot { calendars, changes: CalendarSnapshot::changes(rows, namespace, rule)? })
     }
 
     /// Reads only the number of changes.
@@ -41,7 +41,7 @@ impl Snapshot {
 
     /// Returns the ids of the calendars that do not exist.
     pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
-        self.calendars.iter().filter(|one| one.is_deleted).map(|one| one.id.as_str())
+        self.calendars.iter().filter(|calendar| calendar.is_deleted).map(|calendar| calendar.id.as_str())
     }
 }
 
@@ -50,12 +50,12 @@ impl Snapshot {
 pub(super) struct DaysOff {
     pub policy: DayOff,
     weekend: u32,
-    pub snapshot: Snapshot,
+    pub snapshot: CalendarSnapshot,
 }
 
 /// What a series does on one day.
 #[derive(Clone, Debug)]
-pub(super) enum Day {
+pub(super) enum DayPlan {
     /// It runs its own occurrences.
     Own,
     /// It runs the occurrences of a day off.
@@ -67,7 +67,7 @@ pub(super) enum Day {
 impl DaysOff {
     pub fn new(stored: &series::DaysOff) -> DaysOff {
         let policy = DayOff::try_from(stored.policy).unwrap_or(DayOff::Skip);
-        DaysOff { policy, weekend: stored.weekend, snapshot: Snapshot::default() }
+        DaysOff { policy, weekend: stored.weekend, snapshot: CalendarSnapshot::default() }
     }
 
     /// Returns why a day is off, such as `2027-12-26 is a Sunday`, or `None` for a business day.
@@ -75,7 +75,11 @@ impl DaysOff {
         let date = day.to_string();
         let listed = self.snapshot.calendars.iter().find_map(|calendar| {
             let is_built_in = calendar.id == KOREAN && calendar.removed.binary_search(&date).is_err();
-            let name = calendar.days.get(&date).cloned().or_else(|| is_built_in.then(|| holidays::korean(day))?)?;
+            let name = calendar
+                .days
+                .get(&date)
+                .cloned()
+                .or_else(|| is_built_in.then(|| holidays::korean_holiday_name(day))?)?;
             let id = &calendar.id;
             Some(if name.is_empty() { format!("{date} is in {id}") } else { format!("{date} is {name} ({id})") })
         });
@@ -85,47 +89,52 @@ impl DaysOff {
 
     /// Returns what happens on a day, or `None` if nothing does. `matches` tests the days of the rule, and
     /// `is_too_early` whether the series can no longer run on a day.
-    pub fn on(&self, day: Date, matches: impl Fn(Date) -> bool, is_too_early: impl Fn(Date) -> bool) -> Option<Day> {
+    pub fn plan_for_day(
+        &self,
+        day: Date,
+        matches: impl Fn(Date) -> bool,
+        is_too_early: impl Fn(Date) -> bool,
+    ) -> Option<DayPlan> {
         if !matches(day) {
-            let from = self.source(day, &matches)?;
-            return Some(Day::Moved { from, note: format!("{}, runs on {day}", self.reason(from)?) });
+            let from = self.day_moved_here(day, &matches)?;
+            return Some(DayPlan::Moved { from, note: format!("{}, runs on {day}", self.reason(from)?) });
         }
-        let Some(reason) = self.reason(day) else { return Some(Day::Own) };
+        let Some(reason) = self.reason(day) else { return Some(DayPlan::Own) };
         let note = match self.target(day) {
             _ if self.policy == DayOff::Skip => reason,
             None => format!("{reason}, and there is no business day within {MOVE_DAYS_MAX} days"),
-            Some(to) if matches(to) || self.source(to, &matches) != Some(day) => {
+            Some(to) if matches(to) || self.day_moved_here(to, &matches) != Some(day) => {
                 format!("{reason}, merged with the run on {to}")
             }
             Some(to) if is_too_early(to) => format!("{reason}, and {to} {TOO_EARLY}"),
             Some(_) => return None,
         };
-        Some(Day::Off { note })
+        Some(DayPlan::Off { note })
     }
 
     /// Returns the business day to which the occurrences of a day move. That is the day itself unless it is off.
     pub fn target(&self, day: Date) -> Option<Date> {
-        let mut days = std::iter::once(day).chain(self.around(day, self.policy == DayOff::Next));
+        let mut days = std::iter::once(day).chain(self.days_in_reach(day, self.policy == DayOff::Next));
         days.find(|day| self.reason(*day).is_none())
     }
 
     /// Returns the nearest day of the rule that moves to this day. Taking the nearest keeps the dates in the order of
     /// their names.
-    fn source(&self, day: Date, matches: impl Fn(Date) -> bool) -> Option<Date> {
-        let days_off = self.around(day, self.policy == DayOff::Previous);
-        let found = days_off.take_while(|other| self.reason(*other).is_some()).find(|other| matches(*other));
-        found.filter(|_| self.reason(day).is_none())
+    fn day_moved_here(&self, day: Date, matches: impl Fn(Date) -> bool) -> Option<Date> {
+        let days_off = self.days_in_reach(day, self.policy == DayOff::Previous);
+        let origin = days_off.take_while(|other| self.reason(*other).is_some()).find(|other| matches(*other));
+        origin.filter(|_| self.reason(day).is_none())
     }
 
     /// Returns the days within the reach of a move, nearest first.
-    fn around(&self, day: Date, is_forward: bool) -> impl Iterator<Item = Date> {
+    fn days_in_reach(&self, day: Date, is_forward: bool) -> impl Iterator<Item = Date> {
         let step = move |day: &Date| if is_forward { day.tomorrow().ok() } else { day.yesterday().ok() };
         std::iter::successors(step(&day), step).take(if self.policy == DayOff::Skip { 0 } else { MOVE_DAYS_MAX })
     }
 
     /// Describes the days off and the policy in English.
     pub fn describe(&self) -> String {
-        let calendars = self.snapshot.calendars.iter().map(|one| format!("the days of {}", one.id));
+        let calendars = self.snapshot.calendars.iter().map(|calendar| format!("the days of {}", calendar.id));
         let days: Vec<String> = weekdays(self.weekend).map(str::to_owned).chain(calendars).collect();
         let days = days.join(", ");
         match self.policy {
@@ -137,44 +146,44 @@ impl DaysOff {
 }
 
 /// Returns whether a series has any field about days off.
-fn is_given(given: &v1::Series) -> bool {
-    !given.calendars.is_empty() || !given.weekend.is_empty() || given.day_off != 0
+fn has_days_off_fields(requested: &v1::Series) -> bool {
+    !requested.calendars.is_empty() || !requested.weekend.is_empty() || requested.day_off != 0
 }
 
 /// Validates the fields about days off, and returns their stored form.
-pub(super) fn settings(v: &mut Violations, given: &v1::Series, is_interval: bool) -> Option<series::DaysOff> {
-    if !is_given(given) {
+pub(super) fn settings(v: &mut Violations, requested: &v1::Series, is_interval: bool) -> Option<series::DaysOff> {
+    if !has_days_off_fields(requested) {
         return None;
     }
-    let policy = match DayOff::try_from(given.day_off) {
+    let policy = match DayOff::try_from(requested.day_off) {
         Ok(DayOff::Unspecified | DayOff::Skip) => DayOff::Skip,
         Ok(policy) if !is_interval => policy,
-        found => {
+        parsed => {
             v.push(
                 "day_off",
-                if found.is_ok() { "expected SKIP with every" } else { "expected SKIP, NEXT or PREVIOUS" },
+                if parsed.is_ok() { "expected SKIP with every" } else { "expected SKIP, NEXT or PREVIOUS" },
             );
             return None;
         }
     };
-    let weekend = match given.weekend.as_str() {
+    let weekend = match requested.weekend.as_str() {
         "" if policy == DayOff::Skip => Some(0),
         "" => Some(SATURDAY_AND_SUNDAY),
         text => parse_weekend(text),
     };
     v.require(weekend.is_some(), "weekend", || {
-        format!("expected up to six weekdays such as \"SAT,SUN\", or \"NONE\", got {}", shown(&given.weekend))
+        format!("expected up to six weekdays such as \"SAT,SUN\", or \"NONE\", got {}", shown(&requested.weekend))
     });
-    v.require(weekend != Some(0) || !given.calendars.is_empty(), "calendars", || {
+    v.require(weekend != Some(0) || !requested.calendars.is_empty(), "calendars", || {
         "expected a calendar or a weekend, because the series has no days off otherwise".into()
     });
-    v.require(given.calendars.len() <= CALENDARS_MAX, "calendars", || {
-        format!("expected at most {CALENDARS_MAX} calendars, got {}", given.calendars.len())
+    v.require(requested.calendars.len() <= CALENDARS_MAX, "calendars", || {
+        format!("expected at most {CALENDARS_MAX} calendars, got {}", requested.calendars.len())
     });
-    v.require(!is_interval || !given.time_zone.is_empty(), "time_zone", || {
+    v.require(!is_interval || !requested.time_zone.is_empty(), "time_zone", || {
         "expected the zone of the days off, such as \"Asia/Seoul\"".into()
     });
-    let mut calendars: Vec<String> = given.calendars.iter().take(CALENDARS_MAX).cloned().collect();
+    let mut calendars: Vec<String> = requested.calendars.iter().take(CALENDARS_MAX).cloned().collect();
     calendars.iter().for_each(|id| check_id(v, "calendars", id));
     calendars.sort();
     calendars.dedup();

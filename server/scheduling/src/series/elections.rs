@@ -34,7 +34,7 @@ const OFFICES: [Office; 5] = [
 ///
 /// The law also avoids the folk holiday 한식, on 5 or 6 April. None of these elections can fall on it.
 pub(super) fn in_year(year: i16, is_holiday: impl Fn(Date) -> bool) -> Vec<(Date, &'static str)> {
-    let mut found = Vec::new();
+    let mut elections = Vec::new();
     for office in &OFFICES {
         // An election in December is for a term that ends in the next year.
         let years = (office.term_end.year()..=office.last_year.min(year + 1)).step_by(office.term_years);
@@ -43,9 +43,9 @@ pub(super) fn in_year(year: i16, is_holiday: impl Fn(Date) -> bool) -> Vec<(Date
             earliest + earliest.weekday().until(Weekday::Wednesday).days()
         });
         for day in days.filter(|day| day.year() == year) {
-            let is_blocked = (-1..=1).any(|away: i8| is_holiday(day + away.days()));
-            found.push((if is_blocked { day + 1.week() } else { day }, office.name));
+            let is_blocked = (-1..=1).any(|offset_days: i8| is_holiday(day + offset_days.days()));
+            elections.push((if is_blocked { day + 1.week() } else { day }, office.name));
         }
     }
-    found
+    elections
 }

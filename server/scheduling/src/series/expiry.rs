@@ -14,7 +14,7 @@ const BUILT_IN_NOTICE_DAYS: i16 = 730;
 
 /// The end of a calendar or a table.
 #[derive(Debug)]
-pub(super) struct Expiry {
+pub(super) struct CalendarExpiry {
     /// The first day for which it probably lacks data.
     pub day: Date,
     last_day: Date,
@@ -22,33 +22,33 @@ pub(super) struct Expiry {
     is_built_in: bool,
 }
 
-impl Expiry {
+impl CalendarExpiry {
     /// Returns the end of a calendar, or `None` if it has no days.
-    pub fn of(calendar: &Calendar) -> Option<Expiry> {
+    pub fn of(calendar: &Calendar) -> Option<CalendarExpiry> {
         let subject = format!("calendar {}", calendar.id);
         if calendar.id == KOREAN {
-            return Some(Expiry::built_in(subject, date(*holidays::YEARS.end(), 12, 31)));
+            return Some(CalendarExpiry::built_in(subject, date(*holidays::YEARS.end(), 12, 31)));
         }
         let last_day: Date = calendar.days.last_key_value()?.0.parse().ok()?;
-        // The first day that is missing is the next return of the days of its last year.
+        // Days off recur yearly. So the first missing day is one year after the first day of the last twelve months.
         let (first, _) = calendar.days.range((last_day - 1.year() + 1.day()).to_string()..).next()?;
         let day = first.parse::<Date>().ok()? + 1.year();
-        Some(Expiry { day, last_day, subject, is_built_in: false })
+        Some(CalendarExpiry { day, last_day, subject, is_built_in: false })
     }
 
     /// Returns the end of the lunar calendar.
-    pub fn lunar() -> Expiry {
+    pub fn lunar() -> CalendarExpiry {
         let month = lunar::months_of_year(*lunar::YEARS.end()).last().expect("a year has months");
-        Expiry::built_in("the lunar calendar".to_owned(), month.first + (month.days - 1).days())
+        CalendarExpiry::built_in("the lunar calendar".to_owned(), month.first + (month.days - 1).days())
     }
 
-    fn built_in(subject: String, last_day: Date) -> Expiry {
-        Expiry { day: last_day + 1.day(), last_day, subject, is_built_in: true }
+    fn built_in(subject: String, last_day: Date) -> CalendarExpiry {
+        CalendarExpiry { day: last_day + 1.day(), last_day, subject, is_built_in: true }
     }
 
     /// Returns the warning if the end is near or has passed.
     pub fn warning(&self, today: Date) -> Option<String> {
-        let Expiry { day, last_day, subject, is_built_in } = self;
+        let CalendarExpiry { day, last_day, subject, is_built_in } = self;
         let (notice_days, advice) = match is_built_in {
             true => (BUILT_IN_NOTICE_DAYS, "this release knows no later dates"),
             false => (NOTICE_DAYS, "add the days of the next year, or remove the past days if none will follow"),
@@ -63,9 +63,9 @@ impl Expiry {
 mod tests {
     use super::*;
 
-    fn expiry(days: &str) -> Option<Expiry> {
+    fn expiry(days: &str) -> Option<CalendarExpiry> {
         let days = days.split_whitespace().map(|day| (day.to_owned(), String::new())).collect();
-        Expiry::of(&Calendar { id: "office".into(), days, ..Calendar::default() })
+        CalendarExpiry::of(&Calendar { id: "office".into(), days, ..Calendar::default() })
     }
 
     #[test]

@@ -17,20 +17,21 @@ const NOT_RUN: &str = "bosingak_series_not_run_total";
 const SKIPPING: &str = "bosingak_series_skipping";
 /// The maximum number of series that the cluster status lists by name.
 const WARNINGS_MAX: usize = 5;
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
-pub fn write_metrics(page: &mut Page, led: &[Replica]) {
+pub fn write_metrics(page: &mut Page, led_replicas: &[Replica]) {
     page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
-    for partition in led {
-        for namespace in namespaces(partition) {
+    for partition in led_replicas {
+        for namespace in namespaces_with_series(partition) {
             // Report zeros too: `rate()` misses the increase from no sample to the first one.
-            for why in NotRunReason::ALL {
-                let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, why)) else {
+            for reason in NotRunReason::ALL {
+                let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, reason)) else {
                     continue;
                 };
-                let (namespace, number) = (namespace.clone(), partition.number().to_string());
-                let labels = [("namespace", namespace), ("partition", number), ("reason", why.name().to_owned())];
+                let namespace = namespace.clone();
+                let number = partition.number().to_string();
+                let labels = [("namespace", namespace), ("partition", number), ("reason", reason.name().to_owned())];
                 page.value(&labels, count as f64);
             }
         }
@@ -39,8 +40,9 @@ pub fn write_metrics(page: &mut Page, led: &[Replica]) {
         SKIPPING,
         "Series that skipped 3 or more occurrences in a row because a run has not ended. Labels: namespace, partition.",
     );
-    for partition in led {
-        let mut counts: BTreeMap<String, u32> = namespaces(partition).into_iter().map(|name| (name, 0)).collect();
+    for partition in led_replicas {
+        let mut counts: BTreeMap<String, u32> =
+            namespaces_with_series(partition).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
         if partition.read_local(|rows| series::for_each_skipping(rows, count)).is_ok() {
             for (namespace, count) in counts {
@@ -53,10 +55,13 @@ pub fn write_metrics(page: &mut Page, led: &[Replica]) {
 /// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
 /// of its own.
 pub async fn warnings(node: &Node) -> Vec<String> {
-    let available = node.partitions().iter().filter(|it| it.has_leader() || it.complete().is_some());
-    let asked: Vec<_> = available.map(|it| node.at(it, &SkippingQuery {}, Call::within(ANSWER_WITHIN))).collect();
-    let (mut warnings, mut count) = (Vec::new(), 0);
-    for part in futures::future::join_all(asked).await.into_iter().flatten() {
+    let available =
+        node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete().is_some());
+    let queries: Vec<_> =
+        available.map(|partition| node.at(partition, &SkippingQuery {}, Call::within(ANSWER_TIMEOUT))).collect();
+    let mut warnings = Vec::new();
+    let mut count = 0;
+    for part in futures::future::join_all(queries).await.into_iter().flatten() {
         warnings.extend(part.warnings);
         count += part.count;
     }
@@ -71,7 +76,7 @@ pub async fn warnings(node: &Node) -> Vec<String> {
 pub(super) struct SkippingQuery {}
 
 #[derive(prost::Message)]
-pub(super) struct Skipping {
+pub(super) struct SkippingSeries {
     /// The warnings about the first of them.
     #[prost(string, repeated, tag = "1")]
     warnings: Vec<String>,
@@ -81,14 +86,14 @@ pub(super) struct Skipping {
 
 impl Query for SkippingQuery {
     const NAME: &'static str = "series.skipping";
-    type Response = Skipping;
+    type Response = SkippingSeries;
 
-    async fn run(&self, replica: &Replica) -> Result<Skipping, Error> {
-        let mut found = Skipping::default();
+    async fn run(&self, replica: &Replica) -> Result<SkippingSeries, Error> {
+        let mut skipping = SkippingSeries::default();
         let warn = |namespace: &str, series: series::Series| {
-            found.count += 1;
-            if found.warnings.len() < WARNINGS_MAX {
-                found.warnings.push(format!(
+            skipping.count += 1;
+            if skipping.warnings.len() < WARNINGS_MAX {
+                skipping.warnings.push(format!(
                     "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: \
                      abort it, or give topic {} a maximum run time",
                     series.id, series.skipped_in_a_row, series.work, series.settings.template.topic
@@ -96,12 +101,12 @@ impl Query for SkippingQuery {
             }
         };
         replica.read_local(|rows| series::for_each_skipping(rows, warn))?;
-        Ok(found)
+        Ok(skipping)
     }
 }
 
 /// Returns the namespaces that have had a series in this partition.
-fn namespaces(partition: &Replica) -> Vec<String> {
+fn namespaces_with_series(partition: &Replica) -> Vec<String> {
     let topics = partition.feed().topics();
     topics.iter().filter(|topic| topic.name == TIMER_TOPIC).map(|topic| topic.namespace.clone()).collect()
 }

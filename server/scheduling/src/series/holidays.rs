@@ -16,14 +16,14 @@ pub(super) const YEARS: RangeInclusive<i16> = 2000..=*lunar::YEARS.end();
 
 /// Returns the Korean name of the public holiday on this day, or `None` outside the years 2000 to 2100. The names of
 /// two holidays on one day are joined by a comma.
-pub(super) fn korean(day: Date) -> Option<String> {
-    static NAMES: LazyLock<BTreeMap<Date, String>> = LazyLock::new(|| YEARS.flat_map(names_in).collect());
+pub(super) fn korean_holiday_name(day: Date) -> Option<String> {
+    static NAMES: LazyLock<BTreeMap<Date, String>> = LazyLock::new(|| YEARS.flat_map(holidays_in_year).collect());
     NAMES.get(&day).cloned()
 }
 
 struct Holiday {
     name: &'static str,
-    day: Day,
+    day: HolidayDate,
     years: RangeInclusive<i16>,
     /// The first year with a substitute holiday.
     substitute_since: Option<i16>,
@@ -31,34 +31,39 @@ struct Holiday {
 
 /// A month and a day.
 #[derive(Clone, Copy)]
-enum Day {
+enum HolidayDate {
     Solar(i8, i8),
     Lunar(i8, i8),
     /// A lunar date with the day before and the day after. A Saturday among them gets no substitute.
     Festival(i8, i8),
 }
 
-const fn holiday(name: &'static str, day: Day, years: RangeInclusive<i16>, substitute_since: Option<i16>) -> Holiday {
+const fn holiday(
+    name: &'static str,
+    day: HolidayDate,
+    years: RangeInclusive<i16>,
+    substitute_since: Option<i16>,
+) -> Holiday {
     Holiday { name, day, years, substitute_since }
 }
 
 const HOLIDAYS: [Holiday; 15] = [
-    holiday("신정", Day::Solar(1, 1), YEARS, None),
-    holiday("설날", Day::Festival(1, 1), YEARS, Some(2014)),
+    holiday("신정", HolidayDate::Solar(1, 1), YEARS, None),
+    holiday("설날", HolidayDate::Festival(1, 1), YEARS, Some(2014)),
     // Substitutes for national days began in August 2021, after this day.
-    holiday("삼일절", Day::Solar(3, 1), YEARS, Some(2022)),
-    holiday("식목일", Day::Solar(4, 5), 2000..=2005, None),
-    holiday("노동절", Day::Solar(5, 1), 2026..=i16::MAX, Some(2026)),
-    holiday("어린이날", Day::Solar(5, 5), YEARS, Some(2014)),
-    holiday("부처님오신날", Day::Lunar(4, 8), YEARS, Some(2023)),
-    holiday("현충일", Day::Solar(6, 6), YEARS, None),
-    holiday("제헌절", Day::Solar(7, 17), 2000..=2007, None),
-    holiday("제헌절", Day::Solar(7, 17), 2026..=i16::MAX, Some(2026)),
-    holiday("광복절", Day::Solar(8, 15), YEARS, Some(2021)),
-    holiday("추석", Day::Festival(8, 15), YEARS, Some(2014)),
-    holiday("개천절", Day::Solar(10, 3), YEARS, Some(2021)),
-    holiday("한글날", Day::Solar(10, 9), 2013..=i16::MAX, Some(2021)),
-    holiday("기독탄신일", Day::Solar(12, 25), YEARS, Some(2023)),
+    holiday("삼일절", HolidayDate::Solar(3, 1), YEARS, Some(2022)),
+    holiday("식목일", HolidayDate::Solar(4, 5), 2000..=2005, None),
+    holiday("노동절", HolidayDate::Solar(5, 1), 2026..=i16::MAX, Some(2026)),
+    holiday("어린이날", HolidayDate::Solar(5, 5), YEARS, Some(2014)),
+    holiday("부처님오신날", HolidayDate::Lunar(4, 8), YEARS, Some(2023)),
+    holiday("현충일", HolidayDate::Solar(6, 6), YEARS, None),
+    holiday("제헌절", HolidayDate::Solar(7, 17), 2000..=2007, None),
+    holiday("제헌절", HolidayDate::Solar(7, 17), 2026..=i16::MAX, Some(2026)),
+    holiday("광복절", HolidayDate::Solar(8, 15), YEARS, Some(2021)),
+    holiday("추석", HolidayDate::Festival(8, 15), YEARS, Some(2014)),
+    holiday("개천절", HolidayDate::Solar(10, 3), YEARS, Some(2021)),
+    holiday("한글날", HolidayDate::Solar(10, 9), 2013..=i16::MAX, Some(2021)),
+    holiday("기독탄신일", HolidayDate::Solar(12, 25), YEARS, Some(2023)),
 ];
 
 impl Holiday {
@@ -66,20 +71,22 @@ impl Holiday {
     fn days(&self, year: i16) -> Vec<(Date, String)> {
         let solar = |month, day| lunar::Date { year, month, is_leap: false, day }.to_solar().expect("the date exists");
         match self.day {
-            Day::Solar(month, day) => vec![(Date::constant(year, month, day), self.name.into())],
-            Day::Lunar(month, day) => vec![(solar(month, day), self.name.into())],
-            Day::Festival(month, day) => {
-                let (middle, name) = (solar(month, day), self.name);
+            HolidayDate::Solar(month, day) => vec![(Date::constant(year, month, day), self.name.into())],
+            HolidayDate::Lunar(month, day) => vec![(solar(month, day), self.name.into())],
+            HolidayDate::Festival(month, day) => {
+                let middle = solar(month, day);
+                let name = self.name;
                 let days = [(-1, " 전날"), (0, ""), (1, " 다음 날")];
-                days.map(|(away, suffix)| (middle + away.days(), format!("{name}{suffix}"))).into()
+                days.map(|(offset_days, suffix)| (middle + offset_days.days(), format!("{name}{suffix}"))).into()
             }
         }
     }
 }
 
 /// Returns the holidays of a year, with substitute holidays and elections.
-fn names_in(year: i16) -> BTreeMap<Date, String> {
-    let (mut names, mut holidays) = (BTreeMap::<Date, String>::new(), BTreeMap::<Date, Vec<&Holiday>>::new());
+fn holidays_in_year(year: i16) -> BTreeMap<Date, String> {
+    let mut names = BTreeMap::<Date, String>::new();
+    let mut holidays = BTreeMap::<Date, Vec<&Holiday>>::new();
     for holiday in HOLIDAYS.iter().filter(|holiday| holiday.years.contains(&year)) {
         for (day, name) in holiday.days(year) {
             names.entry(day).and_modify(|other| *other = format!("{other}, {name}")).or_insert(name);
@@ -88,14 +95,14 @@ fn names_in(year: i16) -> BTreeMap<Date, String> {
     }
     for (day, holidays) in holidays {
         // A weekend takes the day from all of its holidays. On another day, one of them keeps it.
-        let lost = holidays.len() - usize::from(!is_weekend(day));
+        let lost_days = holidays.len() - usize::from(!is_weekend(day));
         let has_substitute = |holiday: &&Holiday| {
             holiday.substitute_since.is_some_and(|since| since <= year)
-                && !(matches!(holiday.day, Day::Festival(..)) && day.weekday() == Weekday::Saturday)
+                && !(matches!(holiday.day, HolidayDate::Festival(..)) && day.weekday() == Weekday::Saturday)
         };
-        for holiday in holidays.into_iter().filter(has_substitute).take(lost) {
-            let free = day.series(1.day()).find(|day| !is_weekend(*day) && !names.contains_key(day));
-            names.insert(free.expect("a working day follows"), format!("대체공휴일({})", holiday.name));
+        for holiday in holidays.into_iter().filter(has_substitute).take(lost_days) {
+            let substitute = day.series(1.day()).find(|day| !is_weekend(*day) && !names.contains_key(day));
+            names.insert(substitute.expect("a working day follows"), format!("대체공휴일({})", holiday.name));
         }
     }
     let elections = elections::in_year(year, |day| names.contains_key(&day));
@@ -113,7 +120,8 @@ mod tests {
 
     #[test]
     fn lists_the_holidays_of_2027() {
-        let days = Date::constant(2027, 1, 1).series(1.day()).take(365).filter(|day| korean(*day).is_some());
+        let days =
+            Date::constant(2027, 1, 1).series(1.day()).take(365).filter(|day| korean_holiday_name(*day).is_some());
         assert_eq!(
             days.map(|day| day.strftime("%m-%d").to_string()).collect::<Vec<_>>().join(" "),
             "01-01 02-06 02-07 02-08 02-09 03-01 05-01 05-03 05-05 05-13 06-06 07-17 07-19 08-15 08-16 09-14 09-15 \
@@ -143,13 +151,13 @@ mod tests {
             ("2100-12-25", Some("기독탄신일")),
             ("2101-01-01", None),
         ] {
-            assert_eq!(korean(day.parse().unwrap()).as_deref(), name, "{day}");
+            assert_eq!(korean_holiday_name(day.parse().unwrap()).as_deref(), name, "{day}");
         }
     }
 
     #[test]
     fn lists_the_regular_elections() {
-        let all = (2000..=2035).flat_map(names_in);
+        let all = (2000..=2035).flat_map(holidays_in_year);
         let days: Vec<_> = all.filter(|(_, name)| name.ends_with("선거일")).map(|(day, _)| day.to_string()).collect();
         // A holiday moves those of 2018-06-06, 2022-03-02, 2030-06-05 by a week.
         assert_eq!(
@@ -173,7 +181,7 @@ mod tests {
             // Chuseok ends on a Saturday.
             ("2026-09-28", None),
         ] {
-            assert_eq!(korean(day.parse().unwrap()).as_deref(), name, "{day}");
+            assert_eq!(korean_holiday_name(day.parse().unwrap()).as_deref(), name, "{day}");
         }
     }
 }

@@ -11,37 +11,37 @@ use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
 use super::calendar::Calendar;
-use super::days_off::Snapshot;
+use super::days_off::CalendarSnapshot;
 use super::{SeriesHandler, convert, plan, work};
 
 impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         mut message: v1::PutSeriesRequest,
     ) -> Result<v1::PutSeriesResponse, Error> {
-        at.call.fill_traceparent(&mut message.traceparent);
+        leader.call.fill_traceparent(&mut message.traceparent);
         let traceparent = node::wire::trace::checked(&message.traceparent)?;
-        let given = message.series.unwrap_or_default();
-        let id = given.id.clone();
-        let mut settings = convert::settings(given, self.node.zones())?;
+        let requested = message.series.unwrap_or_default();
+        let id = requested.id.clone();
+        let mut settings = convert::settings(requested, self.node.zones())?;
         if !settings.rule.calendars().is_empty() {
-            at.partition.barrier().await?;
+            leader.partition.barrier().await?;
         }
-        let calendar = self.calendar(at.partition, at.namespace, &settings.rule)?;
+        let calendar = self.calendar(leader.partition, leader.namespace, &settings.rule)?;
         calendar.check_calendars_exist()?;
-        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
         intake.check_topic("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
-        crate::convert::rounded::seal_series(&intake, at, &id, message.expected_version, payload)?;
+        crate::convert::rounded::seal_series(&intake, leader, &id, message.expected_version, payload)?;
         // The quota counts the timer, and a series that has ended has none.
-        let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);
-        let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, at.namespace, &id)?).into())).await?;
+        let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
+        let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
         // The first date follows the present. With a held clock, the series would run dates from before its creation.
-        at.partition.proposer().check_clock()?;
-        let mut put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
+        leader.partition.proposer().check_clock()?;
+        let mut put = plan::put(settings, message.expected_version, &calendar, leader.partition.present().as_millis());
         put.traceparent = traceparent;
-        let (series, replayed) = self.change_series(at, id, Kind::Put(Box::new(put))).await?;
+        let (series, replayed) = self.change_series(leader, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
     }
 }
@@ -49,11 +49,11 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
 impl LeaderHandler<v1::GetSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetSeriesRequest,
     ) -> Result<v1::GetSeriesResponse, Error> {
-        let series = stored(at, &message.id).await?;
-        Ok(v1::GetSeriesResponse { series: Some(self.shown(at, series)?) })
+        let series = read_series(leader, &message.id).await?;
+        Ok(v1::GetSeriesResponse { series: Some(self.to_proto(leader, series)?) })
     }
 }
 
@@ -85,14 +85,17 @@ impl PagedList for SeriesList {
     const NAME: &'static str = "series.list";
     type Item = v1::Series;
 
-    fn read(&self, from: ListSource<'_>, after: &str, most: usize) -> Result<ScannedRows<v1::Series>, StoreError> {
+    fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Series>, StoreError> {
         let mut page = Vec::new();
-        for series in series::list(from.rows, &self.namespace, after, most)? {
-            let (id, snapshot) =
-                (series.id.clone(), Snapshot::read(from.rows, &self.namespace, &series.settings.rule)?);
-            page.push((id, Some(convert::shown(series, snapshot, from.replica, &self.namespace, self.now_ms))));
+        for series in series::list(source.rows, &self.namespace, after, limit)? {
+            let id = series.id.clone();
+            let snapshot = CalendarSnapshot::read(source.rows, &self.namespace, &series.settings.rule)?;
+            page.push((
+                id,
+                Some(convert::series_to_proto(series, snapshot, source.replica, &self.namespace, self.now_ms)),
+            ));
             // The next dates of one rule can take a tenth of a second.
-            if from.rows.is_out_of_time() {
+            if source.rows.is_out_of_time() {
                 break;
             }
         }
@@ -103,12 +106,12 @@ impl PagedList for SeriesList {
 impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::DeleteSeriesRequest,
     ) -> Result<v1::DeleteSeriesResponse, Error> {
-        let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
+        let (_, replayed) = self.change_series(leader, message.id.clone(), Kind::Delete(())).await?;
         // Do this even if the series is already deleted, so that a retry finishes an interrupted call.
-        let aborted = if message.abort_pending { Some(work::abort_pending(at, &message.id).await?) } else { None };
+        let aborted = if message.abort_pending { Some(work::abort_pending(leader, &message.id).await?) } else { None };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
     }
 }
@@ -116,10 +119,10 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
 impl LeaderHandler<v1::PauseSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PauseSeriesRequest,
     ) -> Result<v1::PauseSeriesResponse, Error> {
-        let (series, replayed) = self.change_series(at, message.id, Kind::Pause(())).await?;
+        let (series, replayed) = self.change_series(leader, message.id, Kind::Pause(())).await?;
         Ok(v1::PauseSeriesResponse { series, replayed })
     }
 }
@@ -127,11 +130,11 @@ impl LeaderHandler<v1::PauseSeriesRequest> for SeriesHandler {
 impl LeaderHandler<v1::ResumeSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::ResumeSeriesRequest,
     ) -> Result<v1::ResumeSeriesResponse, Error> {
         let resume = Kind::Resume(Resume { catch_up: message.catch_up });
-        let (series, replayed) = self.change_series(at, message.id, resume).await?;
+        let (series, replayed) = self.change_series(leader, message.id, resume).await?;
         Ok(v1::ResumeSeriesResponse { series, replayed })
     }
 }
@@ -140,31 +143,39 @@ impl SeriesHandler {
     /// Commits a command. Returns the resulting series, and whether there was nothing to change.
     pub(super) async fn change_series(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         id: String,
         kind: Kind,
     ) -> Result<(Option<v1::Series>, bool), Error> {
         series::check_id("id", &id).map_err(invalid)?;
-        let answered =
-            at.partition.commit_as::<Recurring>(at.namespace, Command { series: id, kind: Some(kind) }).await?;
-        Ok((answered.answer.series.map(|series| self.shown(at, series)).transpose()?, answered.replayed))
+        let outcome =
+            leader.partition.commit_as::<Recurring>(leader.namespace, Command { series: id, kind: Some(kind) }).await?;
+        Ok((outcome.answer.series.map(|series| self.to_proto(leader, series)).transpose()?, outcome.replayed))
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.
     pub(super) fn calendar(&self, partition: &Replica, namespace: &str, rule: &Rule) -> Result<Calendar, Error> {
-        let snapshot = partition.find_local(|rows| Snapshot::read(rows, namespace, rule))?;
+        let snapshot = partition.find_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
         Ok(Calendar::of(rule, self.node.zones())?.with(snapshot))
     }
 
-    fn shown(&self, at: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
-        let snapshot = at.partition.find_local(|rows| Snapshot::read(rows, at.namespace, &series.settings.rule))?;
-        Ok(convert::shown(series, snapshot, at.partition, at.namespace, at.partition.present().as_millis()))
+    fn to_proto(&self, leader: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
+        let snapshot = leader
+            .partition
+            .find_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
+        Ok(convert::series_to_proto(
+            series,
+            snapshot,
+            leader.partition,
+            leader.namespace,
+            leader.partition.present().as_millis(),
+        ))
     }
 }
 
 /// Returns a series, with a linearizable read.
-pub(super) async fn stored(at: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
+pub(super) async fn read_series(leader: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid)?;
-    let found = at.partition.find(|rows| series::get(rows, at.namespace, id)).await?;
-    found.ok_or_else(|| not_found(at.partition.number(), "series"))
+    let stored = leader.partition.find(|rows| series::get(rows, leader.namespace, id)).await?;
+    stored.ok_or_else(|| not_found(leader.partition.number(), "series"))
 }

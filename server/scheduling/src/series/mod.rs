@@ -26,10 +26,10 @@ mod work;
 
 use node::Node;
 
-pub use calendar::{Calendar, Change, Occurrence};
+pub use calendar::{Calendar, ClockChange, Occurrence};
 pub(crate) use calendar_sync::run as follow_calendars;
 pub use convert::settings;
-pub use days_off::Snapshot;
+pub use days_off::CalendarSnapshot;
 pub use health::{warnings, write_metrics};
 pub use timers::recalculate;
 pub(crate) use timers::run;
@@ -37,8 +37,8 @@ pub(crate) use timers::run;
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
     node.serve::<health::SkippingQuery>();
-    node.serve::<named_calendars::CopiedQuery>();
-    node.serve::<named_calendars::UsersQuery>();
+    node.serve::<named_calendars::AwaitCopyQuery>();
+    node.serve::<named_calendars::DependentSeriesQuery>();
     node.serve::<node::peers::series_revision::RevisionQuery>();
     rpc::pagination::serve::<manage::SeriesList>(node);
 }

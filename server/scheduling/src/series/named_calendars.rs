@@ -19,59 +19,59 @@ use super::{SeriesHandler, days_off, holidays};
 
 const NAME_CHARS_MAX: usize = 50;
 /// The number of series that the rejection of a deletion names.
-const USERS_SHOWN: usize = 5;
+const DEPENDENTS_LISTED: usize = 5;
 const SERIES_PAGE_ROWS: usize = 1_000;
 /// How often to look for a copy without a notification, which a replica that installs a snapshot does not send.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::PutCalendarRequest,
     ) -> Result<v1::PutCalendarResponse, Error> {
         let mut v = Violations::new();
         v.require(message.id != KOREAN, "id", || {
             format!("expected a calendar other than the built-in {KOREAN}: add and remove its days instead")
         });
-        let days = days(&mut v, "days", &message.days);
+        let days = parse_days(&mut v, "days", &message.days);
         let put = v.finish(Put { days, expected_version: message.expected_version })?;
-        let (calendar, replayed) = self.change_calendar(at, message.id, Kind::Put(put)).await?;
-        Ok(v1::PutCalendarResponse { calendar: Some(summary(calendar)), replayed })
+        let (calendar, replayed) = self.change_calendar(leader, message.id, Kind::Put(put)).await?;
+        Ok(v1::PutCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
 }
 
 impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::UpdateCalendarRequest,
     ) -> Result<v1::UpdateCalendarResponse, Error> {
         let mut v = Violations::new();
         v.require(!message.add.is_empty() || !message.remove.is_empty(), "add", || {
             "expected a day to add or to remove, got none".into()
         });
-        let add = days(&mut v, "add", &message.add);
+        let add = parse_days(&mut v, "add", &message.add);
         let mut remove = Vec::new();
         for (index, text) in within_limit(&mut v, "remove", &message.remove).iter().enumerate() {
             let field = format!("remove[{index}]");
-            let Some(date) = date(&mut v, &field, text) else { continue };
+            let Some(date) = parse_date(&mut v, &field, text) else { continue };
             v.require(!add.contains_key(&date), &field, || format!("expected {date} in either add or remove"));
             remove.push(date);
         }
         v.finish(())?;
-        let is_holiday = |date: &&String| date.parse().ok().and_then(holidays::korean).is_some();
+        let is_holiday = |date: &&String| date.parse().ok().and_then(holidays::korean_holiday_name).is_some();
         let built_in = add.keys().chain(&remove).filter(|_| message.id == KOREAN).filter(is_holiday).cloned().collect();
         let update = Kind::Update(Update { add, remove, built_in });
-        let (calendar, replayed) = self.change_calendar(at, message.id, update).await?;
-        Ok(v1::UpdateCalendarResponse { calendar: Some(summary(calendar)), replayed })
+        let (calendar, replayed) = self.change_calendar(leader, message.id, update).await?;
+        Ok(v1::UpdateCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
 }
 
 impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetCalendarRequest,
     ) -> Result<v1::GetCalendarResponse, Error> {
         let mut v = Violations::new();
@@ -81,28 +81,28 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
             format!("expected {} to {}, got {}", YEARS.start(), YEARS.end(), message.year)
         });
         v.finish(())?;
-        let found = at.partition.read(|rows| calendar::row(rows, at.namespace, &message.id)).await?;
-        if found.is_deleted {
+        let stored = leader.partition.read(|rows| calendar::row(rows, leader.namespace, &message.id)).await?;
+        if stored.is_deleted {
             return Err(not_found(0, "calendar"));
         }
-        let this_year = times::local((at.partition.present().as_millis() / 1_000).cast_signed()).year();
-        let days = listed_days(&found, year, this_year);
-        Ok(v1::GetCalendarResponse { calendar: Some(v1::Calendar { days, ..summary(found) }) })
+        let this_year = times::seconds_to_local((leader.partition.present().as_millis() / 1_000).cast_signed()).year();
+        let days = listed_days(&stored, year, this_year);
+        Ok(v1::GetCalendarResponse { calendar: Some(v1::Calendar { days, ..calendar_summary(stored) }) })
     }
 }
 
 impl LeaderHandler<v1::ListCalendarsRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         _: v1::ListCalendarsRequest,
     ) -> Result<v1::ListCalendarsResponse, Error> {
-        let mut all = at.partition.read(|rows| calendar::rows(rows, at.namespace)).await?;
-        if let Err(index) = all.binary_search_by(|one| one.id.as_str().cmp(KOREAN)) {
-            all.insert(index, Calendar { id: KOREAN.to_owned(), ..Calendar::default() });
+        let mut calendars = leader.partition.read(|rows| calendar::rows(rows, leader.namespace)).await?;
+        if let Err(index) = calendars.binary_search_by(|calendar| calendar.id.as_str().cmp(KOREAN)) {
+            calendars.insert(index, Calendar { id: KOREAN.to_owned(), ..Calendar::default() });
         }
         Ok(v1::ListCalendarsResponse {
-            calendars: all.into_iter().filter(|one| !one.is_deleted).map(summary).collect(),
+            calendars: calendars.into_iter().filter(|calendar| !calendar.is_deleted).map(calendar_summary).collect(),
         })
     }
 }
@@ -110,17 +110,21 @@ impl LeaderHandler<v1::ListCalendarsRequest> for SeriesHandler {
 impl LeaderHandler<v1::DeleteCalendarRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::DeleteCalendarRequest,
     ) -> Result<v1::DeleteCalendarResponse, Error> {
         if message.id != KOREAN {
-            let users = self.users_of(at, &message.id).await?;
-            if !users.is_empty() {
-                let (id, users) = (&message.id, users.join(", "));
-                return Err(wrong_state(0, format!("calendar {id} is in use: change or delete the series {users}")));
+            let dependents = self.dependent_series(leader, &message.id).await?;
+            if !dependents.is_empty() {
+                let id = &message.id;
+                let dependents = dependents.join(", ");
+                return Err(wrong_state(
+                    0,
+                    format!("calendar {id} is in use: change or delete the series {dependents}"),
+                ));
             }
         }
-        let (_, replayed) = self.change_calendar(at, message.id, Kind::Delete(())).await?;
+        let (_, replayed) = self.change_calendar(leader, message.id, Kind::Delete(())).await?;
         Ok(v1::DeleteCalendarResponse { deleted: !replayed })
     }
 }
@@ -128,31 +132,38 @@ impl LeaderHandler<v1::DeleteCalendarRequest> for SeriesHandler {
 impl SeriesHandler {
     /// Commits a command, and waits until every partition has the result. Returns the calendar, and whether there was
     /// nothing to change.
-    async fn change_calendar(&self, at: LeaderContext<'_>, id: String, kind: Kind) -> Result<(Calendar, bool), Error> {
+    async fn change_calendar(
+        &self,
+        leader: LeaderContext<'_>,
+        id: String,
+        kind: Kind,
+    ) -> Result<(Calendar, bool), Error> {
         Violations::check(|v| days_off::check_id(v, "id", &id))?;
-        let answered = at.partition.commit_as::<Calendars>(at.namespace, Command { id, kind: Some(kind) }).await?;
-        let changed = answered.answer;
+        let outcome =
+            leader.partition.commit_as::<Calendars>(leader.namespace, Command { id, kind: Some(kind) }).await?;
+        let changed = outcome.answer;
         let copied =
-            CopiedQuery { namespace: at.namespace.to_owned(), id: changed.id.clone(), version: changed.version };
-        self.node.at_all(&copied, at.call).await.map_err(|error| Error::OutcomeUnknown {
+            AwaitCopyQuery { namespace: leader.namespace.to_owned(), id: changed.id.clone(), version: changed.version };
+        self.node.at_all(&copied, leader.call).await.map_err(|error| Error::OutcomeUnknown {
             reason: format!("the calendar is stored, but not yet in every partition: {error}"),
         })?;
-        Ok((changed, answered.replayed))
+        Ok((changed, outcome.replayed))
     }
 
     /// Returns the ids of the first series that use a calendar and have not ended.
-    async fn users_of(&self, at: LeaderContext<'_>, id: &str) -> Result<Vec<String>, Error> {
-        node::peers::read_index::catch_up(&self.node, at.call).await;
-        let query = UsersQuery { namespace: at.namespace.to_owned(), id: id.to_owned() };
-        let (node, call) = (self.node.clone(), at.call);
-        let found = call.detach(async move { node.at_all(&query, call).await }).await?;
-        Ok(found.into_iter().flat_map(|users| users.series).take(USERS_SHOWN).collect())
+    async fn dependent_series(&self, leader: LeaderContext<'_>, id: &str) -> Result<Vec<String>, Error> {
+        node::peers::read_index::catch_up(&self.node, leader.call).await;
+        let query = DependentSeriesQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
+        let node = self.node.clone();
+        let call = leader.call;
+        let parts = call.detach(async move { node.at_all(&query, call).await }).await?;
+        Ok(parts.into_iter().flat_map(|dependents| dependents.series).take(DEPENDENTS_LISTED).collect())
     }
 }
 
 /// Waits until a partition has this version of a calendar.
 #[derive(prost::Message)]
-pub(super) struct CopiedQuery {
+pub(super) struct AwaitCopyQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -161,14 +172,14 @@ pub(super) struct CopiedQuery {
     version: u64,
 }
 
-impl Query for CopiedQuery {
+impl Query for AwaitCopyQuery {
     const NAME: &'static str = "calendars.copied";
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
         let mut copies = replica.feed().records().wait_for(WATCHED.0, WATCHED.1);
         while replica.find_local(|rows| calendar::row(rows, &self.namespace, &self.id))?.version < self.version {
-            let _ = tokio::time::timeout(LOOK_EVERY, copies.changed()).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, copies.changed()).await;
         }
         Ok(())
     }
@@ -176,7 +187,7 @@ impl Query for CopiedQuery {
 
 /// Asks for the first series that use a calendar and have not ended.
 #[derive(prost::Message)]
-pub(super) struct UsersQuery {
+pub(super) struct DependentSeriesQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -184,55 +195,59 @@ pub(super) struct UsersQuery {
 }
 
 #[derive(prost::Message)]
-pub(super) struct Users {
+pub(super) struct DependentSeries {
     #[prost(string, repeated, tag = "1")]
     series: Vec<String>,
 }
 
-impl Query for UsersQuery {
+impl Query for DependentSeriesQuery {
     const NAME: &'static str = "calendars.users";
-    type Response = Users;
+    type Response = DependentSeries;
 
-    async fn run(&self, replica: &Replica) -> Result<Users, Error> {
-        let (mut users, mut after) = (Vec::new(), String::new());
-        while users.len() < USERS_SHOWN {
+    async fn run(&self, replica: &Replica) -> Result<DependentSeries, Error> {
+        let mut dependents = Vec::new();
+        let mut after = String::new();
+        while dependents.len() < DEPENDENTS_LISTED {
             let page = replica.read_local(|rows| series::list(rows, &self.namespace, &after, SERIES_PAGE_ROWS))?;
             let Some(last) = page.last() else { break };
             after.clone_from(&last.id);
-            let found = page
+            let matching = page
                 .into_iter()
                 .filter(|series| series.state() != State::Ended && series.settings.rule.calendars().contains(&self.id));
-            users.extend(found.map(|series| series.id));
+            dependents.extend(matching.map(|series| series.id));
         }
-        users.truncate(USERS_SHOWN);
-        Ok(Users { series: users })
+        dependents.truncate(DEPENDENTS_LISTED);
+        Ok(DependentSeries { series: dependents })
     }
 }
 
-fn within_limit<'a, T>(v: &mut Violations, field: &str, given: &'a [T]) -> &'a [T] {
-    v.require(given.len() <= DAYS_MAX, field, || format!("expected at most {DAYS_MAX} days, got {}", given.len()));
-    if given.len() <= DAYS_MAX { given } else { &[] }
+fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &'a [T] {
+    v.require(requested.len() <= DAYS_MAX, field, || {
+        format!("expected at most {DAYS_MAX} days, got {}", requested.len())
+    });
+    if requested.len() <= DAYS_MAX { requested } else { &[] }
 }
 
-fn days(v: &mut Violations, field: &str, given: &[v1::CalendarDay]) -> BTreeMap<String, String> {
+fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
-    for (index, day) in within_limit(v, field, given).iter().enumerate() {
+    for (index, day) in within_limit(v, field, requested).iter().enumerate() {
         let name = v.name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
         let field = format!("{field}[{index}].date");
-        let Some(date) = date(v, &field, &day.date) else { continue };
+        let Some(date) = parse_date(v, &field, &day.date) else { continue };
         v.require(!days.contains_key(&date), &field, || format!("expected each date once, got {date} again"));
         days.insert(date, name);
     }
     days
 }
 
-fn date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
-    let found = times::day(text);
-    v.require(found.is_some(), field, || {
-        let (first, last) = (YEARS.start(), YEARS.end());
+fn parse_date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
+    let parsed = times::parse_day(text);
+    v.require(parsed.is_some(), field, || {
+        let first = YEARS.start();
+        let last = YEARS.end();
         format!("expected a date such as \"2027-02-08\" in the years {first} to {last}, got {}", shown(text))
     });
-    found.map(|day| day.to_string())
+    parsed.map(|day| day.to_string())
 }
 
 /// Returns the days of one year, or else all added days and the built-in days of two years.
@@ -240,9 +255,9 @@ fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1
     let mut days = BTreeMap::new();
     if calendar.id == KOREAN {
         let (first, last) = year.map_or((this_year, this_year + 1), |year| (year, year));
-        let all = std::iter::successors(Date::new(first, 1, 1).ok(), |day| day.tomorrow().ok());
-        let all = all.take_while(|day| day.year() <= last);
-        days.extend(all.filter_map(|day| Some((day.to_string(), (holidays::korean(day)?, true)))));
+        let every_day = std::iter::successors(Date::new(first, 1, 1).ok(), |day| day.tomorrow().ok());
+        let every_day = every_day.take_while(|day| day.year() <= last);
+        days.extend(every_day.filter_map(|day| Some((day.to_string(), (holidays::korean_holiday_name(day)?, true)))));
         days.retain(|date, _| !calendar.removed.contains(date));
     }
     let prefix = year.map(|year| year.to_string()).unwrap_or_default();
@@ -251,7 +266,7 @@ fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1
     days.into_iter().map(|(date, (name, built_in))| v1::CalendarDay { date, name, built_in }).collect()
 }
 
-fn summary(calendar: Calendar) -> v1::Calendar {
+fn calendar_summary(calendar: Calendar) -> v1::Calendar {
     v1::Calendar {
         built_in: calendar.id == KOREAN,
         id: calendar.id,

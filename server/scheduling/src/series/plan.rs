@@ -10,7 +10,7 @@ const MISSED_AFTER_MS: u64 = 60_000;
 /// The maximum number of missed dates that run in a row under [`Missed::All`]. Of the rest, only the newest runs.
 const CATCH_UP_MAX: u32 = 1_000;
 /// The maximum number of dates that one command skips. The next command continues from there.
-const PASSED_MAX: usize = 1_000;
+const SKIPPED_DATES_MAX: usize = 1_000;
 
 /// Returns the latest timestamp that is searched for dates.
 pub(super) fn horizon(now: u64) -> u64 {
@@ -19,7 +19,7 @@ pub(super) fn horizon(now: u64) -> u64 {
 
 /// Returns the command that gives a series these settings. `calendar` must be that of their rule.
 pub fn put(settings: Settings, expected_version: u64, calendar: &Calendar, now: u64) -> Put {
-    let next = calendar.walk(now, horizon(now), true).next().map(|found| found.date);
+    let next = calendar.walk(now, horizon(now), true).next().map(|occurrence| occurrence.date);
     Put {
         settings,
         expected_version,
@@ -45,19 +45,22 @@ pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
     let mut dates = upcoming(series, calendar, now);
     occur.next = dates.next();
     while occur.run.is_none()
-        && occur.not_run.len() < PASSED_MAX
+        && occur.not_run.len() < SKIPPED_DATES_MAX
         && let Some(date) = occur.next.take_if(|date| date.at <= now)
     {
         let is_missed = now - date.at > MISSED_AFTER_MS;
         let is_outdated =
-            || dates.clone().take_while(|later| later.at <= now).any(|later| runs(series, calendar, &later));
+            || dates.clone().take_while(|later| later.at <= now).any(|later| will_run(series, calendar, &later));
         let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && is_outdated()));
-        match left_out(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
-            Some(why) => {
-                *occur.passed.of(why) += 1;
-                occur.not_run.push(NotRunDate { date, why: why.into() });
+        match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
+            Some(reason) => {
+                *occur.passed.of(reason) += 1;
+                occur.not_run.push(NotRunDate { date, why: reason.into() });
             }
-            None => (occur.run, occur.catches_up) = (Some(date), is_missed && policy == Missed::All),
+            None => {
+                occur.run = Some(date);
+                occur.catches_up = is_missed && policy == Missed::All;
+            }
         }
         occur.next = dates.next();
     }
@@ -79,29 +82,34 @@ pub(super) fn upcoming(series: &Series, calendar: &Calendar, now: u64) -> impl I
         .carried
         .clone()
         .into_iter()
-        .chain(unhandled(series, calendar, series.done_until, now).map(|found| found.date))
+        .chain(unhandled_dates(series, calendar, series.done_until, now).map(|occurrence| occurrence.date))
 }
 
 /// Returns the next `count` occurrences that will run.
-pub(super) fn running(series: &Series, calendar: &Calendar, now: u64, count: usize) -> Vec<Occurrence> {
-    let carried = series.carried.clone().filter(|date| runs(series, calendar, date));
-    let mut found: Vec<_> = carried.into_iter().map(|date| Occurrence { date, change: None }).collect();
-    let mut dates = unhandled(series, calendar, series.done_until, now);
-    while found.len() < count
+pub(super) fn next_runs(series: &Series, calendar: &Calendar, now: u64, count: usize) -> Vec<Occurrence> {
+    let carried = series.carried.clone().filter(|date| will_run(series, calendar, date));
+    let mut occurrences: Vec<_> = carried.into_iter().map(|date| Occurrence { date, change: None }).collect();
+    let mut dates = unhandled_dates(series, calendar, series.done_until, now);
+    while occurrences.len() < count
         && let Some(next) = dates.next()
     {
-        if series.excluded.iter().any(|day| calendar.is_on(&next.date, &day.name)) {
+        if series.excluded.iter().any(|day| calendar.belongs_to_day(&next.date, &day.name)) {
             // A day can have 86,400 dates, so continue after it.
-            let (_, last) = calendar.span(calendar.day_of(next.date.at));
-            dates = unhandled(series, calendar, last.max(next.date.at), now);
-        } else if runs(series, calendar, &next.date) {
-            found.push(next);
+            let (_, last) = calendar.day_bounds(calendar.day_of(next.date.at));
+            dates = unhandled_dates(series, calendar, last.max(next.date.at), now);
+        } else if will_run(series, calendar, &next.date) {
+            occurrences.push(next);
         }
     }
-    found
+    occurrences
 }
 
-fn unhandled(series: &Series, calendar: &Calendar, after: u64, now: u64) -> impl Iterator<Item = Occurrence> + Clone {
+fn unhandled_dates(
+    series: &Series,
+    calendar: &Calendar,
+    after: u64,
+    now: u64,
+) -> impl Iterator<Item = Occurrence> + Clone {
     // A change of the days off can move handled dates to a later day. Names are in the order of the dates, except
     // within a day that has a clock change.
     let was_moved = move |date: &Date| {
@@ -110,21 +118,21 @@ fn unhandled(series: &Series, calendar: &Calendar, after: u64, now: u64) -> impl
                 || calendar.clock_change_ms(date.at) == 0)
     };
     let dates = calendar.walk(after, horizon(now), true);
-    dates.filter(move |found| found.date.name != series.last_date && !was_moved(&found.date))
+    dates.filter(move |occurrence| occurrence.date.name != series.last_date && !was_moved(&occurrence.date))
 }
 
 /// Returns whether a date is not excluded, not on a day off, and not rejected because of a clock change.
-pub(super) fn runs(series: &Series, calendar: &Calendar, date: &Date) -> bool {
-    left_out(exclusions(series), calendar, date).is_none()
+pub(super) fn will_run(series: &Series, calendar: &Calendar, date: &Date) -> bool {
+    skip_reason(exclusions(series), calendar, date).is_none()
 }
 
 /// Returns why a date does not run. `excluded` has the names of the excluded dates and days.
-pub(super) fn left_out<'a>(
+pub(super) fn skip_reason<'a>(
     mut excluded: impl Iterator<Item = &'a String>,
     calendar: &Calendar,
     date: &Date,
 ) -> Option<NotRunReason> {
-    if excluded.any(|name| *name == date.name || calendar.is_on(date, name)) {
+    if excluded.any(|name| *name == date.name || calendar.belongs_to_day(date, name)) {
         return Some(NotRunReason::Excluded);
     }
     date.is_day_off.then_some(NotRunReason::DayOff).or(date.is_rejected.then_some(NotRunReason::ClockChange))

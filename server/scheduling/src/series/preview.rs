@@ -36,7 +36,7 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             }
         };
         let zones = self.node.zones();
-        let rule = convert::rule(&series, zones)?;
+        let rule = convert::check_rule(&series, zones)?;
         if !rule.calendars().is_empty() {
             node::peers::read_index::catch_up(&self.node, call).await;
         }
@@ -46,16 +46,16 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         }
         let after = match message.from_time.as_str() {
             "" => self.node.present().as_millis(),
-            text => calendar.moment(times::given("from_time", text)?).saturating_sub(1),
+            text => calendar.resolve_time(times::parse_time("from_time", text)?).saturating_sub(1),
         };
         let stored = series.status.unwrap_or_default();
         // A rule that is previewed from now shows what a put would do.
         let is_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::blocking(|| {
             let dates = calendar.walk(after, plan::horizon(after), is_start).take(count);
-            let explained = dates.take_while(|_| !deadline::is_abandoned()).map(|found| {
-                let why = plan::left_out(stored.excluded.iter(), &calendar, &found.date);
-                status::explained(&calendar, found, why)
+            let explained = dates.take_while(|_| !deadline::is_abandoned()).map(|occurrence| {
+                let reason = plan::skip_reason(stored.excluded.iter(), &calendar, &occurrence.date);
+                status::annotated_occurrence(&calendar, occurrence, reason)
             });
             explained.collect()
         });

@@ -1,16 +1,15 @@
 //! The status of a series as callers see it, and the messages of its occurrences.
 
 use domain::series::{self, Date, NotRunReason, Series, State};
-use node::wire::moment;
 use proto::series::v1;
-use scheduler::time::Timestamp;
 
 use super::calendar::{Calendar, Occurrence};
 use super::days_off::TOO_EARLY;
 use super::plan;
+use crate::convert::time_field;
 
 /// The number of upcoming occurrences in a status.
-const UPCOMING: usize = 3;
+const UPCOMING_COUNT: usize = 3;
 
 /// Returns the status of a series. `calendar` is `None` if this node cannot calculate its dates.
 pub(super) fn status(series: &Series, calendar: Option<&Calendar>, now: u64) -> v1::SeriesStatus {
@@ -20,15 +19,19 @@ pub(super) fn status(series: &Series, calendar: Option<&Calendar>, now: u64) -> 
         State::Ended => v1::SeriesState::Ended,
     };
     let series::Counts { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
-    let ahead = series.excluded.iter().filter(|date| date.at > series.done_until);
+    let future_exclusions = series.excluded.iter().filter(|date| date.at > series.done_until);
     let mut status = v1::SeriesStatus {
         version: series.version,
         state: state.into(),
-        waiting: series.waiting.clone().map(|date| occurrence(date, None)),
+        waiting: series.waiting.clone().map(|date| date_to_proto(date, None)),
         last_trigger_id: series.work.clone(),
         counts: Some(v1::SeriesCounts { ran, missed, overlap, excluded, clock_change, refused, day_off }),
-        not_run: series.not_run.iter().map(|one| occurrence(one.date.clone(), Some(one.why()))).collect(),
-        excluded: ahead.map(|date| date.name.clone()).collect(),
+        not_run: series
+            .not_run
+            .iter()
+            .map(|skipped| date_to_proto(skipped.date.clone(), Some(skipped.why())))
+            .collect(),
+        excluded: future_exclusions.map(|date| date.name.clone()).collect(),
         skipped_in_a_row: series.skipped_in_a_row,
         description: calendar.map(Calendar::describe).unwrap_or_default(),
         warnings: calendar.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
@@ -44,14 +47,16 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
     let stored = series.carried.as_ref().or(series.next.as_ref());
     let Some(calendar) = calendar else {
         let runs = |date: &&Date| !date.is_rejected && !date.is_day_off && !status.excluded.contains(&date.name);
-        status.next = stored.filter(runs).map(|date| occurrence(date.clone(), None));
+        status.next = stored.filter(runs).map(|date| date_to_proto(date.clone(), None));
         return;
     };
-    let upcoming = plan::running(series, calendar, now, UPCOMING);
+    let upcoming = plan::next_runs(series, calendar, now, UPCOMING_COUNT);
     // The stored date is that of the timer. With days off, it lags briefly behind a change of a calendar.
-    let stored = stored.filter(|date| series.settings.rule.days_off.is_none() && plan::runs(series, calendar, date));
-    status.next = stored.or(upcoming.first().map(|found| &found.date)).map(|date| occurrence(date.clone(), None));
-    status.upcoming = upcoming.into_iter().map(|found| explained(calendar, found, None)).collect();
+    let stored =
+        stored.filter(|date| series.settings.rule.days_off.is_none() && plan::will_run(series, calendar, date));
+    status.next =
+        stored.or(upcoming.first().map(|occurrence| &occurrence.date)).map(|date| date_to_proto(date.clone(), None));
+    status.upcoming = upcoming.into_iter().map(|occurrence| annotated_occurrence(calendar, occurrence, None)).collect();
     if series.settings.rule.days_off.is_none() {
         return;
     }
@@ -65,15 +70,19 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
 }
 
 /// Converts an occurrence to its message, with the effects of days off and of clock changes in its note.
-pub(super) fn explained(calendar: &Calendar, found: Occurrence, why: Option<NotRunReason>) -> v1::Occurrence {
-    let mut notes = vec![found.date.note.clone(), calendar.note(&found)];
+pub(super) fn annotated_occurrence(
+    calendar: &Calendar,
+    occurrence: Occurrence,
+    reason: Option<NotRunReason>,
+) -> v1::Occurrence {
+    let mut notes = vec![occurrence.date.note.clone(), calendar.note(&occurrence)];
     notes.retain(|note| !note.is_empty());
-    v1::Occurrence { note: notes.join("; "), ..occurrence(found.date, why) }
+    v1::Occurrence { note: notes.join("; "), ..date_to_proto(occurrence.date, reason) }
 }
 
-/// Converts a date to its message. `why` is the reason if it does not run.
-fn occurrence(date: Date, why: Option<NotRunReason>) -> v1::Occurrence {
-    let not_run = match why {
+/// Converts a date to its message. `reason` is set if it does not run.
+fn date_to_proto(date: Date, reason: Option<NotRunReason>) -> v1::Occurrence {
+    let not_run = match reason {
         None => v1::NotRunReason::Unspecified,
         Some(NotRunReason::Missed) => v1::NotRunReason::Missed,
         Some(NotRunReason::Overlap) => v1::NotRunReason::Overlap,
@@ -82,6 +91,6 @@ fn occurrence(date: Date, why: Option<NotRunReason>) -> v1::Occurrence {
         Some(NotRunReason::Refused) => v1::NotRunReason::Refused,
         Some(NotRunReason::DayOff) => v1::NotRunReason::DayOff,
     };
-    let due = Some(moment(Timestamp::from_millis(date.at)));
+    let due = time_field(date.at);
     v1::Occurrence { local_time: date.name, due, not_run: not_run.into(), note: date.note }
 }

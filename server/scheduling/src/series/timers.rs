@@ -13,7 +13,7 @@ use prost::Message;
 use scheduler::dispatcher::Done;
 
 use super::calendar::Calendar;
-use super::days_off::Snapshot;
+use super::days_off::CalendarSnapshot;
 use super::plan;
 
 /// The limit on the sum of [`Calendar::size_bytes`] in the cache of one partition.
@@ -21,28 +21,30 @@ const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let cache = Mutex::new(Cache::default());
+    let cache = Mutex::new(CalendarCache::default());
     let work = |namespace: Arc<str>, timer: String, _| {
-        let (node, partition, cache) = (&node, &partition, &cache);
+        let node = &node;
+        let partition = &partition;
+        let cache = &cache;
         async move {
             // Thousands of timers can fire at once. Let other tasks run between them.
             tokio::task::consume_budget().await;
             let Some(replica) = partition.local() else {
                 return Done::retry("the replica has been closed".into());
             };
-            complete(node, &replica, &mut cache.lock(), &namespace, timer)
+            complete_timer(node, &replica, &mut cache.lock(), &namespace, timer)
         }
     };
     partition.execute(TIMER_TOPIC, work).await;
 }
 
-fn complete(node: &Node, partition: &Replica, cache: &mut Cache, namespace: &str, timer: String) -> Done {
+fn complete_timer(node: &Node, partition: &Replica, cache: &mut CalendarCache, namespace: &str, timer: String) -> Done {
     let id = series::series_of_timer(&timer).unwrap_or_default().to_owned();
-    let found = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
-        Ok(found) => found.filter(|series| series.timer == timer && series.state() == State::Active),
+    let stored = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
+        Ok(stored) => stored.filter(|series| series.timer == timer && series.state() == State::Active),
         Err(error) => return Done::retry(validate::kept(error.to_string())),
     };
-    let occur = match found {
+    let occur = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
         None => Occur { timer, ..Occur::default() },
         Some(series) => match cache.calendar(node, partition, namespace, &series.settings.rule) {
@@ -59,24 +61,24 @@ fn complete(node: &Node, partition: &Replica, cache: &mut Cache, namespace: &str
 
 /// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.
 #[derive(Default)]
-struct Cache {
+struct CalendarCache {
     /// By namespace, encoded rule, and number of calendar changes.
     calendars: BTreeMap<(String, Vec<u8>, u64), Calendar>,
     size_bytes: usize,
 }
 
-impl Cache {
+impl CalendarCache {
     fn calendar(&mut self, node: &Node, partition: &Replica, namespace: &str, rule: &Rule) -> Result<&Calendar, Error> {
         let changes = match rule.calendars() {
             [] => 0,
-            _ => partition.find_local(|rows| Snapshot::changes(rows, namespace, rule))?,
+            _ => partition.find_local(|rows| CalendarSnapshot::changes(rows, namespace, rule))?,
         };
         let mut key = (namespace.to_owned(), rule.encode_to_vec(), changes);
         if !self.calendars.contains_key(&key) {
-            let snapshot = partition.find_local(|rows| Snapshot::read(rows, namespace, rule))?;
+            let snapshot = partition.find_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
             let calendar = Calendar::of(rule, node.zones())?.with(snapshot);
             if self.size_bytes > CACHE_BYTES_MAX {
-                *self = Cache::default();
+                *self = CalendarCache::default();
             }
             key.2 = calendar.changes();
             self.size_bytes += calendar.size_bytes();
@@ -95,11 +97,11 @@ pub async fn recalculate(node: &Node, partition: &Replica, namespace: &str, id: 
     partition.catch_up().await?;
     // Apply ignores a move if the series or a calendar changed after it was read. Calculate it again then.
     loop {
-        let found: Option<(Snapshot, Series)> = partition.find_local(|rows| {
+        let stored: Option<(CalendarSnapshot, Series)> = partition.find_local(|rows| {
             let Some(series) = series::get(rows, namespace, id)? else { return Ok(None) };
-            Ok(Some((Snapshot::read(rows, namespace, &series.settings.rule)?, series)))
+            Ok(Some((CalendarSnapshot::read(rows, namespace, &series.settings.rule)?, series)))
         })?;
-        let Some((snapshot, series)) = found else { return Ok(false) };
+        let Some((snapshot, series)) = stored else { return Ok(false) };
         let calendar = Calendar::of(&series.settings.rule, node.zones())?.with(snapshot);
         let Some(moved) = plan::moved(&series, &calendar, partition.present().as_millis()) else { return Ok(false) };
         let command = Command { series: series.id, kind: Some(Kind::Move(moved)) };

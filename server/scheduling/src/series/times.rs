@@ -14,7 +14,7 @@ pub(super) const YEARS: RangeInclusive<i16> = 1900..=2199;
 
 /// A time that a caller gave.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Given {
+pub(super) enum TimeInput {
     /// A timestamp in milliseconds.
     Moment(u64),
     /// A local time in the zone of the series.
@@ -22,29 +22,31 @@ pub(super) enum Given {
 }
 
 /// Parses a local time, a day, or a time with an offset or zone.
-pub(super) fn given(field: &str, text: &str) -> Result<Given, Error> {
+pub(super) fn parse_time(field: &str, text: &str) -> Result<TimeInput, Error> {
     let moment = |at: Timestamp| {
-        YEARS.contains(&Offset::UTC.to_datetime(at).year()).then(|| Given::Moment(at.as_millisecond().max(0) as u64))
+        YEARS
+            .contains(&Offset::UTC.to_datetime(at).year())
+            .then(|| TimeInput::Moment(at.as_millisecond().max(0) as u64))
     };
-    let found = match local_and_zone(text) {
-        Some((local, zone)) if zone.is_empty() => Some(Given::Local(local)),
+    let parsed = match local_and_zone(text) {
+        Some((local, zone)) if zone.is_empty() => Some(TimeInput::Local(local)),
         Some((local, zone)) => input::time::zone(&zone).and_then(|zone| zone.to_timestamp(local).ok()).and_then(moment),
         None => input::time::moment(text).and_then(moment),
     };
     let expected = "a local time such as \"2027-02-14T00:00\" or a timestamp such as \"2027-02-13T15:00:00Z\"";
-    found.ok_or_else(|| wrong(field, expected, text))
+    parsed.ok_or_else(|| invalid_time(field, expected, text))
 }
 
 /// Parses a date without a time.
-pub(super) fn day(text: &str) -> Option<Date> {
+pub(super) fn parse_day(text: &str) -> Option<Date> {
     input::time::day(text).filter(|day| YEARS.contains(&day.year()))
 }
 
 /// Parses the start of a rule.
-pub(super) fn start(text: &str) -> Result<DateTime, Error> {
-    let found = local_and_zone(text).filter(|(local, zone)| zone.is_empty() && local.subsec_nanosecond() == 0);
+pub(super) fn parse_start(text: &str) -> Result<DateTime, Error> {
+    let parsed = local_and_zone(text).filter(|(local, zone)| zone.is_empty() && local.subsec_nanosecond() == 0);
     let expected = "a local time in whole seconds without a zone or an offset, such as \"2027-01-06T14:00\"";
-    found.map(|(local, _)| local).ok_or_else(|| wrong("series.start", expected, text))
+    parsed.map(|(local, _)| local).ok_or_else(|| invalid_time("series.start", expected, text))
 }
 
 fn local_and_zone(text: &str) -> Option<(DateTime, String)> {
@@ -52,13 +54,15 @@ fn local_and_zone(text: &str) -> Option<(DateTime, String)> {
     Some((input::time::date_time(&local).filter(|local| YEARS.contains(&local.year()))?, zone))
 }
 
-fn wrong(field: &str, expected: &str, text: &str) -> Error {
-    let (first, last, text) = (YEARS.start(), YEARS.end(), input::text::cut(text, 64));
+fn invalid_time(field: &str, expected: &str, text: &str) -> Error {
+    let first = YEARS.start();
+    let last = YEARS.end();
+    let text = input::text::cut(text, 64);
     Error::invalid(field, format!("expected {expected}, in the years {first} to {last}, got {text:?}"))
 }
 
 /// Returns the name of a local time. Seconds are omitted if they are 0.
-pub(super) fn name(local: DateTime, is_second_pass: bool) -> String {
+pub(super) fn local_name(local: DateTime, is_second_pass: bool) -> String {
     let text = local.to_string();
     [text.strip_suffix(":00").unwrap_or(&text), if is_second_pass { SECOND_PASS } else { "" }].concat()
 }
@@ -74,11 +78,11 @@ pub(super) fn timestamp(at_s: i64) -> Timestamp {
 }
 
 /// Returns the Unix time of a local time, as if it were in UTC.
-pub(super) fn seconds(local: DateTime) -> i64 {
+pub(super) fn local_to_seconds(local: DateTime) -> i64 {
     local.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0)).as_secs()
 }
 
-/// Reverses [`seconds`].
-pub(super) fn local(seconds: i64) -> DateTime {
+/// Reverses [`local_to_seconds`].
+pub(super) fn seconds_to_local(seconds: i64) -> DateTime {
     Offset::UTC.to_datetime(timestamp(seconds))
 }

@@ -14,48 +14,49 @@ use super::SeriesHandler;
 use crate::triggers::fired;
 
 /// The number of aborts in flight.
-const CHUNK: usize = 100;
+const ABORTS_IN_FLIGHT: usize = 100;
 
 impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RunSeriesNowRequest,
     ) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
-        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
         let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
-        let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;
-        if let Some(series) = found.filter(is_new) {
+        let stored = leader.partition.find_local(|rows| series::get(rows, leader.namespace, &message.id))?;
+        if let Some(series) = stored.filter(is_new) {
             intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
         }
         let _admission = intake
-            .admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
+            .admit(|rows| Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
             .await?;
         let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request })) };
-        let answered = at.partition.commit_as::<Recurring>(at.namespace, command).await?;
-        let run = answered.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
+        let outcome = leader.partition.commit_as::<Recurring>(leader.namespace, command).await?;
+        let run = outcome.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
             RunResult::Started => v1::RunNowResult::Started,
             RunResult::Buffered => v1::RunNowResult::Buffered,
             RunResult::Skipped => v1::RunNowResult::Skipped,
         };
-        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work, replayed: answered.replayed })
+        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work, replayed: outcome.replayed })
     }
 }
 
 /// Aborts the work of a series that has not ended, and returns the number of triggers that it stopped.
-pub(super) async fn abort_pending(at: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
+pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_PREFIX);
-    let (partition, namespace) = (at.partition.clone(), at.namespace.to_owned());
+    let partition = leader.partition.clone();
+    let namespace = leader.namespace.to_owned();
     let search = async move { partition.read(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
-    let pending = at.call.detach(search).await?;
+    let pending = leader.call.detach(search).await?;
     let mut aborted = 0;
-    for chunk in pending.chunks(CHUNK) {
+    for chunk in pending.chunks(ABORTS_IN_FLIGHT) {
         let aborts = chunk.iter().map(|(id, generation)| {
-            let command = Abort { namespace: at.namespace.to_owned(), id: id.clone(), ..Abort::default() };
-            fired::abort(at.partition, command, *generation)
+            let command = Abort { namespace: leader.namespace.to_owned(), id: id.clone(), ..Abort::default() };
+            fired::abort(leader.partition, command, *generation)
         });
         for result in futures::future::join_all(aborts).await {
             match result {

@@ -21,11 +21,11 @@ use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::counts::{self, Counts};
+use super::counts::{self, TriggerCounts};
 use super::{TopicHandler, pause};
 
 /// The timeout for the call to a leader.
-const WITHIN: Duration = Duration::from_secs(2);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
     async fn handle_on_any_node(
@@ -37,25 +37,26 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
         if let Some(number) = message.partition {
             let partition = self.node.partition(number)?;
             return match call.forwarded {
-                true => self.backlog_here(partition, namespace, &message.topic).await,
+                true => self.local_backlog(partition, namespace, &message.topic).await,
                 false => self.backlog_at_leader(partition, namespace, &message.topic).await,
             };
         }
-        let within = WITHIN.min(call.left() / 2);
-        let ask =
-            |partition| tokio::time::timeout(within, self.backlog_at_leader(partition, namespace, &message.topic));
-        let answers = futures::future::join_all(self.node.partitions().iter().map(ask)).await;
-        let (mut topics, mut unconfirmed) = (BTreeMap::new(), Vec::new());
-        for (number, answer) in (0..).zip(answers) {
-            let Ok(Ok(answer)) = answer else {
+        let timeout = LEADER_TIMEOUT.min(call.left() / 2);
+        let query_leader =
+            |partition| tokio::time::timeout(timeout, self.backlog_at_leader(partition, namespace, &message.topic));
+        let responses = futures::future::join_all(self.node.partitions().iter().map(query_leader)).await;
+        let mut topics = BTreeMap::new();
+        let mut unconfirmed = Vec::new();
+        for (number, response) in (0..).zip(responses) {
+            let Ok(Ok(response)) = response else {
                 unconfirmed.push(number);
                 continue;
             };
-            unconfirmed.extend(answer.unconfirmed);
-            for part in answer.topics {
+            unconfirmed.extend(response.unconfirmed);
+            for part in response.topics {
                 topics
                     .entry((part.namespace.clone(), part.topic.clone()))
-                    .and_modify(|sum| add(sum, &part))
+                    .and_modify(|sum| add_backlog(sum, &part))
                     .or_insert(part);
             }
         }
@@ -79,13 +80,13 @@ impl TopicHandler {
             topic: topic.into(),
             partition: Some(partition.number()),
         };
-        match self.node.forward_to_leader(partition, &request, Call::within(WITHIN)).await? {
-            Some(answer) => Ok(answer),
-            None => self.backlog_here(partition, namespace, topic).await,
+        match self.node.forward_to_leader(partition, &request, Call::within(LEADER_TIMEOUT)).await? {
+            Some(response) => Ok(response),
+            None => self.local_backlog(partition, namespace, topic).await,
         }
     }
 
-    async fn backlog_here(
+    async fn local_backlog(
         &self,
         partition: &Partition,
         namespace: &str,
@@ -96,34 +97,34 @@ impl TopicHandler {
         let is_wanted = |topic: &Topic| {
             [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&name)
         };
-        let counted = counts::of(partition, is_wanted).await?;
-        let standing = backlog::standing(partition).await.ok_or_else(|| partition.not_leader())?;
-        let topics = counted.iter().map(|(topic, counts)| of_topic(partition, &standing, topic, counts));
+        let counted = counts::count_topics(partition, is_wanted).await?;
+        let dispatch_state = backlog::standing(partition).await.ok_or_else(|| partition.not_leader())?;
+        let topics = counted.iter().map(|(topic, counts)| topic_backlog(partition, &dispatch_state, topic, counts));
         Ok(v1::ListBacklogResponse {
             topics: topics.collect::<Result<_, _>>()?,
             as_of: Some(wire::moment(partition.present())),
-            unconfirmed: Vec::from_iter((!knows_leases(&self.node, &standing)).then_some(partition.number())),
+            unconfirmed: Vec::from_iter((!knows_leases(&self.node, &dispatch_state)).then_some(partition.number())),
         })
     }
 }
 
-fn of_topic(
+fn topic_backlog(
     partition: &Replica,
-    standing: &Standing,
+    dispatch_state: &Standing,
     topic: &Topic,
-    counts: &Counts,
+    counts: &TriggerCounts,
 ) -> Result<v1::TopicBacklog, Error> {
     let now = partition.present();
-    let lanes = || standing.status.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
+    let lanes = || dispatch_state.status.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
     let serves = |session: &&SessionStatus| {
         *session.namespace == topic.namespace
             && !session.draining
             && session.subscribed.iter().any(|name| **name == topic.name)
     };
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
-    let past_target = lanes().map(|lane| backlog::past_target(partition, standing, lane, now)).max();
+    let past_target = lanes().map(|lane| backlog::past_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {
-        let refused = gift_send_errors(rows, topic, now)?;
+        let send_errors = gift_send_errors(rows, topic, now)?;
         Ok(v1::TopicBacklog {
             namespace: topic.namespace.clone(),
             topic: topic.name.clone(),
@@ -131,12 +132,12 @@ fn of_topic(
             outstanding,
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
-            executors: standing.status.sessions.iter().filter(serves).count() as u32,
+            executors: dispatch_state.status.sessions.iter().filter(serves).count() as u32,
             stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(Cause::Paused)),
-            pause: pause::in_partition(rows, topic)?,
-            past_target: past_target.filter(|by| *by > Delay::ZERO).map(wire::delay),
-            refused: refused.len() as u64,
-            last_error: match refused.into_iter().next() {
+            pause: pause::stored_pause(rows, topic)?,
+            past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay),
+            refused: send_errors.len() as u64,
+            last_error: match send_errors.into_iter().next() {
                 None if counts.retrying > 0 => retry_error(rows, topic)?,
                 error => error.unwrap_or_default(),
             },
@@ -160,7 +161,7 @@ fn retry_error(rows: &dyn Read, topic: &Topic) -> Result<String, StoreError> {
     Ok(String::new())
 }
 
-fn add(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
+fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
     sum.waiting += part.waiting;
     sum.outstanding += part.outstanding;
     sum.retrying += part.retrying;
@@ -169,7 +170,8 @@ fn add(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
     sum.executors = sum.executors.min(part.executors);
     sum.stopped &= part.stopped;
     sum.pause = sum.pause.take().or_else(|| part.pause.clone());
-    sum.past_target = sum.past_target.into_iter().chain(part.past_target).max_by_key(|by| (by.seconds, by.nanos));
+    sum.past_target =
+        sum.past_target.into_iter().chain(part.past_target).max_by_key(|excess| (excess.seconds, excess.nanos));
     if sum.last_error.is_empty() {
         sum.last_error.clone_from(&part.last_error);
     }
@@ -177,8 +179,8 @@ fn add(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 
 /// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
 /// where that time does not pass by itself.
-pub(crate) fn knows_leases(node: &Node, standing: &Standing) -> bool {
-    !standing.status.in_grace || node.clock().is_virtual()
+pub(crate) fn knows_leases(node: &Node, dispatch_state: &Standing) -> bool {
+    !dispatch_state.status.in_grace || node.clock().is_virtual()
 }
 
 /// Returns the last provider error of each gift in this topic whose send will be retried soon.
@@ -192,8 +194,8 @@ fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Ve
         topic: Some(topic.name.clone()),
         states: vec![Outcome::Scheduled],
         due_from: Some(now),
-        due_to: Some(now.after(NEXT.1)),
-        limit: NEXT.0,
+        due_to: Some(now.after(SENDS_SEARCHED_AHEAD)),
+        limit: SENDS_SEARCHED_MAX,
         ..ListQuery::default()
     };
     for view in read::list(rows, &query, None)?.items {
@@ -205,4 +207,5 @@ fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Ve
 }
 
 /// The search for rejected gifts covers at most this many upcoming sends, due within this time.
-const NEXT: (usize, Delay) = (200, Delay::from_secs(600));
+const SENDS_SEARCHED_MAX: usize = 200;
+const SENDS_SEARCHED_AHEAD: Delay = Delay::from_secs(600);

@@ -17,38 +17,41 @@ const WARN_AFTER: Delay = Delay::from_days(1);
 const NAMED_MAX: usize = 5;
 
 /// Returns one warning for each topic, with the longest wait first.
-pub(super) fn warnings(partitions: impl Iterator<Item = Waits>) -> Vec<String> {
+pub(super) fn warnings(partitions: impl Iterator<Item = BlockedWaits>) -> Vec<String> {
     let mut longest = BTreeMap::<(String, String), (u64, String)>::new();
-    for Wait { namespace, topic, id, past_due_ms } in partitions.flat_map(|part| part.waits) {
-        let known = longest.entry((namespace, topic)).or_default();
-        *known = std::mem::take(known).max((past_due_ms, id));
+    for BlockedWait { namespace, topic, id, past_due_ms } in partitions.flat_map(|part| part.waits) {
+        let topic_longest = longest.entry((namespace, topic)).or_default();
+        *topic_longest = std::mem::take(topic_longest).max((past_due_ms, id));
     }
     let mut longest = Vec::from_iter(longest);
     longest.sort_by_key(|(_, (past_due_ms, _))| std::cmp::Reverse(*past_due_ms));
-    let more = longest.len().saturating_sub(NAMED_MAX);
+    let unnamed_count = longest.len().saturating_sub(NAMED_MAX);
     let named = longest.into_iter().take(NAMED_MAX).map(|((namespace, topic), (past_due_ms, id))| {
         // The id is quoted for a shell.
-        let (hours, id) = (past_due_ms / 3_600_000, id.replace('\'', r"'\''"));
+        let hours = past_due_ms / 3_600_000;
+        let id = id.replace('\'', r"'\''");
         format!(
             "{BLOCKED}a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
              `bosingak trigger explain -n {namespace} '{id}'`"
         )
     });
-    named.chain((more > 0).then(|| format!("{BLOCKED}{more} more topics have such a trigger"))).collect()
+    named
+        .chain((unnamed_count > 0).then(|| format!("{BLOCKED}{unnamed_count} more topics have such a trigger")))
+        .collect()
 }
 
 /// Asks for the longest wait of each topic in a partition, if it is long enough for a warning.
 #[derive(prost::Message)]
-pub(super) struct WaitsQuery {}
+pub(super) struct LongestBlockedQuery {}
 
 #[derive(prost::Message)]
-pub(super) struct Waits {
+pub(super) struct BlockedWaits {
     #[prost(message, repeated, tag = "1")]
-    waits: Vec<Wait>,
+    waits: Vec<BlockedWait>,
 }
 
 #[derive(prost::Message)]
-struct Wait {
+struct BlockedWait {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -59,22 +62,24 @@ struct Wait {
     past_due_ms: u64,
 }
 
-impl Query for WaitsQuery {
+impl Query for LongestBlockedQuery {
     const NAME: &'static str = "topics.blocked";
-    type Response = Waits;
+    type Response = BlockedWaits;
 
-    async fn run(&self, replica: &Replica) -> Result<Waits, Error> {
-        let (topics, mut waits) = (replica.feed().topics(), Vec::new());
+    async fn run(&self, replica: &Replica) -> Result<BlockedWaits, Error> {
+        let topics = replica.feed().topics();
+        let mut waits = Vec::new();
         let counts = |rows: &dyn Read| -> Result<Vec<_>, _> {
             topics.iter().map(|topic| read::lane_counts(rows, topic.lane(Class::Blocked))).collect()
         };
         for (topic, _) in topics.iter().zip(replica.read_local(counts)?).filter(|(_, (blocked, _))| *blocked > 0) {
-            if let Some((past_due, id)) = replica.longest_blocked(topic.id)?.filter(|(by, _)| *by >= WARN_AFTER) {
-                let (namespace, topic) = (topic.namespace.clone(), topic.name.clone());
-                waits.push(Wait { namespace, topic, id, past_due_ms: past_due.as_millis() });
+            if let Some((past_due, id)) = replica.longest_blocked(topic.id)?.filter(|(delay, _)| *delay >= WARN_AFTER) {
+                let namespace = topic.namespace.clone();
+                let topic = topic.name.clone();
+                waits.push(BlockedWait { namespace, topic, id, past_due_ms: past_due.as_millis() });
             }
         }
-        Ok(Waits { waits })
+        Ok(BlockedWaits { waits })
     }
 }
 
@@ -84,14 +89,14 @@ mod tests {
 
     #[test]
     fn each_topic_is_named_once_with_its_longest_wait() {
-        let wait = |topic: u64, hours: u64| Wait {
+        let wait = |topic: u64, hours: u64| BlockedWait {
             namespace: "shop".into(),
             topic: format!("t{topic}"),
             id: format!("it's-{hours}"),
             past_due_ms: hours * 3_600_000,
         };
         let partitions = [(0..7).map(|topic| wait(topic, 24 + topic)).collect(), vec![wait(0, 100), wait(6, 25)]];
-        let found = warnings(partitions.into_iter().map(|waits| Waits { waits }));
+        let found = warnings(partitions.into_iter().map(|waits| BlockedWaits { waits }));
         assert!(
             found[0].contains("shop/t0 is 100 hours") && found[0].ends_with(r"-n shop 'it'\''s-100'`"),
             "{found:?}"

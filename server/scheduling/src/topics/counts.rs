@@ -16,7 +16,7 @@ use scheduler::time::Delay;
 const SOON: Delay = Delay::from_secs(12 * 3_600);
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct TriggerCounts {
     /// Triggers that are due within the next 12 hours.
     pub soon: u64,
     /// First attempts that are due and have not ended.
@@ -32,25 +32,28 @@ pub(super) struct Counts {
 
 /// Returns the wanted topics with their counts, from this node's replica. Canaries and deleted topics are
 /// left out.
-pub(super) async fn of(partition: &Replica, is_wanted: impl Fn(&Topic) -> bool) -> Result<Vec<(Topic, Counts)>, Error> {
+pub(super) async fn count_topics(
+    partition: &Replica,
+    is_wanted: impl Fn(&Topic) -> bool,
+) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
     let until = partition.estimated_present().after(SOON);
-    let ((pending, soon), topics, snapshot) = partition
+    let ((not_due, soon), topics, snapshot) = partition
         .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |_| true)))
         .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_own(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = soon.get(&topic.id).copied().unwrap_or(0);
-        Ok((topic.clone(), Counts { soon, ..of_topic(rows, topic, &pending)? }))
+        Ok((topic.clone(), TriggerCounts { soon, ..count_topic(rows, topic, &not_due)? }))
     };
     partition.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
 }
 
-fn of_topic(rows: &dyn Read, topic: &Topic, pending: &BTreeMap<LaneId, u64>) -> Result<Counts, StoreError> {
-    let mut counts = Counts::default();
+fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) -> Result<TriggerCounts, StoreError> {
+    let mut counts = TriggerCounts::default();
     for class in Class::ALL {
-        let (live, done) = read::lane_counts(rows, topic.lane(class))?;
-        let due = live.saturating_sub(pending.get(&topic.lane(class)).copied().unwrap_or(0));
-        counts.completed += done;
+        let (live, completed) = read::lane_counts(rows, topic.lane(class))?;
+        let due = live.saturating_sub(not_due.get(&topic.lane(class)).copied().unwrap_or(0));
+        counts.completed += completed;
         match class {
             Class::High | Class::Normal | Class::Low => counts.due += due,
             Class::HighRetry | Class::Retry | Class::LowRetry => {

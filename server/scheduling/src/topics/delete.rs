@@ -19,39 +19,42 @@ use scheduler::store::{Read, StoreError};
 
 use super::{TopicHandler, settings};
 
-const SERIES_AT_ONCE: usize = 1_000;
+const SERIES_PER_READ: usize = 1_000;
 
 impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::DeleteTopicRequest,
     ) -> Result<v1::DeleteTopicResponse, Error> {
-        settings::check(at.namespace, &message.name)?;
-        let query = UsesQuery { namespace: at.namespace.to_owned(), topic: message.name };
-        let uses = self.node.at_all(&query, at.call).await?.into_iter().fold(Uses::default(), Uses::merge);
+        settings::check_topic_name(leader.namespace, &message.name)?;
+        let query = TopicUsesQuery { namespace: leader.namespace.to_owned(), topic: message.name };
+        let uses =
+            self.node.at_all(&query, leader.call).await?.into_iter().fold(TopicUses::default(), TopicUses::merge);
         if !uses.exists {
             return Ok(v1::DeleteTopicResponse { deleted: false });
         }
-        let UsesQuery { namespace, topic } = query;
+        let TopicUsesQuery { namespace, topic } = query;
         uses.check(&topic)?;
         // A topic that had no version or stamp gets none, so that the sweep may delete it after its next use.
         let version = if uses.version > 0 { uses.version + 1 } else { 0 };
-        let now = at.partition.present();
+        let now = leader.partition.present();
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };
         let command = DeleteTopic { namespace: namespace.clone(), topic: topic.clone(), version, pause_stamp };
         {
-            let _turn = self.topic_change.lock().await;
-            Change::Deletion(command.clone()).propose(at.partition)?.answer().await?.accepted(0)?;
+            let _guard = self.topic_change.lock().await;
+            Change::Deletion(command.clone()).propose(leader.partition)?.answer().await?.accepted(0)?;
         }
         if pause_stamp > 0 {
             self.node.pauses().merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
         }
-        let (deletion, mut asked) = (Deletion { command }, Vec::new());
+        let deletion = Deletion { command };
+        let mut queries = Vec::new();
         for partition in &self.node.partitions()[1..] {
-            asked.push(self.node.at(partition, &deletion, at.call));
+            queries.push(self.node.at(partition, &deletion, leader.call));
         }
-        let missing: Vec<u32> = super::failed(&join_all(asked).await).into_iter().map(|place| place + 1).collect();
+        let missing: Vec<u32> =
+            super::failed_partitions(&join_all(queries).await).into_iter().map(|index| index + 1).collect();
         if !missing.is_empty() {
             let reason = format!("the deletion has yet to reach {}; repeat the call", partition_list(&missing));
             return Err(Error::OutcomeUnknown { reason });
@@ -62,7 +65,7 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
 
 /// Asks the leader of a partition what uses a topic.
 #[derive(prost::Message)]
-pub(super) struct UsesQuery {
+pub(super) struct TopicUsesQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -70,7 +73,7 @@ pub(super) struct UsesQuery {
 }
 
 #[derive(prost::Message)]
-pub(super) struct Uses {
+pub(super) struct TopicUses {
     /// Whether the topic or a series for it exists.
     #[prost(bool, tag = "1")]
     exists: bool,
@@ -95,9 +98,9 @@ pub(super) struct Uses {
     series_id: String,
 }
 
-impl Uses {
-    fn merge(self, other: Uses) -> Uses {
-        Uses {
+impl TopicUses {
+    fn merge(self, other: TopicUses) -> TopicUses {
+        TopicUses {
             exists: self.exists || other.exists,
             version: self.version.max(other.version),
             pause_stamp: self.pause_stamp.max(other.pause_stamp),
@@ -120,12 +123,12 @@ impl Uses {
             ("dead_lettered", self.dead_lettered, "`bosingak dead-letter drop`"),
             ("series", self.series, delete_series.as_str()),
         ];
-        let present = || uses.iter().filter(|(_, count, _)| *count > 0);
-        let counts: Vec<_> = present().map(|(name, count, _)| format!("{count} {}", name.replace('_', "-"))).collect();
+        let nonzero = || uses.iter().filter(|(_, count, _)| *count > 0);
+        let counts: Vec<_> = nonzero().map(|(name, count, _)| format!("{count} {}", name.replace('_', "-"))).collect();
         if counts.is_empty() {
             return Ok(());
         }
-        let mut remedies: Vec<&str> = present().map(|(.., remedy)| *remedy).collect();
+        let mut remedies: Vec<&str> = nonzero().map(|(.., remedy)| *remedy).collect();
         remedies.dedup();
         let text = format!("topic {topic} is in use ({}): first use {}", counts.join(", "), remedies.join(", "));
         let details = uses.map(|(name, count, _)| Detail::text(name, count));
@@ -133,33 +136,49 @@ impl Uses {
     }
 }
 
-impl Query for UsesQuery {
+impl Query for TopicUsesQuery {
     const NAME: &'static str = "topics.uses";
     const LEADER_ONLY: bool = true;
-    type Response = Uses;
+    type Response = TopicUses;
 
-    async fn run(&self, replica: &Replica) -> Result<Uses, Error> {
+    async fn run(&self, replica: &Replica) -> Result<TopicUses, Error> {
         replica.read(|rows| Ok(self.triggers(rows)?.merge(self.series(rows)?))).await
     }
 }
 
-impl UsesQuery {
-    fn triggers(&self, rows: &dyn Read) -> Result<Uses, StoreError> {
-        let Some(topic) = read::find_topic(rows, &self.namespace, &self.topic)? else { return Ok(Uses::default()) };
+impl TopicUsesQuery {
+    fn triggers(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
+        let Some(topic) = read::find_topic(rows, &self.namespace, &self.topic)? else {
+            return Ok(TopicUses::default());
+        };
         let read::TopicCounts { scheduled, fired, retrying, dead_lettered, .. } = read::topic_counts(rows, topic.id)?;
-        let (exists, version, pause_stamp) = (!topic.deleted, topic.version, topic.settings.pause_stamp);
-        Ok(Uses { exists, version, pause_stamp, scheduled, fired, retrying, dead_lettered, ..Uses::default() })
+        let exists = !topic.deleted;
+        let version = topic.version;
+        let pause_stamp = topic.settings.pause_stamp;
+        Ok(TopicUses {
+            exists,
+            version,
+            pause_stamp,
+            scheduled,
+            fired,
+            retrying,
+            dead_lettered,
+            ..TopicUses::default()
+        })
     }
 
-    fn series(&self, rows: &dyn Read) -> Result<Uses, StoreError> {
-        let (mut uses, mut after) = (Uses::default(), String::new());
+    fn series(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
+        let mut uses = TopicUses::default();
+        let mut after = String::new();
         loop {
-            let page = series::list(rows, &self.namespace, &after, SERIES_AT_ONCE)?;
+            let page = series::list(rows, &self.namespace, &after, SERIES_PER_READ)?;
             let Some(last) = page.last() else { return Ok(uses) };
             after.clone_from(&last.id);
-            for one in page {
-                if one.settings.template.topic == self.topic && one.state() != series::State::Ended {
-                    (uses.exists, uses.series, uses.series_id) = (true, uses.series + 1, one.id);
+            for stored in page {
+                if stored.settings.template.topic == self.topic && stored.state() != series::State::Ended {
+                    uses.exists = true;
+                    uses.series += 1;
+                    uses.series_id = stored.id;
                 }
             }
         }

@@ -24,7 +24,7 @@ const UNSERVED_AHEAD: Delay = Delay::from_secs(3_600);
 
 /// The delivery counts of a partition. They exclude canaries and the server's own sessions.
 #[derive(Debug, Default)]
-pub(super) struct Delivery {
+pub(super) struct PartitionDelivery {
     pub executors: usize,
     /// Deliveries that the executors still allow.
     pub credit: u64,
@@ -44,50 +44,52 @@ pub(super) struct TopicDelivery {
     pub in_flight: u64,
     /// Due triggers that wait because no executor is connected right now.
     pub without_executor: u64,
-    /// Triggers that are due now or within the hour, unless the topic is [`served`].
+    /// Triggers that are due now or within the hour, unless the topic is among the [`served_topics`].
     pub unserved: u64,
     pub past_target_ms: u64,
 }
 
-impl Delivery {
+impl PartitionDelivery {
     /// Returns `None` unless this node leads the partition and its dispatcher answers.
-    pub async fn of(partition: &Replica, now: Timestamp) -> Option<Delivery> {
-        let standing = backlog::standing(partition).await?;
+    pub async fn of(partition: &Replica, now: Timestamp) -> Option<PartitionDelivery> {
+        let dispatch_state = backlog::standing(partition).await?;
         let until = partition.present().after(UNSERVED_AHEAD);
         // A blocked trigger needs no executor yet.
         let counted = partition.with_wheel(|wheel| {
             (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |lane| lane.class().is_delivered()))
         });
-        let ((pending, soon), topics, snapshot) = counted.await.ok()?;
+        let ((not_due, soon), topics, snapshot) = counted.await.ok()?;
 
-        let status = &standing.status;
+        let status = &dispatch_state.status;
         let executors = || status.sessions.iter().filter(|session| !canary::is_session(session));
         let (polls, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
-        let streams: HashSet<_> =
-            streams.iter().map(|one| (&one.namespace, process::name_of(&one.executor, &one.subscribed))).collect();
-        let mut delivery = Delivery {
+        let streams: HashSet<_> = streams
+            .iter()
+            .map(|stream| (&stream.namespace, process::name_of(&stream.executor, &stream.subscribed)))
+            .collect();
+        let mut delivery = PartitionDelivery {
             executors: streams.len() + polls.len(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
             backlog: Backlog::of_partition(partition, status, now),
-            ..Delivery::default()
+            ..PartitionDelivery::default()
         };
-        let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &pending)).ok()?;
-        let mut work = soon;
+        let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &not_due)).ok()?;
+        let mut work_by_topic = soon;
         for (lane, due) in due {
             let Some(topic) = topics.get(lane.lane.topic().0 as usize) else { continue };
             delivery.add(lane, due, topic.is_held());
-            *work.entry(topic.id).or_default() += due;
+            *work_by_topic.entry(topic.id).or_default() += due;
             let counts = delivery.topic(topic);
             counts.in_flight += lane.held as u64;
             if lane.cause == Some(Cause::NoExecutor) {
                 counts.without_executor += due.saturating_sub(lane.held as u64);
             }
-            let past_target = backlog::past_target(partition, &standing, lane, now);
+            let past_target = backlog::past_target(partition, &dispatch_state, lane, now);
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
-        let served = served(&standing);
+        let served = served_topics(&dispatch_state);
         for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED)) {
-            if let Some(count) = work.get(&topic.id)
+            if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
             {
                 delivery.topic(topic).unserved = *count;
@@ -104,17 +106,17 @@ impl Delivery {
         })
     }
 
-    /// Adds a lane with `due` triggers that have not ended. `is_held` is true under a pause or a rate limit.
-    fn add(&mut self, lane: &LaneStatus, due: u64, is_held: bool) {
-        let known = (lane.ready + lane.held) as u64;
-        self.overdue += known;
+    /// Adds a lane with `due` triggers that have not ended. `is_throttled` is true under a pause or a rate limit.
+    fn add(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
+        let loaded = (lane.ready + lane.held) as u64;
+        self.overdue += loaded;
         let Some(cause) = lane.cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready as u64;
-        let unread = due.saturating_sub(known);
+        let unread = due.saturating_sub(loaded);
         // The unread triggers of a held topic have not fired, regardless of why the loaded ones are waiting.
         let cause = match cause {
             Cause::Paused | Cause::NoExecutor => cause,
-            _ if is_held => Cause::RateLimit,
+            _ if is_throttled => Cause::RateLimit,
             _ => cause,
         };
         *self.waiting.entry(cause).or_default() += unread;
@@ -128,24 +130,24 @@ impl Delivery {
 fn due_by_lane<'a>(
     rows: &dyn Read,
     lanes: &'a [LaneStatus],
-    pending: &BTreeMap<LaneId, u64>,
+    not_due: &BTreeMap<LaneId, u64>,
 ) -> Result<Vec<(&'a LaneStatus, u64)>, StoreError> {
     let count = |lane: &'a LaneStatus| {
         let (live, _) = read::lane_counts(rows, lane.lane)?;
-        Ok((lane, live.saturating_sub(pending.get(&lane.lane).copied().unwrap_or(0))))
+        Ok((lane, live.saturating_sub(not_due.get(&lane.lane).copied().unwrap_or(0))))
     };
     lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE).map(count).collect()
 }
 
 /// Returns the namespace and the name of each topic that has an executor.
-pub(crate) fn served(standing: &Standing) -> HashSet<(&str, &str)> {
+pub(crate) fn served_topics(dispatch_state: &Standing) -> HashSet<(&str, &str)> {
     let mut served: HashSet<(&str, &str)> = HashSet::new();
-    for session in standing.status.sessions.iter().filter(|session| !session.draining) {
+    for session in dispatch_state.status.sessions.iter().filter(|session| !session.draining) {
         served.extend(session.subscribed.iter().map(|topic| (&*session.namespace, &**topic)));
     }
     // A polling worker has no session between two polls, or while it works on a long job.
-    served.extend(standing.polled.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
-    let working = standing.status.lanes.iter().filter(|lane| lane.held > 0);
+    served.extend(dispatch_state.polled.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
+    let working = dispatch_state.status.lanes.iter().filter(|lane| lane.held > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
 }

@@ -12,11 +12,11 @@ use node::{Node, metrics as m};
 use scheduler::dispatcher::Cause;
 use scheduler::time::{Delay, Timestamp};
 
-use super::delivery::{Delivery, TopicDelivery};
+use super::delivery::{PartitionDelivery, TopicDelivery};
 use super::metrics::choose_names;
 
 /// A partition that takes longer is left out of this scrape.
-const WITHIN: Duration = Duration::from_secs(1);
+const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
 const NAMED_MAX: usize = 50;
 
@@ -37,47 +37,56 @@ type Combine = fn(u64, u64) -> u64;
 
 pub async fn delivery_metrics(page: &mut Page, node: &Node) {
     let now = node.clock().wall();
-    let answers = futures::future::join_all(node.partitions().iter().map(|partition| known(partition, now))).await;
-    let all: Vec<(u32, Delivery)> = answers.into_iter().flatten().collect();
+    let responses =
+        futures::future::join_all(node.partitions().iter().map(|partition| read_delivery(partition, now))).await;
+    let deliveries: Vec<(u32, PartitionDelivery)> = responses.into_iter().flatten().collect();
 
-    let mut gauge = |name: &'static str, help: &str, value: fn(&Delivery) -> f64| {
+    let mut gauge = |name: &'static str, help: &str, value: fn(&PartitionDelivery) -> f64| {
         page.gauge(name, help);
-        for (partition, delivery) in &all {
+        for (partition, delivery) in &deliveries {
             page.value(&[("partition", partition.to_string())], value(delivery));
         }
     };
-    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |it| it.executors as f64);
-    gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |it| {
-        it.backlog.held as f64
+    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| counts.executors as f64);
+    gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |counts| {
+        counts.backlog.held as f64
     });
-    gauge(m::OVERDUE, "Triggers that have fired and not ended. Labels: partition.", |it| it.overdue as f64);
-    gauge(m::OLDEST_OVERDUE, "Lateness of the oldest trigger that has fired and not ended. Labels: partition.", |it| {
-        seconds(it.backlog.oldest)
-    });
+    gauge(m::OVERDUE, "Triggers that have fired and not ended. Labels: partition.", |counts| counts.overdue as f64);
+    gauge(
+        m::OLDEST_OVERDUE,
+        "Lateness of the oldest trigger that has fired and not ended. Labels: partition.",
+        |counts| seconds(counts.backlog.oldest),
+    );
     gauge(
         m::OLDEST_WAITING,
         "Lateness of the oldest waiting trigger, except those held back on purpose. Labels: partition.",
-        |it| seconds(it.backlog.oldest_waiting),
+        |counts| seconds(counts.backlog.oldest_waiting),
     );
-    gauge(m::PAST_TARGET, "How far the oldest waiting trigger is past its topic's target. Labels: partition.", |it| {
-        seconds(it.topics.values().map(|topic| Delay::from_millis(topic.past_target_ms)).max())
-    });
+    gauge(
+        m::PAST_TARGET,
+        "How far the oldest waiting trigger is past its topic's target. Labels: partition.",
+        |counts| seconds(counts.topics.values().map(|topic| Delay::from_millis(topic.past_target_ms)).max()),
+    );
 
     page.gauge(m::CAPACITY, "Further deliveries that the executors connected to this node can accept.");
-    page.value(&[], all.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
+    page.value(&[], deliveries.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
 
     page.gauge(m::WAITING, "Due triggers that wait for dispatch. Labels: partition, cause.");
-    for (partition, delivery) in &all {
+    for (partition, delivery) in &deliveries {
         for (cause, name) in CAUSES {
             let count = delivery.waiting.get(&cause).copied().unwrap_or(0);
             page.value(&[("partition", partition.to_string()), ("cause", name.to_owned())], count as f64);
         }
     }
 
+    write_topic_gauges(page, &deliveries);
+}
+
+fn write_topic_gauges(page: &mut Page, deliveries: &[(u32, PartitionDelivery)]) {
     let mut topic_gauge = |name: &'static str, help: &str, value: TopicValue, combine: Combine| {
         page.gauge(name, &format!("{help} Labels: namespace, topic, partition."));
-        for (partition, delivery) in &all {
-            by_topic(page, *partition, delivery, value, combine);
+        for (partition, delivery) in deliveries {
+            write_topic_values(page, *partition, delivery, value, combine);
         }
     };
     topic_gauge(
@@ -106,17 +115,23 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
     );
 }
 
-async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)> {
+async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDelivery)> {
     let partition = &partition.local().filter(|replica| replica.has_leader())?;
     let delivery = match partition.leads() {
-        true => tokio::time::timeout(WITHIN, Delivery::of(partition, now)).await.ok()??,
-        false => Delivery::default(),
+        true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDelivery::of(partition, now)).await.ok()??,
+        false => PartitionDelivery::default(),
     };
     Some((partition.number(), delivery))
 }
 
 /// Writes the current gauge for each topic of a partition whose value is not zero.
-fn by_topic(page: &mut Page, partition: u32, delivery: &Delivery, value: TopicValue, combine: Combine) {
+fn write_topic_values(
+    page: &mut Page,
+    partition: u32,
+    delivery: &PartitionDelivery,
+    value: TopicValue,
+    combine: Combine,
+) {
     let topics = delivery.topics.values().filter(|topic| value(topic) > 0);
     let sizes: Vec<_> = topics.map(|topic| ((&*topic.namespace, &*topic.name), value(topic))).collect();
     let named = choose_names(sizes.clone(), NAMED_MAX);
@@ -126,7 +141,8 @@ fn by_topic(page: &mut Page, partition: u32, delivery: &Delivery, value: TopicVa
         *total = combine(*total, count);
     }
     for ((namespace, topic), count) in totals {
-        let (namespace, topic) = (namespace.to_owned(), topic.to_owned());
+        let namespace = namespace.to_owned();
+        let topic = topic.to_owned();
         page.value(&[("namespace", namespace), ("topic", topic), ("partition", partition.to_string())], count as f64);
     }
 }

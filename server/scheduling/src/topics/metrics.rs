@@ -11,34 +11,39 @@ use node::metrics::gauges::Page;
 use node::partition::{Partition, Replica};
 use scheduler::record::Topic;
 
-use super::counts::{self, Counts};
+use super::counts::{self, TriggerCounts};
 use super::pause;
 
 /// Topics that are reported by name. The rest are added up as `other`.
 const NAMED_MAX: usize = 200;
 /// A replica that takes longer is left out of this scrape.
-const WITHIN: Duration = Duration::from_secs(1);
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Namespace and name.
-type Name<'a> = (&'a str, &'a str);
+type TopicName<'a> = (&'a str, &'a str);
+/// A topic in one partition.
+type CountedTopic<'a> = (&'a Replica, Topic, TriggerCounts);
+type Labels = Vec<(&'static str, String)>;
 
 pub async fn write_metrics(page: &mut Page, node: &Node) {
     let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
-    let asked: Vec<_> =
-        replicas.iter().map(|replica| tokio::time::timeout(WITHIN, counts::of(replica, |_| true))).collect();
-    let mut all = Vec::new();
-    for (answer, replica) in futures::future::join_all(asked).await.into_iter().zip(&replicas) {
-        all.extend(answer.into_iter().flatten().flatten().map(|(topic, counts)| (replica, topic, counts)));
+    let queries: Vec<_> = replicas
+        .iter()
+        .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::count_topics(replica, |_| true)))
+        .collect();
+    let mut counted_topics = Vec::new();
+    for (response, replica) in futures::future::join_all(queries).await.into_iter().zip(&replicas) {
+        counted_topics.extend(response.into_iter().flatten().flatten().map(|(topic, counts)| (replica, topic, counts)));
     }
-    let named = largest(&all);
-    let name = |topic: &Topic| match named.contains(&(&*topic.namespace, &*topic.name)) {
+    let named = largest_topics(&counted_topics);
+    let topic_labels = |topic: &Topic| match named.contains(&(&*topic.namespace, &*topic.name)) {
         true => vec![("namespace", topic.namespace.clone()), ("topic", topic.name.clone())],
         false => vec![("namespace", "other".to_owned()), ("topic", "other".to_owned())],
     };
-    let write = |page: &mut Page, state: Option<&str>, value: fn(&Topic, &Counts) -> u64| {
+    let write = |page: &mut Page, state: Option<&str>, value: fn(&Topic, &TriggerCounts) -> u64| {
         let mut sums = BTreeMap::new();
-        for (replica, topic, counts) in &all {
-            let mut labels = name(topic);
+        for (replica, topic, counts) in &counted_topics {
+            let mut labels = topic_labels(topic);
             labels.push(("partition", replica.number().to_string()));
             labels.extend(state.map(|state| ("state", state.to_owned())));
             *sums.entry(labels).or_insert(0) += value(topic, counts);
@@ -49,32 +54,46 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
         "bosingak_topic_due_triggers",
         "Triggers that are due within 12 hours, or held back by a pause. Labels: namespace, topic, partition.",
     );
-    write(page, None, |topic, it| it.soon + if topic.is_paused() { it.due + it.retries_due } else { 0 });
+    write(page, None, |topic, triggers| {
+        triggers.soon + if topic.is_paused() { triggers.due + triggers.retries_due } else { 0 }
+    });
     page.gauge(
         "bosingak_topic_triggers",
         "Triggers by state; fired means due, not paused, first attempt. Labels: namespace, topic, partition, state.",
     );
-    write(page, Some("fired"), |topic, it| if topic.is_paused() { 0 } else { it.due });
-    write(page, Some("retrying"), |_, it| it.retrying);
-    write(page, Some("dead_lettered"), |_, it| it.dead_lettered);
+    write(page, Some("fired"), |topic, triggers| if topic.is_paused() { 0 } else { triggers.due });
+    write(page, Some("retrying"), |_, triggers| triggers.retrying);
+    write(page, Some("dead_lettered"), |_, triggers| triggers.dead_lettered);
     page.counter(
         "bosingak_topic_completed_total",
         "Triggers completed since the partition was created. Labels: namespace, topic, partition.",
     );
-    write(page, None, |_, it| it.completed);
+    write(page, None, |_, triggers| triggers.completed);
 
+    write_pause_ages(page, node, &counted_topics, topic_labels);
+    write_blocked(page, &counted_topics, topic_labels);
+}
+
+fn write_pause_ages(
+    page: &mut Page,
+    node: &Node,
+    counted_topics: &[CountedTopic<'_>],
+    topic_labels: impl Fn(&Topic) -> Labels,
+) {
     let mut ages = BTreeMap::new();
-    for (replica, topic, _) in all.iter().filter(|(_, topic, _)| topic.is_paused()) {
-        let age = ages.entry(name(topic)).or_insert(0);
+    for (replica, topic, _) in counted_topics.iter().filter(|(_, topic, _)| topic.is_paused()) {
+        let age = ages.entry(topic_labels(topic)).or_insert(0);
         *age = paused_seconds(node, replica, topic).max(*age);
     }
     page.gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
     ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
+}
 
-    // Topics without blocked triggers get no series.
+/// Writes the gauges of the topics that have blocked triggers.
+fn write_blocked(page: &mut Page, counted_topics: &[CountedTopic<'_>], topic_labels: impl Fn(&Topic) -> Labels) {
     let mut blocked = BTreeMap::new();
-    for (replica, topic, counts) in all.iter().filter(|(.., counts)| counts.blocked > 0) {
-        let labels = [name(topic), vec![("partition", replica.number().to_string())]].concat();
+    for (replica, topic, counts) in counted_topics.iter().filter(|(.., counts)| counts.blocked > 0) {
+        let labels = [topic_labels(topic), vec![("partition", replica.number().to_string())]].concat();
         let longest = replica.longest_blocked(topic.id).ok().flatten();
         let (count, seconds) = blocked.entry(labels).or_insert((0, 0));
         *count += counts.blocked;
@@ -96,24 +115,24 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::moment(node.present()).seconds;
-    let pause = replica.find_local(|rows| pause::in_partition(rows, topic));
+    let pause = replica.find_local(|rows| pause::stored_pause(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }
 
 /// Returns the topics with the most triggers. Completed triggers count too, so that the selection rarely changes.
-fn largest<'a>(all: &'a [(&Replica, Topic, Counts)]) -> BTreeSet<Name<'a>> {
+fn largest_topics<'a>(counted_topics: &'a [CountedTopic<'_>]) -> BTreeSet<TopicName<'a>> {
     let mut sizes = BTreeMap::new();
-    for (_, topic, it) in all {
+    for (_, topic, triggers) in counted_topics {
         *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) +=
-            it.soon + it.due + it.blocked + it.dead_lettered + it.completed;
+            triggers.soon + triggers.due + triggers.blocked + triggers.dead_lettered + triggers.completed;
     }
     choose_names(sizes.into_iter().collect(), NAMED_MAX)
 }
 
 /// Returns at most `max` names: the largest topic of every namespace, then the second largest, and so on. So no
 /// namespace takes the names of the others.
-pub(super) fn choose_names<'a>(mut sizes: Vec<(Name<'a>, u64)>, max: usize) -> BTreeSet<Name<'a>> {
+pub(super) fn choose_names<'a>(mut sizes: Vec<(TopicName<'a>, u64)>, max: usize) -> BTreeSet<TopicName<'a>> {
     sizes.sort_by_key(|(_, size)| Reverse(*size));
     let mut taken = BTreeMap::<&str, usize>::new();
     let mut ranked = Vec::new();

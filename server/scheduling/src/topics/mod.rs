@@ -24,11 +24,11 @@ use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<blocked::WaitsQuery>();
+    node.serve::<blocked::LongestBlockedQuery>();
     node.serve::<node::health::open_parents::OpenParentsQuery>();
-    node.serve::<delete::UsesQuery>();
+    node.serve::<delete::TopicUsesQuery>();
     activity::serve(node);
-    node.serve::<warnings::SizesQuery>();
+    node.serve::<warnings::TopicsPerNamespaceQuery>();
     node.serve::<namespaces::UsageQuery>();
     node.serve::<settings::CountsQuery>();
 }
@@ -44,23 +44,37 @@ pub(crate) struct TopicHandler {
 rpc::handler!(TopicHandler: TopicService, NamespaceService);
 
 impl TopicHandler {
-    /// Runs a query on each partition. It does not wait again for the leaders of the `silent` partitions.
-    async fn ask_each<Q: Query>(&self, query: &Q, silent: &[u32], call: Call) -> Vec<Result<Q::Response, Error>> {
-        let mut asked = Vec::new();
+    /// Runs a query on each partition. It does not wait again for the leaders of the `unresponsive` partitions.
+    async fn query_each_partition<Q: Query>(
+        &self,
+        query: &Q,
+        unresponsive: &[u32],
+        call: Call,
+    ) -> Vec<Result<Q::Response, Error>> {
+        let mut queries = Vec::new();
         for partition in self.node.partitions() {
-            let is_silent = silent.contains(&partition.number());
-            asked.push(self.node.at(partition, query, if is_silent { Call::within(Duration::ZERO) } else { call }));
+            let is_unresponsive = unresponsive.contains(&partition.number());
+            queries.push(self.node.at(
+                partition,
+                query,
+                if is_unresponsive { Call::within(Duration::ZERO) } else { call },
+            ));
         }
-        futures::future::join_all(asked).await
+        futures::future::join_all(queries).await
     }
 }
 
 /// Returns the numbers of the partitions whose answer is an error.
-fn failed<T, E>(answers: &[Result<T, E>]) -> Vec<u32> {
-    (0..).zip(answers).filter(|(_, answer)| answer.is_err()).map(|(number, _)| number).collect()
+fn failed_partitions<T, E>(responses: &[Result<T, E>]) -> Vec<u32> {
+    (0..).zip(responses).filter(|(_, response)| response.is_err()).map(|(number, _)| number).collect()
 }
 
-/// Returns the partitions that are `silent` or whose answer is an error, in order.
-fn unconfirmed<T>(answers: &[Result<T, Error>], silent: &[u32]) -> Vec<u32> {
-    failed(answers).into_iter().chain(silent.iter().copied()).collect::<BTreeSet<u32>>().into_iter().collect()
+/// Returns the partitions that are `unresponsive` or whose answer is an error, in order.
+fn unconfirmed_partitions<T>(responses: &[Result<T, Error>], unresponsive: &[u32]) -> Vec<u32> {
+    failed_partitions(responses)
+        .into_iter()
+        .chain(unresponsive.iter().copied())
+        .collect::<BTreeSet<u32>>()
+        .into_iter()
+        .collect()
 }

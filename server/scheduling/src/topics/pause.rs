@@ -7,6 +7,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
 use futures::future::join_all;
+use node::Node;
 use node::call::Call;
 use node::cluster::partition_list;
 use node::error::Error;
@@ -15,7 +16,6 @@ use node::peers::pause_sync;
 use node::peers::settings_sync::Change;
 use node::validate::Violations;
 use node::wire::status::Reason;
-use node::{Node, wire};
 use proto::calls::Request;
 use proto::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext};
@@ -26,13 +26,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::{TopicHandler, settings};
+use crate::convert::time_field;
 
 const REASON_CHARS_MAX: usize = 200;
 /// The time that a partition has to confirm a pause or a resume. It is long enough for an election.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that other nodes have to report a newer stamp. The clock orders the stamps of a node that is slower.
-const COMPARE_WITHIN: Duration = Duration::from_millis(300);
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const COMPARE_TIMEOUT: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
     async fn handle_on_any_node(
@@ -41,19 +42,21 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
         message: v1::PauseTopicRequest,
         call: Call,
     ) -> Result<v1::PauseTopicResponse, Error> {
-        let wanted = Wanted::topic(namespace, &message.name, Some(""), call)?;
-        let decision = match self.decide(&message, &wanted).await? {
+        let request = PauseRequest::topic(namespace, &message.name, Some(""), call)?;
+        let decision = match self.decide(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
         // This response has no list of unconfirmed partitions that released clients would check.
-        let missing = self.reach(&decision, call.left() * 9 / 10).await?;
+        let missing = self.distribute(&decision, call.left() * 9 / 10).await?;
         if !missing.is_empty() {
             let reason = format!("the pause has yet to reach {}, and is in force elsewhere", partition_list(&missing));
             return Err(Error::OutcomeUnknown { reason });
         }
-        self.confirm_pause(&wanted, &decision).await;
-        Ok(v1::PauseTopicResponse { topic: Some(self.topic_despite(namespace, &message.name, &[], call).await?) })
+        self.confirm_pause(&request, &decision).await;
+        Ok(v1::PauseTopicResponse {
+            topic: Some(self.topic_after_pause_change(namespace, &message.name, &[], call).await?),
+        })
     }
 }
 
@@ -64,14 +67,14 @@ impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
         message: v1::PauseDeliveryRequest,
         call: Call,
     ) -> Result<v1::PauseDeliveryResponse, Error> {
-        let wanted = Wanted::topic(namespace, &message.name, Some(&message.reason), call)?;
-        let decision = match self.decide(&message, &wanted).await? {
+        let request = PauseRequest::topic(namespace, &message.name, Some(&message.reason), call)?;
+        let decision = match self.decide(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let (outstanding, unconfirmed) = self.confirm_pause(&wanted, &decision).await;
+        let (outstanding, unconfirmed) = self.confirm_pause(&request, &decision).await;
         decision.check_stored(&self.node)?;
-        let topic = Some(self.topic_despite(namespace, &message.name, &unconfirmed, call).await?);
+        let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
         Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
     }
 }
@@ -83,12 +86,12 @@ impl AnyNodeHandler<v1::ResumeTopicRequest> for TopicHandler {
         message: v1::ResumeTopicRequest,
         call: Call,
     ) -> Result<v1::ResumeTopicResponse, Error> {
-        let decision = match self.decide(&message, &Wanted::topic(namespace, &message.name, None, call)?).await? {
+        let decision = match self.decide(&message, &PauseRequest::topic(namespace, &message.name, None, call)?).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let unconfirmed = self.reach(&decision, confirm_within(call)).await?;
-        let topic = Some(self.topic_despite(namespace, &message.name, &unconfirmed, call).await?);
+        let unconfirmed = self.distribute(&decision, confirmation_timeout(call)).await?;
+        let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
         Ok(v1::ResumeTopicResponse { topic })
     }
 }
@@ -100,14 +103,14 @@ impl AnyNodeHandler<v1::PauseNamespaceRequest> for TopicHandler {
         message: v1::PauseNamespaceRequest,
         call: Call,
     ) -> Result<v1::PauseNamespaceResponse, Error> {
-        let wanted = Wanted::namespace(namespace, Some(&message.reason), call)?;
-        let decision = match self.decide(&message, &wanted).await? {
+        let request = PauseRequest::namespace(namespace, Some(&message.reason), call)?;
+        let decision = match self.decide(&message, &request).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let (outstanding, unconfirmed) = self.confirm_pause(&wanted, &decision).await;
+        let (outstanding, unconfirmed) = self.confirm_pause(&request, &decision).await;
         decision.check_stored(&self.node)?;
-        let namespace = Some(self.namespace_despite(namespace, &unconfirmed, call).await?);
+        let namespace = Some(self.namespace_after_pause_change(namespace, &unconfirmed, call).await?);
         Ok(v1::PauseNamespaceResponse { namespace, outstanding, unconfirmed })
     }
 }
@@ -119,19 +122,19 @@ impl AnyNodeHandler<v1::ResumeNamespaceRequest> for TopicHandler {
         message: v1::ResumeNamespaceRequest,
         call: Call,
     ) -> Result<v1::ResumeNamespaceResponse, Error> {
-        let decision = match self.decide(&message, &Wanted::namespace(namespace, None, call)?).await? {
+        let decision = match self.decide(&message, &PauseRequest::namespace(namespace, None, call)?).await? {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        let unconfirmed = self.reach(&decision, confirm_within(call)).await?;
+        let unconfirmed = self.distribute(&decision, confirmation_timeout(call)).await?;
         Ok(v1::ResumeNamespaceResponse {
-            namespace: Some(self.namespace_despite(namespace, &unconfirmed, call).await?),
+            namespace: Some(self.namespace_after_pause_change(namespace, &unconfirmed, call).await?),
         })
     }
 }
 
 /// A validated request for a pause or a resume.
-struct Wanted<'a> {
+struct PauseRequest<'a> {
     namespace: &'a str,
     /// Empty for the whole namespace.
     topic: &'a str,
@@ -140,17 +143,17 @@ struct Wanted<'a> {
     call: Call,
 }
 
-impl<'a> Wanted<'a> {
-    fn topic(namespace: &'a str, topic: &'a str, reason: Option<&str>, call: Call) -> Result<Wanted<'a>, Error> {
-        settings::check(namespace, topic)?;
-        Ok(Wanted { topic, ..Wanted::namespace(namespace, reason, call)? })
+impl<'a> PauseRequest<'a> {
+    fn topic(namespace: &'a str, topic: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
+        settings::check_topic_name(namespace, topic)?;
+        Ok(PauseRequest { topic, ..PauseRequest::namespace(namespace, reason, call)? })
     }
 
-    fn namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<Wanted<'a>, Error> {
+    fn namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
         let mut v = Violations::new();
         v.not_reserved_namespace("namespace", namespace);
         let reason = reason.map(|reason| v.name("reason", reason, 0..=REASON_CHARS_MAX));
-        v.finish(Wanted { namespace, topic: "", reason, call })
+        v.finish(PauseRequest { namespace, topic: "", reason, call })
     }
 
     /// Returns the pause or resume that follows `before`. Pausing again keeps the start time, and keeps the reason
@@ -168,26 +171,26 @@ impl<'a> Wanted<'a> {
 }
 
 /// A pause or resume that has yet to reach all partitions.
-enum Decision {
+enum PauseDecision {
     /// A version of the settings, which partition 0 has stored.
     Versioned(Change),
     /// It was made without partition 0, and is not stored anywhere yet.
     Stamped(SetPause),
 }
 
-impl Decision {
+impl PauseDecision {
     /// Waits until a partition has stored it.
     async fn bring(&self, node: &Node, partition: &Partition) {
         match self {
-            Decision::Versioned(change) => change.bring(node, partition).await,
-            Decision::Stamped(pause) => pause_sync::bring(node, partition, pause).await,
+            PauseDecision::Versioned(change) => change.bring(node, partition).await,
+            PauseDecision::Stamped(pause) => pause_sync::bring(node, partition, pause).await,
         }
     }
 
     /// Fails unless at least one partition has stored it. The others then get it from there.
     fn check_stored(&self, node: &Node) -> Result<(), Error> {
         match self {
-            Decision::Stamped(pause) if node.pauses().stamp(&pause.namespace, &pause.topic) < pause.stamp => {
+            PauseDecision::Stamped(pause) if node.pauses().stamp(&pause.namespace, &pause.topic) < pause.stamp => {
                 Err(Error::OutcomeUnknown { reason: "no partition has confirmed the change".into() })
             }
             _ => Ok(()),
@@ -200,110 +203,118 @@ impl TopicHandler {
     async fn decide<R: Request>(
         &self,
         message: &R,
-        wanted: &Wanted<'_>,
-    ) -> Result<ControlFlow<R::Response, Decision>, Error> {
-        let (node, first) = (&self.node, self.node.partition(0)?);
+        request: &PauseRequest<'_>,
+    ) -> Result<ControlFlow<R::Response, PauseDecision>, Error> {
+        let node = &self.node;
+        let settings_partition = self.node.partition(0)?;
         let can_stamp = node.partitions().iter().any(Partition::has_leader);
-        if first.has_leader() || !can_stamp {
-            let tried = match node.forward_to_leader(first, message, wanted.call).await {
+        if settings_partition.has_leader() || !can_stamp {
+            let result = match node.forward_to_leader(settings_partition, message, request.call).await {
                 Ok(Some(response)) => return Ok(Break(response)),
-                Ok(None) => self.decide_as_leader(first, wanted).await,
+                Ok(None) => self.decide_as_leader(settings_partition, request).await,
                 Err(error) => Err(error),
             };
-            match tried {
+            match result {
                 Err(error) if can_stamp && (Reason::NotLeader.is_of(&error) || Reason::NoQuorum.is_of(&error)) => {}
-                tried => return tried.map(Continue),
+                result => return result.map(Continue),
             }
         }
-        pause_sync::compare(node, COMPARE_WITHIN.min(wanted.call.left() / 4)).await;
-        let before = pause_sync::newest(node, wanted.namespace, wanted.topic)?;
-        Ok(Continue(Decision::Stamped(wanted.after(before, node.present()))))
+        pause_sync::compare(node, COMPARE_TIMEOUT.min(request.call.left() / 4)).await;
+        let before = pause_sync::newest(node, request.namespace, request.topic)?;
+        Ok(Continue(PauseDecision::Stamped(request.after(before, node.present()))))
     }
 
     /// Stores a new version of the settings in partition 0.
-    async fn decide_as_leader(&self, first: &Partition, wanted: &Wanted<'_>) -> Result<Decision, Error> {
-        let Wanted { namespace, topic, call, .. } = *wanted;
-        let (at, known) = (LeaderContext { partition: &first.replica()?, namespace, call }, self.node.pauses());
-        pause_sync::compare(&self.node, COMPARE_WITHIN.min(call.left() / 4)).await;
+    async fn decide_as_leader(
+        &self,
+        settings_partition: &Partition,
+        request: &PauseRequest<'_>,
+    ) -> Result<PauseDecision, Error> {
+        let PauseRequest { namespace, topic, call, .. } = *request;
+        let at = LeaderContext { partition: &settings_partition.replica()?, namespace, call };
+        let known_pauses = self.node.pauses();
+        pause_sync::compare(&self.node, COMPARE_TIMEOUT.min(call.left() / 4)).await;
         let next = |before| {
-            let SetPause { stamp, pause, .. } = wanted.after(before, at.partition.present());
+            let SetPause { stamp, pause, .. } = request.after(before, at.partition.present());
             (pause, stamp)
         };
-        let of_namespace = |stored: &Namespace| {
+        let update_namespace = |stored: &Namespace| {
             let mut row = stored.clone();
-            known.update_namespace(&mut row);
+            known_pauses.update_namespace(&mut row);
             (row.pause, row.pause_stamp) = next(row.stamped_pause());
             Ok(row)
         };
-        let of_topic = |stored: &TopicSettings| {
+        let update_topic = |stored: &TopicSettings| {
             let mut settings = stored.clone();
-            known.update_topic(namespace, topic, &mut settings);
+            known_pauses.update_topic(namespace, topic, &mut settings);
             let (pause, pause_stamp) = next(SetPause::of_topic(namespace, topic, &settings));
             Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
         };
         let change = match topic {
-            "" => self.change_namespace(at, of_namespace).await?,
-            _ => self.decide_change(at, topic, 0, of_topic).await?,
+            "" => self.change_namespace(at, update_namespace).await?,
+            _ => self.decide_change(at, topic, 0, update_topic).await?,
         };
-        Ok(Decision::Versioned(change))
+        Ok(PauseDecision::Versioned(change))
     }
 
     /// Gives a decision to every partition. Returns those that have not stored it in time.
-    async fn reach(&self, decision: &Decision, within: Duration) -> Result<Vec<u32>, Error> {
-        let bring = |partition| tokio::time::timeout(within, decision.bring(&self.node, partition));
-        let answers = join_all(self.node.partitions().iter().map(bring)).await;
+    async fn distribute(&self, decision: &PauseDecision, timeout: Duration) -> Result<Vec<u32>, Error> {
+        let bring = |partition| tokio::time::timeout(timeout, decision.bring(&self.node, partition));
+        let responses = join_all(self.node.partitions().iter().map(bring)).await;
         decision.check_stored(&self.node)?;
-        Ok(super::failed(&answers))
+        Ok(super::failed_partitions(&responses))
     }
 
     /// Gives a pause to every partition, and waits until each leader has stopped.
     ///
     /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
-    async fn confirm_pause(&self, wanted: &Wanted<'_>, decision: &Decision) -> (u64, Vec<u32>) {
-        let within = confirm_within(wanted.call);
-        let confirm = |partition| tokio::time::timeout(within, self.stopped(partition, wanted, decision));
-        let answers = join_all(self.node.partitions().iter().map(confirm)).await;
-        (answers.iter().flatten().sum(), super::failed(&answers))
+    async fn confirm_pause(&self, request: &PauseRequest<'_>, decision: &PauseDecision) -> (u64, Vec<u32>) {
+        let timeout = confirmation_timeout(request.call);
+        let confirm = |partition| tokio::time::timeout(timeout, self.await_stopped(partition, request, decision));
+        let responses = join_all(self.node.partitions().iter().map(confirm)).await;
+        (responses.iter().flatten().sum(), super::failed_partitions(&responses))
     }
 
     /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
-    async fn stopped(&self, partition: &Partition, wanted: &Wanted<'_>, decision: &Decision) -> u64 {
+    async fn await_stopped(&self, partition: &Partition, request: &PauseRequest<'_>, decision: &PauseDecision) -> u64 {
         decision.bring(&self.node, partition).await;
         loop {
-            if let Ok(mut answer) = self.backlog_at_leader(partition, wanted.namespace, wanted.topic).await
-                && answer.unconfirmed.is_empty()
+            if let Ok(mut response) = self.backlog_at_leader(partition, request.namespace, request.topic).await
+                && response.unconfirmed.is_empty()
             {
-                answer.topics.retain(|one| one.topic == wanted.topic || pauses_with_namespace(&one.topic));
-                if answer.topics.iter().all(|one| one.stopped) {
-                    return answer.topics.iter().map(|one| one.outstanding).sum();
+                response
+                    .topics
+                    .retain(|backlog| backlog.topic == request.topic || pauses_with_namespace(&backlog.topic));
+                if response.topics.iter().all(|backlog| backlog.stopped) {
+                    return response.topics.iter().map(|backlog| backlog.outstanding).sum();
                 }
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-fn confirm_within(call: Call) -> Duration {
-    CONFIRM_WITHIN.min(call.left() * 2 / 3)
+fn confirmation_timeout(call: Call) -> Duration {
+    CONFIRM_TIMEOUT.min(call.left() * 2 / 3)
 }
 
 /// Returns the pause that applies to a topic in the rows of one partition.
-pub(crate) fn in_partition(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
-    Ok(of_topic(&topic.settings, read::paused_namespace(rows, &topic.namespace, &topic.name)?))
+pub(crate) fn stored_pause(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
+    Ok(effective_pause(&topic.settings, read::paused_namespace(rows, &topic.namespace, &topic.name)?))
 }
 
-/// Returns the pause that applies to a topic: its own, or else that of the paused namespace that it is `within`.
-pub(crate) fn of_topic(settings: &TopicSettings, within: Option<Namespace>) -> Option<v1::Pause> {
+/// Returns the pause that applies to a topic: its own, or else that of its namespace.
+pub(crate) fn effective_pause(settings: &TopicSettings, paused_namespace: Option<Namespace>) -> Option<v1::Pause> {
     match settings.paused {
-        true => Some(settings.pause.clone().map(|pause| shown(pause, String::new())).unwrap_or_default()),
-        false => within.and_then(of_namespace),
+        true => Some(settings.pause.clone().map(|pause| pause_to_proto(pause, String::new())).unwrap_or_default()),
+        false => paused_namespace.and_then(namespace_pause),
     }
 }
 
-pub(crate) fn of_namespace(stored: Namespace) -> Option<v1::Pause> {
-    Some(shown(stored.pause?, stored.namespace))
+pub(crate) fn namespace_pause(stored: Namespace) -> Option<v1::Pause> {
+    Some(pause_to_proto(stored.pause?, stored.namespace))
 }
 
-fn shown(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
-    v1::Pause { reason, since: Some(wire::moment(Timestamp::from_millis(since))), key_id: key, namespace }
+fn pause_to_proto(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
+    v1::Pause { reason, since: time_field(since), key_id: key, namespace }
 }

@@ -29,41 +29,43 @@ use crate::convert;
 /// The longest target: a day.
 const TARGET_MS_MAX: u64 = 86_400_000;
 /// The time that a partition has to report a topic. Other changes of topics wait meanwhile.
-const SEARCH_WITHIN: Duration = Duration::from_millis(500);
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl LeaderHandler<v1::GetTopicRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::GetTopicRequest,
     ) -> Result<v1::GetTopicResponse, Error> {
-        check(at.namespace, &message.name)?;
-        node::peers::read_index::catch_up(&self.node, at.call).await;
-        Ok(v1::GetTopicResponse { topic: Some(self.topic(at, &message.name).await?) })
+        check_topic_name(leader.namespace, &message.name)?;
+        node::peers::read_index::catch_up(&self.node, leader.call).await;
+        Ok(v1::GetTopicResponse { topic: Some(self.topic(leader, &message.name).await?) })
     }
 }
 
 impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         _: v1::ListTopicsRequest,
     ) -> Result<v1::ListTopicsResponse, Error> {
-        let mut found: BTreeMap<String, Option<Topic>> = BTreeMap::new();
-        for topic in at.partition.read(|rows| read::topics(rows)).await? {
-            if topic.namespace == at.namespace && !topic.deleted {
-                found.insert(topic.name.clone(), Some(topic));
+        let mut stored_topics: BTreeMap<String, Option<Topic>> = BTreeMap::new();
+        for topic in leader.partition.read(|rows| read::topics(rows)).await? {
+            if topic.namespace == leader.namespace && !topic.deleted {
+                stored_topics.insert(topic.name.clone(), Some(topic));
             }
         }
-        node::peers::read_index::catch_up(&self.node, at.call).await;
-        let counts = self.counts(at.namespace, "", &[], at.call).await;
+        node::peers::read_index::catch_up(&self.node, leader.call).await;
+        let counts = self.counts(leader.namespace, "", &[], leader.call).await;
         for name in counts.topics.keys() {
-            found.entry(name.clone()).or_insert(None);
+            stored_topics.entry(name.clone()).or_insert(None);
         }
-        if let Some(error) = counts.failure.clone().filter(|_| found.is_empty()) {
+        if let Some(error) = counts.failure.clone().filter(|_| stored_topics.is_empty()) {
             return Err(error);
         }
-        let topics = found.into_iter().map(|(name, stored)| self.shown(at.namespace, &name, stored, &counts));
+        let topics = stored_topics
+            .into_iter()
+            .map(|(name, stored)| self.existing_topic_to_proto(leader.namespace, &name, stored, &counts));
         Ok(v1::ListTopicsResponse { topics: topics.collect::<Result<_, _>>()? })
     }
 }
@@ -71,12 +73,12 @@ impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
 impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::UpdateTopicRequest,
     ) -> Result<v1::UpdateTopicResponse, Error> {
         let limits = message.limits.unwrap_or_default();
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
-        let topic = self.change(at, &message.name, message.expected_version, change).await?;
+        let topic = self.change(leader, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
     }
 }
@@ -84,7 +86,7 @@ impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
 impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::SetTopicTargetRequest,
     ) -> Result<v1::SetTopicTargetResponse, Error> {
         let mut v = Violations::new();
@@ -92,81 +94,86 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
             wire::delay_of(&mut v, "target", &message.target.unwrap_or_default(), wire::Range(0, TARGET_MS_MAX));
         let target_ms = v.finish(target.as_millis())?;
         let change = |before: &TopicSettings| Ok(TopicSettings { target_ms, ..before.clone() });
-        Ok(v1::SetTopicTargetResponse { topic: Some(self.change(at, &message.name, 0, change).await?) })
+        Ok(v1::SetTopicTargetResponse { topic: Some(self.change(leader, &message.name, 0, change).await?) })
     }
 }
 
 impl TopicHandler {
     /// Returns a topic from partition 0, with a linearizable read.
-    async fn stored(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
+    async fn read_topic(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
         let found = self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await?;
         Ok(found.filter(|topic| !topic.deleted))
     }
 
-    async fn topic(&self, at: LeaderContext<'_>, name: &str) -> Result<v1::Topic, Error> {
-        let stored = self.stored(at.namespace, name).await?;
-        self.shown(at.namespace, name, stored, &self.counts(at.namespace, name, &[], at.call).await)
+    async fn topic(&self, leader: LeaderContext<'_>, name: &str) -> Result<v1::Topic, Error> {
+        let stored = self.read_topic(leader.namespace, name).await?;
+        self.existing_topic_to_proto(
+            leader.namespace,
+            name,
+            stored,
+            &self.counts(leader.namespace, name, &[], leader.call).await,
+        )
     }
 
-    /// Returns a topic after a pause or a resume, which the `silent` partitions have not confirmed. It needs no leader
-    /// of partition 0.
-    pub(super) async fn topic_despite(
+    /// Returns a topic after a pause or a resume, which the `unresponsive` partitions have not confirmed. It needs no
+    /// leader of partition 0.
+    pub(super) async fn topic_after_pause_change(
         &self,
         namespace: &str,
         name: &str,
-        silent: &[u32],
+        unresponsive: &[u32],
         call: Call,
     ) -> Result<v1::Topic, Error> {
-        let totals = self.counts(namespace, name, silent, call).await;
+        let totals = self.counts(namespace, name, unresponsive, call).await;
         let stored = self.node.settings_replica()?.find_local(|rows| read::find_topic(rows, namespace, name))?;
-        self.described(namespace, name, stored, &totals)
+        self.topic_to_proto(namespace, name, stored, &totals)
     }
 
     /// Changes a topic in partition 0, and waits until every partition has applied the change.
     async fn change(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<v1::Topic, Error> {
-        self.decide_change(at, name, expected_version, change).await?.spread(&self.node).await;
-        self.topic(at, name).await
+        self.decide_change(leader, name, expected_version, change).await?.spread(&self.node).await;
+        self.topic(leader, name).await
     }
 
     /// Changes a topic in partition 0.
     pub(super) async fn decide_change(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<Change, Error> {
-        let LeaderContext { partition: meta, namespace, call } = at;
-        check(namespace, name)?;
+        let LeaderContext { partition: settings_replica, namespace, call } = leader;
+        check_topic_name(namespace, name)?;
         // The lock does not replace the loop: the change of a cancelled call may still be in flight.
-        let _turn = self.topic_change.lock().await;
+        let _guard = self.topic_change.lock().await;
         loop {
-            let read = meta.read(|rows| {
+            let read = settings_replica.read(|rows| {
                 let stored = read::find_topic(rows, namespace, name)?;
                 Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
             });
             let (version, stored) = read.await?;
-            let found = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.version);
-            if found.is_none() {
-                self.check_room(at, name).await?;
+            let current_version = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.version);
+            if current_version.is_none() {
+                self.check_room(leader, name).await?;
             }
-            let found = found.unwrap_or(0);
-            if expected_version != 0 && expected_version != found {
-                let refusal = Refusal::VersionMismatch { expected: expected_version, found };
+            let current_version = current_version.unwrap_or(0);
+            if expected_version != 0 && expected_version != current_version {
+                let refusal = Refusal::VersionMismatch { expected: expected_version, found: current_version };
                 return Err(Error::Refused { partition: 0, refusal });
             }
             let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
             let settings = Some(node::cluster::shares::share_of(&settings, 0, self.node.config().partitions));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
-            match Change::Topic(command.clone()).propose(meta)?.answer().await?.accepted(0) {
+            match Change::Topic(command.clone()).propose(settings_replica)?.answer().await?.accepted(0) {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
-                Ok(Reply::Done) => match self.stored(namespace, name).await? {
+                Ok(Reply::Done) => match self.read_topic(namespace, name).await? {
                     Some(topic) if topic.version == version && Some(&topic.settings) == command.settings.as_ref() => {
                         return Ok(Change::Topic(command));
                     }
@@ -192,41 +199,50 @@ impl TopicHandler {
 
     /// Rejects a topic for which partition 0 has no room, unless another partition has it or may have it. An operator
     /// must be able to pause or limit the topics of a full namespace.
-    async fn check_room(&self, at: LeaderContext<'_>, name: &str) -> Result<(), Error> {
-        let topics = at.partition.read_local(Topics::load)?;
-        let Err(refusal) = check_new_topic(&topics, at.namespace, name) else { return Ok(()) };
-        let totals = self.counts(at.namespace, name, &[], Call::within(SEARCH_WITHIN)).await;
+    async fn check_room(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
+        let topics = leader.partition.read_local(Topics::load)?;
+        let Err(refusal) = check_new_topic(&topics, leader.namespace, name) else { return Ok(()) };
+        let totals = self.counts(leader.namespace, name, &[], Call::within(SEARCH_TIMEOUT)).await;
         let is_new = totals.topics.is_empty() && totals.failure.is_none();
         if is_new { Err(Error::Refused { partition: 0, refusal }) } else { Ok(()) }
     }
 
     /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
-    async fn counts(&self, namespace: &str, name: &str, silent: &[u32], call: Call) -> Totals {
+    async fn counts(&self, namespace: &str, name: &str, unresponsive: &[u32], call: Call) -> ClusterCounts {
         let query = CountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
-        let parts = self.ask_each(&query, silent, call).await;
-        let mut totals = Totals { unconfirmed: super::unconfirmed(&parts, silent), ..Totals::default() };
+        let parts = self.query_each_partition(&query, unresponsive, call).await;
+        let mut totals = ClusterCounts {
+            unconfirmed: super::unconfirmed_partitions(&parts, unresponsive),
+            ..ClusterCounts::default()
+        };
         for part in parts {
             let part = part.unwrap_or_else(|error| {
                 totals.failure = Some(error);
-                PartCounts::default()
+                PartitionCounts::default()
             });
-            for (name, found) in part.topics {
+            for (name, partial) in part.topics {
                 let counts = totals.topics.entry(name).or_default();
-                counts.scheduled += found.scheduled;
-                counts.blocked += found.blocked;
-                counts.fired += found.fired;
-                counts.retrying += found.retrying;
-                counts.dead_lettered += found.dead_lettered;
-                counts.completed_total += found.completed_total;
+                counts.scheduled += partial.scheduled;
+                counts.blocked += partial.blocked;
+                counts.fired += partial.fired;
+                counts.retrying += partial.retrying;
+                counts.dead_lettered += partial.dead_lettered;
+                counts.completed_total += partial.completed_total;
             }
         }
         totals
     }
 
     /// Returns a topic that exists. Only a paused topic may have partial counts.
-    fn shown(&self, namespace: &str, name: &str, stored: Option<Topic>, totals: &Totals) -> Result<v1::Topic, Error> {
+    fn existing_topic_to_proto(
+        &self,
+        namespace: &str,
+        name: &str,
+        stored: Option<Topic>,
+        totals: &ClusterCounts,
+    ) -> Result<v1::Topic, Error> {
         let exists = stored.is_some() || totals.topics.contains_key(name);
-        let topic = self.described(namespace, name, stored, totals)?;
+        let topic = self.topic_to_proto(namespace, name, stored, totals)?;
         match &totals.failure {
             // An unavailable partition must not hide that a pause has worked elsewhere.
             Some(error) if !exists || topic.pause.is_none() => Err(error.clone()),
@@ -236,12 +252,12 @@ impl TopicHandler {
     }
 
     /// Returns a topic with its counts, and with the newest pauses that this node knows of.
-    fn described(
+    fn topic_to_proto(
         &self,
         namespace: &str,
         name: &str,
         stored: Option<Topic>,
-        totals: &Totals,
+        totals: &ClusterCounts,
     ) -> Result<v1::Topic, Error> {
         let (mut settings, version) =
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
@@ -249,8 +265,8 @@ impl TopicHandler {
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed);
-        let within = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
-        topic.pause = pause::of_topic(&settings, within);
+        let paused_namespace = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
+        topic.pause = pause::effective_pause(&settings, paused_namespace);
         topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().default_target)));
         Ok(topic)
     }
@@ -258,7 +274,7 @@ impl TopicHandler {
 
 /// The counts of topics over all partitions.
 #[derive(Default)]
-struct Totals {
+struct ClusterCounts {
     topics: BTreeMap<String, v1::TopicCounts>,
     /// The error of a partition that the counts lack.
     failure: Option<Error>,
@@ -276,23 +292,23 @@ pub(super) struct CountsQuery {
 }
 
 #[derive(prost::Message)]
-pub(super) struct PartCounts {
+pub(super) struct PartitionCounts {
     #[prost(btree_map = "string, message", tag = "1")]
     topics: BTreeMap<String, v1::TopicCounts>,
 }
 
 impl Query for CountsQuery {
     const NAME: &'static str = "topics.counts";
-    type Response = PartCounts;
+    type Response = PartitionCounts;
 
-    async fn run(&self, replica: &Replica) -> Result<PartCounts, Error> {
+    async fn run(&self, replica: &Replica) -> Result<PartitionCounts, Error> {
         replica.read_local(|rows| {
-            let found = match self.topic.as_str() {
+            let stored_topics = match self.topic.as_str() {
                 "" => read::topics(rows)?,
                 name => Vec::from_iter(read::find_topic(rows, &self.namespace, name)?),
             };
             let mut topics = BTreeMap::new();
-            for topic in found.into_iter().filter(|topic| topic.namespace == self.namespace && !topic.deleted) {
+            for topic in stored_topics.into_iter().filter(|topic| topic.namespace == self.namespace && !topic.deleted) {
                 let counts = read::topic_counts(rows, topic.id)?;
                 let counts = v1::TopicCounts {
                     scheduled: counts.scheduled,
@@ -304,12 +320,12 @@ impl Query for CountsQuery {
                 };
                 topics.insert(topic.name, counts);
             }
-            Ok(PartCounts { topics })
+            Ok(PartitionCounts { topics })
         })
     }
 }
 
-pub(super) fn check(namespace: &str, name: &str) -> Result<(), Error> {
+pub(super) fn check_topic_name(namespace: &str, name: &str) -> Result<(), Error> {
     let mut v = Violations::new();
     v.not_reserved_namespace("namespace", namespace);
     v.topic("name", name);

@@ -13,35 +13,39 @@ use node::partition::Replica;
 use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX, Usage};
 use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX};
 
-use super::blocked::{self, WaitsQuery};
+use super::blocked::{self, LongestBlockedQuery};
 
 /// The most namespaces that get a warning of their own.
 const NAMED_MAX: usize = 5;
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the warnings for `cluster status`. An unavailable partition is left out, because it has an alarm of its own.
 pub async fn topic_warnings(node: &Node) -> Vec<String> {
-    let (mut sizes, mut waits, mut keys) = (Vec::new(), Vec::new(), Vec::new());
-    for partition in node.partitions().iter().filter(|it| it.has_leader() || it.complete().is_some()) {
-        sizes.push(node.at(partition, &SizesQuery {}, Call::within(ANSWER_WITHIN)));
-        waits.push(node.at(partition, &WaitsQuery {}, Call::within(ANSWER_WITHIN)));
+    let mut sizes = Vec::new();
+    let mut waits = Vec::new();
+    let mut keys = Vec::new();
+    for partition in
+        node.partitions().iter().filter(|candidate| candidate.has_leader() || candidate.complete().is_some())
+    {
+        sizes.push(node.at(partition, &TopicsPerNamespaceQuery {}, Call::within(ANSWER_TIMEOUT)));
+        waits.push(node.at(partition, &LongestBlockedQuery {}, Call::within(ANSWER_TIMEOUT)));
     }
     for (id, scope) in node.keys().topic_scopes() {
-        keys.push(async move { of_key(id, Usage::of(node, scope).await) });
+        keys.push(async move { key_warning(id, Usage::of(node, scope).await) });
     }
     let (sizes, waits, keys) = tokio::join!(join_all(sizes), join_all(waits), join_all(keys));
-    let mut warnings = of_partitions(&Vec::from_iter(sizes.into_iter().flatten()));
+    let mut warnings = partition_warnings(&Vec::from_iter(sizes.into_iter().flatten()));
     warnings.extend(keys.into_iter().flatten());
     warnings.extend(blocked::warnings(waits.into_iter().flatten()));
     warnings
 }
 
 /// Returns the warnings about the fullest partition for each limit.
-fn of_partitions(partitions: &[Sizes]) -> Vec<String> {
+fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     let mut fullest = BTreeMap::<&str, u32>::new();
     for (namespace, count) in partitions.iter().flat_map(|sizes| &sizes.namespaces) {
-        let most = fullest.entry(namespace).or_default();
-        *most = (*most).max(*count);
+        let largest_count = fullest.entry(namespace).or_default();
+        *largest_count = (*largest_count).max(*count);
     }
     let mut fullest = Vec::from_iter(fullest);
     fullest.sort_by_key(|(_, count)| Reverse(*count));
@@ -74,7 +78,7 @@ fn of_partitions(partitions: &[Sizes]) -> Vec<String> {
     warnings
 }
 
-fn of_key(id: &str, usage: Usage) -> Option<String> {
+fn key_warning(id: &str, usage: Usage) -> Option<String> {
     let (count, max, kind, remedy) = if usage.active >= ACTIVE_MAX / 2 {
         (usage.active, ACTIVE_MAX, "triggers that have not ended", "cancel wrong triggers with `bosingak bulk cancel`")
     } else if usage.retained >= RETAINED_MAX / 2 {
@@ -88,20 +92,20 @@ fn of_key(id: &str, usage: Usage) -> Option<String> {
 
 /// Asks for the number of topics of each namespace in a partition.
 #[derive(prost::Message)]
-pub(super) struct SizesQuery {}
+pub(super) struct TopicsPerNamespaceQuery {}
 
 #[derive(prost::Message)]
-pub(super) struct Sizes {
+pub(super) struct TopicsPerNamespace {
     #[prost(btree_map = "string, uint32", tag = "1")]
     namespaces: BTreeMap<String, u32>,
 }
 
-impl Query for SizesQuery {
+impl Query for TopicsPerNamespaceQuery {
     const NAME: &'static str = "topics.sizes";
-    type Response = Sizes;
+    type Response = TopicsPerNamespace;
 
-    async fn run(&self, replica: &Replica) -> Result<Sizes, Error> {
-        let mut sizes = Sizes::default();
+    async fn run(&self, replica: &Replica) -> Result<TopicsPerNamespace, Error> {
+        let mut sizes = TopicsPerNamespace::default();
         for topic in replica.feed().topics().iter().filter(|topic| !topic.deleted) {
             *sizes.namespaces.entry(topic.namespace.clone()).or_default() += 1;
         }
@@ -117,8 +121,8 @@ mod tests {
     use super::*;
 
     /// Returns a partition with `count` namespaces, each with this number of topics.
-    fn partition(count: usize, topics: u32) -> Sizes {
-        Sizes { namespaces: (0..count).map(|number| (format!("n{number}"), topics)).collect() }
+    fn partition(count: usize, topics: u32) -> TopicsPerNamespace {
+        TopicsPerNamespace { namespaces: (0..count).map(|number| (format!("n{number}"), topics)).collect() }
     }
 
     #[test]
@@ -129,12 +133,12 @@ mod tests {
             (partition(2_047, 1), partition(2_048, 1), "a partition has 2048 namespaces"),
         ] {
             let mut partitions = vec![below];
-            assert_eq!(of_partitions(&partitions), [""; 0]);
+            assert_eq!(partition_warnings(&partitions), [""; 0]);
             partitions.insert(0, half);
-            let warnings = of_partitions(&partitions);
+            let warnings = partition_warnings(&partitions);
             assert!(matches!(&warnings[..], [only] if only.starts_with(expected)), "{warnings:?}");
         }
-        assert!(of_partitions(&[partition(7, 600)])[NAMED_MAX].starts_with("2 more namespaces"));
+        assert!(partition_warnings(&[partition(7, 600)])[NAMED_MAX].starts_with("2 more namespaces"));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use scheduler::read::{self, ListQuery};
 use scheduler::time::Timestamp;
 
 use super::TriggerHandler;
-use super::list::{Listed, query_of};
+use super::list::{TriggerPage, filter_to_query};
 
 /// About the most rows that a call reads in all partitions, for a page or for a total.
 pub(super) const ROWS_MAX: usize = 16_000;
@@ -29,23 +29,23 @@ const TOKEN_PREFIX: char = 't';
 
 /// The triggers of a list. The fields have been validated.
 #[derive(Clone, Message)]
-pub(super) struct Selection {
+pub(super) struct ListSelection {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(message, required, tag = "2")]
     pub filter: v1::TriggerFilter,
 }
 
-impl Selection {
+impl ListSelection {
     pub fn query(&self) -> ListQuery {
-        let query = query_of(&mut Violations::new(), String::new(), self.filter.clone());
+        let query = filter_to_query(&mut Violations::new(), String::new(), self.filter.clone());
         ListQuery { namespace: self.namespace.clone(), ..query }
     }
 }
 
-/// A place in the list.
+/// A position in the merged list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
-struct Key {
+struct SortKey {
     #[prost(uint64, tag = "1")]
     time_ms: u64,
     #[prost(uint32, tag = "2")]
@@ -54,9 +54,9 @@ struct Key {
     generation: u64,
 }
 
-impl Key {
-    fn new(partition: u32, position: Position) -> Key {
-        Key { time_ms: position.due.as_millis(), partition, generation: position.generation.number() }
+impl SortKey {
+    fn new(partition: u32, position: Position) -> SortKey {
+        SortKey { time_ms: position.due.as_millis(), partition, generation: position.generation.number() }
     }
 
     /// Returns the last position of a partition that is not after this key. No trigger has the generation 0.
@@ -73,65 +73,82 @@ impl Key {
         format!("{TOKEN_PREFIX}{:x}-{:x}-{:x}", self.time_ms, self.partition, self.generation)
     }
 
-    fn parse(token: &str) -> Option<Key> {
-        let mut numbers = token.strip_prefix(TOKEN_PREFIX)?.splitn(3, '-').map(|it| u64::from_str_radix(it, 16).ok());
+    fn parse(token: &str) -> Option<SortKey> {
+        let mut numbers =
+            token.strip_prefix(TOKEN_PREFIX)?.splitn(3, '-').map(|digits| u64::from_str_radix(digits, 16).ok());
         let time_ms = numbers.next()?.filter(|time| *time < u64::MAX)?;
-        Some(Key { time_ms, partition: numbers.next()??.try_into().ok()?, generation: numbers.next()?? })
+        Some(SortKey { time_ms, partition: numbers.next()??.try_into().ok()?, generation: numbers.next()?? })
     }
 }
 
 /// The size of a page, and the key after which it begins.
-pub(super) struct Start {
+pub(super) struct TimePageStart {
     size: usize,
-    after: Key,
+    after: SortKey,
 }
 
 impl TriggerHandler {
     /// Validates the page of a request. Returns `None` if the request has the default order.
-    pub(super) fn start_by_time(&self, v: &mut Violations, order: i32, size: u32, token: &str) -> Option<Start> {
+    pub(super) fn start_by_time(
+        &self,
+        v: &mut Violations,
+        order: i32,
+        size: u32,
+        token: &str,
+    ) -> Option<TimePageStart> {
         match v1::ListOrder::try_from(order) {
             Ok(v1::ListOrder::Unspecified) => return None,
             Ok(v1::ListOrder::Time) => {}
             Err(_) => v.push("order", format!("expected a value of ListOrder, got {order}")),
         }
-        let after = Key::parse(token).filter(|key| (key.partition as usize) < self.node.partitions().len());
+        let after = SortKey::parse(token).filter(|key| (key.partition as usize) < self.node.partitions().len());
         v.require(token.is_empty() || after.is_some(), "page_token", || {
             "expected the next_page_token of the previous page, with the same order".into()
         });
-        Some(Start { size: v.page_size("page_size", size), after: after.unwrap_or_default() })
+        Some(TimePageStart { size: v.page_size("page_size", size), after: after.unwrap_or_default() })
     }
 
     /// Returns a page. It ends early if few rows match, or if the call is running out of time.
-    pub(super) async fn list_by_time(&self, selection: &Selection, start: Start, call: Call) -> Result<Listed, Error> {
+    pub(super) async fn list_by_time(
+        &self,
+        selection: &ListSelection,
+        start: TimePageStart,
+        call: Call,
+    ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions();
-        let (mut room, mut page, mut last) = (PageBudget::new(start.size), Vec::new(), start.after);
-        let ask = |number: usize, after, items: usize, bytes: usize, rows: usize| {
+        let mut budget = PageBudget::new(start.size);
+        let mut page = Vec::new();
+        let mut last_key = start.after;
+        let read_partition = |number: usize, after, items: usize, bytes: usize, rows: usize| {
             let [items, bytes, rows] = [items, bytes, rows].map(|limit| limit as u64);
-            let query = PartQuery { selection: selection.clone(), after, items, bytes, rows };
-            async move { self.node.at(&partitions[number], &query, call).await.map(Stream::from) }
+            let query = PageByTimeQuery { selection: selection.clone(), after, items, bytes, rows };
+            async move { self.node.at(&partitions[number], &query, call).await.map(PartitionBuffer::from) }
         };
-        let count = partitions.len();
-        let (items, bytes) = (start.size.min(2 * start.size / count + 4), 2 * room.bytes / count);
-        let first: Vec<_> = (0..count).map(|number| ask(number, last, items, bytes, ROWS_MAX / 2 / count)).collect();
-        let mut streams = try_join_all(first).await?;
+        let partition_count = partitions.len();
+        let items = start.size.min(2 * start.size / partition_count + 4);
+        let bytes = 2 * budget.bytes / partition_count;
+        let first_reads: Vec<_> = (0..partition_count)
+            .map(|number| read_partition(number, last_key, items, bytes, ROWS_MAX / 2 / partition_count))
+            .collect();
+        let mut buffers = try_join_all(first_reads).await?;
         let mut rows_left = ROWS_MAX / 2;
         loop {
-            let heads = streams.iter().enumerate().filter_map(|(number, stream)| Some((stream.head()?, number)));
+            let heads = buffers.iter().enumerate().filter_map(|(number, buffer)| Some((buffer.head()?, number)));
             let Some((key, number)) = heads.min() else { return Ok((page, String::new())) };
-            match streams[number].items.pop_front() {
-                Some(item) if room.try_add(&item.trigger) => {
+            match buffers[number].items.pop_front() {
+                Some(item) if budget.try_add(&item.trigger) => {
                     page.push(item.trigger);
-                    last = key;
+                    last_key = key;
                 }
-                Some(_) => return Ok((page, last.token())),
-                None if room.items == 0 => return Ok((page, last.token())),
+                Some(_) => return Ok((page, last_key.token())),
+                None if budget.items == 0 => return Ok((page, last_key.token())),
                 // No partition has a further trigger up to this key.
                 None if rows_left == 0 || call.left() < call.given / 2 => return Ok((page, key.token())),
                 None => {
                     let rows = rows_left.min(ROWS_MAX / 4);
-                    let stream = ask(number, key, room.items, room.bytes, rows).await?;
-                    rows_left = rows_left.saturating_sub(stream.skipped);
-                    streams[number] = stream;
+                    let buffer = read_partition(number, key, budget.items, budget.bytes, rows).await?;
+                    rows_left = rows_left.saturating_sub(buffer.unmatched_rows);
+                    buffers[number] = buffer;
                 }
             }
         }
@@ -139,33 +156,33 @@ impl TriggerHandler {
 }
 
 /// The triggers of a partition that were read, and are not on the page yet.
-struct Stream {
-    items: VecDeque<Item>,
-    next: Option<Key>,
-    skipped: usize,
+struct PartitionBuffer {
+    items: VecDeque<KeyedTrigger>,
+    next: Option<SortKey>,
+    unmatched_rows: usize,
 }
 
-impl From<Part> for Stream {
-    fn from(part: Part) -> Stream {
-        let skipped = (part.rows as usize).saturating_sub(part.items.len());
-        Stream { items: part.items.into(), next: part.next, skipped }
+impl From<PartitionPage> for PartitionBuffer {
+    fn from(part: PartitionPage) -> PartitionBuffer {
+        let unmatched_rows = (part.rows as usize).saturating_sub(part.items.len());
+        PartitionBuffer { items: part.items.into(), next: part.next, unmatched_rows }
     }
 }
 
-impl Stream {
+impl PartitionBuffer {
     /// Returns the key of the next trigger, or else the key up to which the partition has been read.
-    fn head(&self) -> Option<Key> {
+    fn head(&self) -> Option<SortKey> {
         self.items.front().map(|item| item.key).or(self.next)
     }
 }
 
 /// Asks for the next triggers of a partition.
 #[derive(Message)]
-pub(super) struct PartQuery {
+pub(super) struct PageByTimeQuery {
     #[prost(message, required, tag = "1")]
-    selection: Selection,
+    selection: ListSelection,
     #[prost(message, required, tag = "2")]
-    after: Key,
+    after: SortKey,
     /// The limits on the triggers, on their size, and on the rows that are read.
     #[prost(uint64, tag = "3")]
     items: u64,
@@ -176,39 +193,42 @@ pub(super) struct PartQuery {
 }
 
 #[derive(Message)]
-pub(super) struct Part {
+pub(super) struct PartitionPage {
     #[prost(message, repeated, tag = "1")]
-    items: Vec<Item>,
+    items: Vec<KeyedTrigger>,
     /// The key up to which the partition was read. Unset if it has no more triggers.
     #[prost(message, optional, tag = "2")]
-    next: Option<Key>,
+    next: Option<SortKey>,
     /// The number of rows that were read.
     #[prost(uint64, tag = "3")]
     rows: u64,
 }
 
 #[derive(Message)]
-struct Item {
+struct KeyedTrigger {
     #[prost(message, required, tag = "1")]
-    key: Key,
+    key: SortKey,
     #[prost(message, required, tag = "2")]
     trigger: v1::Trigger,
 }
 
-impl Query for PartQuery {
+impl Query for PageByTimeQuery {
     const NAME: &'static str = "triggers.by-time";
     // Only the dispatcher knows which triggers are delivered.
     const LEADER_ONLY: bool = true;
-    type Response = Part;
+    type Response = PartitionPage;
 
-    async fn run(&self, replica: &Replica) -> Result<Part, Error> {
-        let (limit, bytes, number) = (self.items as usize, self.bytes as usize, replica.number());
+    async fn run(&self, replica: &Replica) -> Result<PartitionPage, Error> {
+        let limit = self.items as usize;
+        let bytes = self.bytes as usize;
+        let number = replica.number();
         let query = ListQuery { limit, bytes, present: replica.present(), ..self.selection.query() };
         let after = Some(self.after.position_in(number));
         let page = replica.read(|rows| read::list_by_time(rows, &query, after, self.rows as usize)).await?;
-        let keys: Vec<Key> = page.items.iter().map(|view| Key::new(number, view.position)).collect();
-        let items = keys.into_iter().zip(replica.shown(page.items).await).map(|(key, trigger)| Item { key, trigger });
-        let next = page.next.map(|position| Key::new(number, position));
-        Ok(Part { items: items.collect(), next, rows: page.rows as u64 })
+        let keys: Vec<SortKey> = page.items.iter().map(|view| SortKey::new(number, view.position)).collect();
+        let items =
+            keys.into_iter().zip(replica.shown(page.items).await).map(|(key, trigger)| KeyedTrigger { key, trigger });
+        let next = page.next.map(|position| SortKey::new(number, position));
+        Ok(PartitionPage { items: items.collect(), next, rows: page.rows as u64 })
     }
 }

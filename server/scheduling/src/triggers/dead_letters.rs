@@ -14,20 +14,20 @@ use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
 use super::TriggerHandler;
-use super::by_time::{ROWS_MAX, Selection};
-use super::list::{Listed, PageToken, dead_letter_filter, fill};
+use super::by_time::{ListSelection, ROWS_MAX};
+use super::list::{PageToken, TriggerPage, dead_letter_filter, fill_page};
 use crate::convert;
 
 impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match at.partition.decide(Kind::Requeue(convert::requeue(message)?)).await? {
+        match leader.partition.decide(Kind::Requeue(convert::requeue(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(at.partition.number(), &receipt)),
+                receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
             }),
             other => Err(unexpected("Requeue", other)),
         }
@@ -37,12 +37,12 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
 impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::DropDeadLetterRequest,
     ) -> Result<v1::DropDeadLetterResponse, Error> {
-        match at.partition.decide(Kind::Drop(convert::drop_letter(message)?)).await? {
+        match leader.partition.decide(Kind::Drop(convert::drop_letter(message)?)).await? {
             Reply::Ended(receipt) => {
-                Ok(v1::DropDeadLetterResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+                Ok(v1::DropDeadLetterResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
             }
             other => Err(unexpected("Drop", other)),
         }
@@ -64,7 +64,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
             died_to: message.died_to,
         };
         let options_applied = message.order != 0 || conditions != v1::DeadLetterFilter::default();
-        let selection = select(&mut v, namespace, message.topic.clone(), conditions);
+        let selection = check_selection(&mut v, namespace, message.topic.clone(), conditions);
         let (triggers, next_page_token) =
             match self.start_by_time(&mut v, message.order, message.page_size, &message.page_token) {
                 Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
@@ -75,15 +75,15 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
                         "page_token",
                         &message.page_token,
                         self.node.partitions().len(),
-                        position_of,
+                        decode_position,
                     );
                     v.finish(())?;
-                    let part = |page_size, page_token| {
+                    let read_part = |page_size, page_token| {
                         let message =
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };
                         self.dead_letters_part(&selection, message, call)
                     };
-                    fill(message.page_size, message.page_token.clone(), call, part).await?
+                    fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
                 }
             };
         let total = if message.with_total { Some(self.total(selection, call).await?) } else { None };
@@ -100,52 +100,58 @@ impl AnyNodeHandler<v1::SummarizeDeadLettersRequest> for TriggerHandler {
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
         let v1::SummarizeDeadLettersRequest { topic, error_contains, error_group, died_from, died_to, .. } = message;
         let conditions = v1::DeadLetterFilter { error_contains, error_group, died_from, died_to };
-        self.summarize(Violations::check(|v| select(v, namespace, topic, conditions))?, call).await
+        self.summarize(Violations::check(|v| check_selection(v, namespace, topic, conditions))?, call).await
     }
 }
 
 /// Validates the fields of a request that select dead letters.
-fn select(v: &mut Violations, namespace: &str, topic: String, conditions: v1::DeadLetterFilter) -> Selection {
+fn check_selection(
+    v: &mut Violations,
+    namespace: &str,
+    topic: String,
+    conditions: v1::DeadLetterFilter,
+) -> ListSelection {
     if !topic.is_empty() {
         v.topic("topic", &topic);
     }
     dead_letter_filter(v, "", conditions.clone());
     let filter = v1::TriggerFilter { topic, dead_letters: Some(conditions), ..Default::default() };
-    Selection { namespace: namespace.to_owned(), filter }
+    ListSelection { namespace: namespace.to_owned(), filter }
 }
 
 impl TriggerHandler {
     /// Returns the part of a page that is in the partition of its token.
     async fn dead_letters_part(
         &self,
-        selection: &Selection,
+        selection: &ListSelection,
         message: v1::ListDeadLettersRequest,
         call: Call,
-    ) -> Result<Listed, Error> {
+    ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions().len();
-        let page =
-            Violations::check(|v| PageToken::parse(v, "page_token", &message.page_token, partitions, position_of))?;
-        let partition = self.node.partition(page.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok((answer.triggers, answer.next_page_token));
+        let token =
+            Violations::check(|v| PageToken::parse(v, "page_token", &message.page_token, partitions, decode_position))?;
+        let partition = self.node.partition(token.partition)?;
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok((response.triggers, response.next_page_token));
         }
         let query = ListQuery { limit: message.page_size as usize, ..selection.query() };
-        let found = partition.read(|rows| read::list_by_time(rows, &query, page.after, ROWS_MAX)).await?;
-        let (mut triggers, mut room) = (Vec::new(), PageBudget::new(query.limit));
-        let count = found.items.len();
+        let page = partition.read(|rows| read::list_by_time(rows, &query, token.after, ROWS_MAX)).await?;
+        let mut triggers = Vec::new();
+        let mut budget = PageBudget::new(query.limit);
+        let count = page.items.len();
         let items =
-            found.items.into_iter().map(|view| (view.position, node::partition::triggers::trigger(partition, view)));
-        let last = room.fill(&mut triggers, items);
-        let next = if triggers.len() < count { last } else { found.next };
-        Ok((triggers, page.next(next, partitions, bytes_of)))
+            page.items.into_iter().map(|view| (view.position, node::partition::triggers::trigger(partition, view)));
+        let last_included = budget.fill(&mut triggers, items);
+        let next = if triggers.len() < count { last_included } else { page.next };
+        Ok((triggers, token.next(next, partitions, encode_position)))
     }
 }
 
-pub fn bytes_of(position: Position) -> Vec<u8> {
+pub fn encode_position(position: Position) -> Vec<u8> {
     [position.due.as_millis().to_be_bytes(), position.generation.number().to_be_bytes()].concat()
 }
 
-pub fn position_of(bytes: &[u8]) -> Option<Position> {
+pub fn decode_position(bytes: &[u8]) -> Option<Position> {
     let (due, generation) = bytes.split_first_chunk::<8>()?;
     Some(Position {
         due: Timestamp::from_millis(u64::from_be_bytes(*due)),

@@ -20,31 +20,33 @@ use super::TriggerHandler;
 impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::AbortRequest,
     ) -> Result<v1::AbortResponse, Error> {
-        let request = check(at, &message.id, &message.request_id)?;
-        let found = at.partition.find_local(|rows| read::get(rows, at.namespace, &message.id))?;
-        let generation = found.map_or(Generation::from_number(0), |view| view.generation);
-        let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
+        let request = check_ids(leader, &message.id, &message.request_id)?;
+        let stored = leader.partition.find_local(|rows| read::get(rows, leader.namespace, &message.id))?;
+        let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
+        let namespace = leader.namespace.to_owned();
+        let expected_generation = message.expected_generation;
         let command = Abort { namespace, id: message.id, expected_generation, request, undelivered_generation: 0 };
-        let (receipt, _) = abort(at.partition, command, generation).await?;
-        Ok(v1::AbortResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+        let (receipt, _) = abort(leader.partition, command, generation).await?;
+        Ok(v1::AbortResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
     }
 }
 
 impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         message: v1::RetryNowRequest,
     ) -> Result<v1::RetryNowResponse, Error> {
-        let request = check(at, &message.id, &message.request_id)?;
-        let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
+        let request = check_ids(leader, &message.id, &message.request_id)?;
+        let namespace = leader.namespace.to_owned();
+        let expected_generation = message.expected_generation;
         let command = RetryNow { namespace, id: message.id, expected_generation, request };
-        match at.partition.decide(Kind::RetryNow(command)).await? {
+        match leader.partition.decide(Kind::RetryNow(command)).await? {
             Reply::Moved(receipt) => {
-                Ok(v1::RetryNowResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+                Ok(v1::RetryNowResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
             }
             other => Err(unexpected("RetryNow", other)),
         }
@@ -73,9 +75,9 @@ pub(crate) async fn abort(
 }
 
 /// Checks the fields that both calls have, and returns the request id.
-fn check(at: LeaderContext<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
+fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
     let mut v = Violations::new();
-    v.not_reserved_namespace("namespace", at.namespace);
+    v.not_reserved_namespace("namespace", leader.namespace);
     v.id("id", id);
     if domain::triggers::TriggerOwner::of(id).is_some() {
         v.push(

@@ -20,7 +20,7 @@ use super::TriggerHandler;
 
 const MINUTE_MS: u64 = 60_000;
 /// The default span, where the step allows it.
-const STEPS: u64 = 60;
+const DEFAULT_STEPS: u64 = 60;
 
 impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
     async fn handle_on_any_node(
@@ -38,46 +38,51 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
         node::peers::read_index::catch_up(&self.node, call).await;
         // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
         // it does not advance in an idle partition.
-        let waiting = self.node.at_all(&NextDueQuery {}, call).await?;
-        let from = Timestamp::from_millis(waiting.into_iter().fold(self.node.clock().wall().as_millis(), u64::min));
-        let (from_ms, step_ms, span_ms) = (from.as_millis(), step.as_millis(), span.as_millis());
-        let query = CellsQuery { from_ms, step_ms, span_ms, topic: message.topic };
-        Ok(sum(self.node.at_all(&query, call).await?))
+        let next_dues = self.node.at_all(&NextDueQuery {}, call).await?;
+        let from = Timestamp::from_millis(next_dues.into_iter().fold(self.node.clock().wall().as_millis(), u64::min));
+        let from_ms = from.as_millis();
+        let step_ms = step.as_millis();
+        let span_ms = span.as_millis();
+        let query = ForecastCellsQuery { from_ms, step_ms, span_ms, topic: message.topic };
+        Ok(sum_forecasts(self.node.at_all(&query, call).await?))
     }
 }
 
 /// Returns the step and the span of a request, with their defaults.
 fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, Delay) {
-    let mut given = |field, given: Option<_>| given.map(|given| wire::delay_of(v, field, &given, Range(1, u64::MAX)));
-    let step = given("step", message.step).unwrap_or(Delay::from_millis(MINUTE_MS));
-    let span = given("span", message.span).unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(STEPS)));
-    let shown = |delay: Delay| shown_millis(delay.as_millis());
+    let mut requested = |field, requested: Option<_>| {
+        requested.map(|requested| wire::delay_of(v, field, &requested, Range(1, u64::MAX)))
+    };
+    let step = requested("step", message.step).unwrap_or(Delay::from_millis(MINUTE_MS));
+    let span =
+        requested("span", message.span).unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(DEFAULT_STEPS)));
+    let format_delay = |delay: Delay| shown_millis(delay.as_millis());
     match Grid::new(Timestamp::MIN, step, span) {
         Ok(_) => {}
         // `delay_of` has reported it.
         Err(_) if step == Delay::ZERO || span == Delay::ZERO => {}
         Err(GridError::Span { span_max, .. }) if message.span.is_none() => return (step, span_max),
         Err(GridError::Span { span_max, .. }) => {
-            let [most, step, span] = [span_max, step, span].map(shown);
+            let [most, step, span] = [span_max, step, span].map(format_delay);
             v.push("span", format!("expected at most {most} for a step of {step}, got {span}"));
         }
         Err(GridError::Step { .. }) => {
             let expected = "whole seconds below 1m, whole minutes below 1h, or whole hours";
-            v.push("step", format!("expected {expected}, got {}", shown(step)));
+            v.push("step", format!("expected {expected}, got {}", format_delay(step)));
         }
     }
     (step, span)
 }
 
 /// Adds up forecasts that have the same grid.
-fn sum(parts: Vec<v1::ForecastResponse>) -> v1::ForecastResponse {
-    let order = |at: &prost_types::Timestamp| (at.seconds, at.nanos);
-    let as_of = parts.iter().filter_map(|part| part.as_of).min_by_key(order);
+fn sum_forecasts(parts: Vec<v1::ForecastResponse>) -> v1::ForecastResponse {
+    let sort_key = |at: &prost_types::Timestamp| (at.seconds, at.nanos);
+    let as_of = parts.iter().filter_map(|part| part.as_of).min_by_key(sort_key);
     let beyond = parts.iter().map(|part| part.beyond).sum();
     let mut cells = BTreeMap::new();
     for v1::ForecastCell { start, width, count, topics } in parts.into_iter().flat_map(|part| part.cells) {
         let empty = || (v1::ForecastCell { start, width, ..Default::default() }, BTreeMap::<String, u64>::new());
-        let (cell, by_topic) = cells.entry(start.as_ref().map(order)).or_insert_with(empty);
+        let (cell, by_topic) = cells.entry(start.as_ref().map(sort_key)).or_insert_with(empty);
         cell.count += count;
         topics.into_iter().for_each(|part| *by_topic.entry(part.topic).or_default() += part.count);
     }
@@ -106,7 +111,7 @@ impl Query for NextDueQuery {
 
 /// Asks for the forecast of one partition.
 #[derive(prost::Message)]
-pub(super) struct CellsQuery {
+pub(super) struct ForecastCellsQuery {
     #[prost(uint64, tag = "1")]
     from_ms: u64,
     #[prost(uint64, tag = "2")]
@@ -118,30 +123,31 @@ pub(super) struct CellsQuery {
     topic: String,
 }
 
-impl Query for CellsQuery {
+impl Query for ForecastCellsQuery {
     const NAME: &'static str = "forecast.cells";
     type Response = v1::ForecastResponse;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ForecastResponse, Error> {
-        let (step, span) = (Delay::from_millis(self.step_ms), Delay::from_millis(self.span_ms));
+        let step = Delay::from_millis(self.step_ms);
+        let span = Delay::from_millis(self.span_ms);
         let grid = Grid::new(Timestamp::from_millis(self.from_ms), step, span)
             .map_err(|error| Error::Internal(error.to_string()))?;
         let mut forecast = Forecast::new(grid);
         let topics = replica.feed().topics();
-        let wanted: Vec<_> = match self.topic.is_empty() {
+        let topic_ids: Vec<_> = match self.topic.is_empty() {
             true => vec![None],
             // Topics in several namespaces can have this name.
             false => topics.iter().filter(|topic| topic.name == self.topic).map(|topic| Some(topic.id)).collect(),
         };
-        for topic in wanted {
+        for topic in topic_ids {
             let (mut part, topics, snapshot) = replica.forecast(grid, topic).await?;
             for gap in part.gaps().to_vec() {
                 let counts = replica.read_snapshot(&snapshot, |rows| read::count_dues(rows, gap.from, gap.to))?;
                 part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
-            let own = topics.iter().find(|topic| canary::is_own(topic));
-            if let Some(own) = own.filter(|_| topic.is_none()) {
-                part.leave_out(own.id);
+            let canary_topic = topics.iter().find(|topic| canary::is_own(topic));
+            if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
+                part.leave_out(canary_topic.id);
             }
             forecast.add(&part, |id| {
                 topics.iter().find(|topic| topic.id == id).map_or_else(String::new, |topic| topic.name.clone())

@@ -52,14 +52,15 @@ async fn schedule(
     body: Json,
 ) -> Result<JsonResponse, Problem> {
     use v1::batch_schedule_result::Result as Item;
-    let given = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
-    let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
+    let parsed_items = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
+    let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
     audit.begin_batch(&message, problems.iter().flatten().count()).await;
     message.items.iter().try_for_each(|item| caller.check_schedule(item))?;
     let mut results = Vec::new();
     if !message.items.is_empty() {
-        let (key_id, trace) = (caller.key_id(), TraceParent::of(&headers));
+        let key_id = caller.key_id();
+        let trace = TraceParent::of(&headers);
         let handle =
             async |message, call: Call| api.handler.schedule_batch(message, call.by(key_id).traced(trace)).await;
         results = api.call("BatchSchedule", deadline, message, handle).await?.results;
@@ -97,8 +98,8 @@ async fn cancel(
     body: Json,
 ) -> Result<JsonResponse, Problem> {
     use v1::batch_cancel_result::Result as Item;
-    let given = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
-    let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
+    let parsed_items = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
+    let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchCancelRequest { items };
     audit.begin_batch(&message, problems.iter().flatten().count()).await;
     let mut results = Vec::new();
@@ -126,15 +127,16 @@ fn read_items<B: Name, I: Name + Default>(body: &Json, uri: &Uri) -> Result<Vec<
 
 /// Gives each item the namespace of the path. Returns the valid items, and for every item its problem if it has one.
 fn check_items<I>(
-    given: Vec<Result<I, JsonError>>,
+    parsed_items: Vec<Result<I, JsonError>>,
     caller: &Caller,
     namespace: String,
     namespace_of: fn(&mut I) -> &mut String,
 ) -> Result<(Vec<I>, Vec<Option<Problem>>), Problem> {
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     caller.check_namespace(&namespace)?;
-    let (mut items, mut problems) = (Vec::with_capacity(given.len()), Vec::with_capacity(given.len()));
-    for item in given {
+    let mut items = Vec::with_capacity(parsed_items.len());
+    let mut problems = Vec::with_capacity(parsed_items.len());
+    for item in parsed_items {
         let checked = item.map_err(Problem::from).and_then(|mut item| {
             take_from_path(namespace_of(&mut item), &namespace, "namespace")?;
             items.push(item);
@@ -153,33 +155,36 @@ fn write_results<R: Name>(
     headers: &HeaderMap,
 ) -> Result<JsonResponse, Problem> {
     let request_id = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).unwrap_or_default();
-    let mut out = br#"{"results":["#.to_vec();
+    let mut body = br#"{"results":["#.to_vec();
     for (index, problem) in problems.into_iter().enumerate() {
         if index > 0 {
-            out.push(b',');
+            body.push(b',');
         }
         let result = match problem {
             Some(problem) => Err(problem),
-            None => results.next().unwrap_or_else(|| Err(no_result())).map_err(|it| it.with_fields(within_item)),
+            None => results
+                .next()
+                .unwrap_or_else(|| Err(no_result()))
+                .map_err(|failure| failure.with_fields(strip_item_path)),
         };
         match result {
             Ok(response) => {
-                out.extend_from_slice(br#"{"response":"#);
-                protojson::write_response(&response, &mut out)?;
-                out.push(b'}');
+                body.extend_from_slice(br#"{"response":"#);
+                protojson::write_response(&response, &mut body)?;
+                body.push(b'}');
             }
             Err(problem) => {
                 let entry = json!({ "problem": problem.for_request(uri.path(), request_id) });
-                out.extend_from_slice(entry.to_string().as_bytes());
+                body.extend_from_slice(entry.to_string().as_bytes());
             }
         }
     }
-    out.extend_from_slice(b"]}");
-    Ok(JsonResponse(out))
+    body.extend_from_slice(b"]}");
+    Ok(JsonResponse(body))
 }
 
 /// Returns the name that a field has in the single call: `topic` for `items[3].topic`.
-fn within_item(field: &str) -> String {
+fn strip_item_path(field: &str) -> String {
     field.strip_prefix("items[").and_then(|rest| rest.split_once("].")).map_or(field, |(_, name)| name).to_owned()
 }
 

@@ -63,19 +63,19 @@ struct ListParams {
 }
 
 /// Builds the protocol's filter from query parameters.
-pub(super) fn filter_of(
+pub(super) fn parse_filter(
     topic: Option<String>,
     states: Vec<String>,
-    due: (Option<String>, Option<String>),
+    (due_from, due_to): (Option<String>, Option<String>),
     labels: Vec<String>,
 ) -> Result<v1::TriggerFilter, Problem> {
     let mut v = Violations::new();
-    let mut found = Map::new();
+    let mut label_map = Map::new();
     for label in labels {
         match label.split_once('=') {
             Some((key, value)) if !key.is_empty() => {
-                let is_once = found.insert(key.to_owned(), value.into()).is_none_or(|first| first == value);
-                v.require(is_once, "label", || {
+                let has_one_value = label_map.insert(key.to_owned(), value.into()).is_none_or(|first| first == value);
+                v.require(has_one_value, "label", || {
                     format!("expected one value for the key {}, got two", node::validate::shown(key))
                 });
             }
@@ -83,25 +83,34 @@ pub(super) fn filter_of(
         }
     }
     v.finish(()).map_err(Problem::from)?;
-    let filter = json!({ "topic": topic, "states": states, "dueFrom": due.0.map(with_plus), "dueTo": due.1.map(with_plus), "labels": found });
+    let filter = json!({
+        "topic": topic,
+        "states": states,
+        "dueFrom": due_from.map(with_plus),
+        "dueTo": due_to.map(with_plus),
+        "labels": label_map,
+    });
     let Value::Object(filter) = filter else { return Ok(v1::TriggerFilter::default()) };
-    protojson::message(filter).map_err(|wrong| Problem::from(wrong).with_fields(of_query))
+    protojson::message(filter).map_err(|error| Problem::from(error).with_fields(parameter_name))
 }
 
 /// Builds the protocol's conditions on dead letters from query parameters. Returns `None` if none has a value.
-pub(super) fn dead_letters_of(
-    error: (Option<String>, Option<String>),
-    died: (Option<String>, Option<String>),
+pub(super) fn parse_dead_letter_filter(
+    error_contains: Option<String>,
+    error_group: Option<String>,
+    died_from: Option<String>,
+    died_to: Option<String>,
 ) -> Result<Option<v1::DeadLetterFilter>, Problem> {
-    let (from, to) = (died.0.map(with_plus), died.1.map(with_plus));
-    let given = json!({ "errorContains": error.0, "errorGroup": error.1, "diedFrom": from, "diedTo": to });
-    let Value::Object(given) = given else { return Ok(None) };
-    let filter: v1::DeadLetterFilter = protojson::message(given)?;
+    let from = died_from.map(with_plus);
+    let to = died_to.map(with_plus);
+    let fields = json!({ "errorContains": error_contains, "errorGroup": error_group, "diedFrom": from, "diedTo": to });
+    let Value::Object(fields) = fields else { return Ok(None) };
+    let filter: v1::DeadLetterFilter = protojson::message(fields)?;
     Ok(Some(filter).filter(|filter| *filter != v1::DeadLetterFilter::default()))
 }
 
 /// Returns the query parameter for a field of the filter.
-pub(super) fn of_query(field: &str) -> String {
+pub(super) fn parameter_name(field: &str) -> String {
     let field = field.strip_prefix("filter.").unwrap_or(field);
     let field = field.strip_prefix("deadLetters.").unwrap_or(field);
     match field.split('[').next().unwrap_or_default() {
@@ -132,9 +141,10 @@ async fn list(
     Path(namespace): Path<String>,
     Query(query): Query<ListParams>,
 ) -> Result<JsonResponse, Problem> {
-    let filter = filter_of(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
+    let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
-    let dead_letters = dead_letters_of((query.error_contains, query.error_group), (query.died_from, query.died_to))?;
+    let dead_letters =
+        parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
     let ordered: v1::ListRequest = protojson::message(Map::from_iter([("order".to_owned(), json!(query.order))]))?;
     let message = v1::ListRequest {
         namespace: namespace.clone(),
@@ -148,7 +158,8 @@ async fn list(
     let call = move |message: v1::ListRequest, call: Call| {
         call.detach(async move { handler.handle_on_any_node(&namespace, message, call).await })
     };
-    let page = api.call("List", deadline, message, call).await.map_err(|problem| problem.with_fields(of_query))?;
+    let page =
+        api.call("List", deadline, message, call).await.map_err(|problem| problem.with_fields(parameter_name))?;
     JsonResponse::of(&page)
 }
 
@@ -158,20 +169,20 @@ mod tests {
 
     #[test]
     fn fields_have_the_names_of_the_query() {
-        assert_eq!(of_query("filter.dueFrom"), "dueFrom");
-        assert_eq!(of_query("filter.labels[\"k\"]"), "label[\"k\"]");
-        assert_eq!(of_query("pageSize"), "pageSize");
+        assert_eq!(parameter_name("filter.dueFrom"), "dueFrom");
+        assert_eq!(parameter_name("filter.labels[\"k\"]"), "label[\"k\"]");
+        assert_eq!(parameter_name("pageSize"), "pageSize");
     }
 
     #[test]
     fn a_filter_accepts_short_names() {
         let due = (Some("2027-02-13T15:00:00Z".to_owned()), None);
-        let filter = filter_of(None, vec!["scheduled".to_owned()], due, vec!["shop=jongno".to_owned()]);
+        let filter = parse_filter(None, vec!["scheduled".to_owned()], due, vec!["shop=jongno".to_owned()]);
         let filter = filter.expect("read");
         assert!(filter.states().eq([v1::TriggerState::Scheduled]) && filter.due_from.is_some());
         assert_eq!(filter.labels["shop"], "jongno");
         for (state, label, field) in [("soon", "a=b", "state[0]"), ("fired", "a", "label")] {
-            let problem = filter_of(None, vec![state.to_owned()], (None, None), vec![label.to_owned()]);
+            let problem = parse_filter(None, vec![state.to_owned()], (None, None), vec![label.to_owned()]);
             assert_eq!(problem.expect_err(field).errors()[0].field, field);
         }
     }

@@ -13,7 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::TriggerHandler;
-use super::http_list::{dead_letters_of, filter_of, of_query};
+use super::http_list::{parameter_name, parse_dead_letter_filter, parse_filter};
 
 pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
     OpenApiRouter::new().routes(routes!(watch))
@@ -81,17 +81,20 @@ async fn watch(
     Query(query): Query<WatchParams>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let resumed = headers.get("last-event-id").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-    let filter = filter_of(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
-    let dead_letters = dead_letters_of((query.error_contains, query.error_group), (query.died_from, query.died_to))?;
+    let last_event_id =
+        headers.get("last-event-id").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
+    let dead_letters =
+        parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
     let message = v1::WatchRequest {
         namespace,
         id: query.id.unwrap_or_default(),
         filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), dead_letters, ..filter }),
-        cursor: resumed.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
+        cursor: last_event_id.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
     let permit = api.watch_permit()?;
-    let prepared = api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
+    let prepared =
+        api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_fields(parameter_name))?;
     // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());

@@ -12,8 +12,8 @@ use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
 
 use super::TriggerHandler;
-use super::by_time::Selection;
-use super::service::states_of;
+use super::by_time::ListSelection;
+use super::service::parse_states;
 
 /// The length of a token for the beginning of a partition.
 const PARTITION_CHARS: usize = 8;
@@ -22,7 +22,7 @@ const PARTITION_CHARS: usize = 8;
 const ERROR_CHARS_MAX: usize = 1_024;
 
 /// Triggers, and the token of the next page.
-pub(super) type Listed = (Vec<v1::Trigger>, String);
+pub(super) type TriggerPage = (Vec<v1::Trigger>, String);
 
 impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     async fn handle_on_any_node(
@@ -33,18 +33,18 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     ) -> Result<v1::ListResponse, Error> {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
-        let query = query_of(&mut v, namespace.to_owned(), filter.clone());
+        let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
         let start = self.start_by_time(&mut v, message.order, message.page_size, &message.page_token);
-        let selection = Selection { namespace: query.namespace, filter };
+        let selection = ListSelection { namespace: query.namespace, filter };
         let (triggers, next_page_token) = match start {
             Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
             None => {
-                let part = |page_size, page_token| {
+                let read_part = |page_size, page_token| {
                     let message = v1::ListRequest { page_size, page_token, with_total: false, ..message.clone() };
                     self.list_part(namespace, message, call)
                 };
-                fill(message.page_size, message.page_token.clone(), call, part).await?
+                fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
             }
         };
         let total = if message.with_total { Some(self.total(selection, call).await?) } else { None };
@@ -54,20 +54,21 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
 
 /// Fills a page with the parts that the leaders of the partitions return. It stops if a part ends within its partition,
 /// because then the page is full, or the call has reached its limit of scanned rows.
-pub(super) async fn fill<F>(
+pub(super) async fn fill_page<F>(
     size: u32,
     mut token: String,
     call: Call,
-    part: impl Fn(u32, String) -> F,
-) -> Result<Listed, Error>
+    read_part: impl Fn(u32, String) -> F,
+) -> Result<TriggerPage, Error>
 where
-    F: Future<Output = Result<Listed, Error>>,
+    F: Future<Output = Result<TriggerPage, Error>>,
 {
     // The first part rejects an invalid size, together with any other invalid field.
-    let (mut room, mut page) = (PageBudget::new(Violations::new().page_size("page_size", size)), Vec::new());
+    let mut budget = PageBudget::new(Violations::new().page_size("page_size", size));
+    let mut page = Vec::new();
     loop {
-        let (triggers, next) = part(room.items as u32, token.clone()).await?;
-        if !triggers.iter().all(|trigger| room.try_add(trigger)) && !page.is_empty() {
+        let (triggers, next) = read_part(budget.items as u32, token.clone()).await?;
+        if !triggers.iter().all(|trigger| budget.try_add(trigger)) && !page.is_empty() {
             // The next page begins with this part.
             return Ok((page, token));
         }
@@ -75,7 +76,7 @@ where
         token = next;
         // A node that forwarded the call fills the page itself. With many large partitions, return early so that the
         // caller gets a token before its deadline.
-        if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
+        if budget.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
             return Ok((page, token));
         }
     }
@@ -83,43 +84,44 @@ where
 
 impl TriggerHandler {
     /// Returns the part of a page that is in the partition of its token.
-    async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<Listed, Error> {
+    async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<TriggerPage, Error> {
         let mut v = Violations::new();
         let limit = v.page_size("page_size", message.page_size);
-        let query = query_of(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
+        let query = filter_to_query(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
         let partitions = self.node.partitions().len();
-        let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
+        let token = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
         v.finish(())?;
-        let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok((answer.triggers, answer.next_page_token));
+        let partition = self.node.partition(token.partition)?;
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok((response.triggers, response.next_page_token));
         }
         let partition = &partition.replica()?;
         let query = ListQuery { limit, present: partition.present(), ..query };
-        let page = partition.read(|rows| read::list(rows, &query, at.after)).await?;
-        let places: Vec<Cursor> =
+        let page = partition.read(|rows| read::list(rows, &query, token.after)).await?;
+        let cursors: Vec<Cursor> =
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
-        let (count, mut triggers) = (places.len(), Vec::new());
-        let last =
-            PageBudget::new(count).fill(&mut triggers, places.into_iter().zip(partition.shown(page.items).await));
-        let after = if triggers.len() < count { last } else { page.next };
-        Ok((triggers, at.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
+        let count = cursors.len();
+        let mut triggers = Vec::new();
+        let last_included =
+            PageBudget::new(count).fill(&mut triggers, cursors.into_iter().zip(partition.shown(page.items).await));
+        let after = if triggers.len() < count { last_included } else { page.next };
+        Ok((triggers, token.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
 }
 
 /// Validates a filter, and returns its query.
-pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter) -> ListQuery {
+pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::TriggerFilter) -> ListQuery {
     if !filter.topic.is_empty() {
         v.topic("filter.topic", &filter.topic);
     }
     // A caller that lists the canaries does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
     v.labels("filter.labels", &filter.labels);
-    let dead_letters = filter.dead_letters.map(|it| dead_letter_filter(v, "filter.dead_letters.", it));
+    let dead_letters = filter.dead_letters.map(|conditions| dead_letter_filter(v, "filter.dead_letters.", conditions));
     ListQuery {
         namespace,
         topic: Some(filter.topic).filter(|topic| !topic.is_empty()),
-        states: states_of(v, "filter.states", &filter.states),
+        states: parse_states(v, "filter.states", &filter.states),
         due_from: filter.due_from.map(|at| wire::moment_of(v, "filter.due_from", &at)),
         due_to: filter.due_to.map(|at| wire::moment_of(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
@@ -160,7 +162,7 @@ impl<C> PageToken<C> {
         field: &str,
         text: &str,
         partitions: usize,
-        cursor: impl FnOnce(&[u8]) -> Option<C>,
+        decode_cursor: impl FnOnce(&[u8]) -> Option<C>,
     ) -> PageToken<C> {
         let first = PageToken { partition: 0, after: None };
         if text.is_empty() {
@@ -170,7 +172,7 @@ impl<C> PageToken<C> {
             let bytes = hex::decode(text).ok()?;
             let (partition, after) = bytes.split_first_chunk::<4>()?;
             let partition = u32::from_be_bytes(*partition);
-            let after = if after.is_empty() { None } else { Some(cursor(after)?) };
+            let after = if after.is_empty() { None } else { Some(decode_cursor(after)?) };
             ((partition as usize) < partitions).then_some(PageToken { partition, after })
         };
         parse().unwrap_or_else(|| {
@@ -181,15 +183,19 @@ impl<C> PageToken<C> {
 
     /// Returns the token that continues after `after`, or else at the next partition. Returns an empty string after the
     /// last partition.
-    pub fn next(self, after: Option<C>, partitions: usize, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
+    pub fn next(self, after: Option<C>, partitions: usize, encode_cursor: impl FnOnce(C) -> Vec<u8>) -> String {
         let partition = self.partition + u32::from(after.is_none());
-        if (partition as usize) < partitions { PageToken { partition, after }.text(bytes) } else { String::new() }
+        if (partition as usize) < partitions {
+            PageToken { partition, after }.text(encode_cursor)
+        } else {
+            String::new()
+        }
     }
 
     /// Encodes the token.
-    pub fn text(self, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
+    pub fn text(self, encode_cursor: impl FnOnce(C) -> Vec<u8>) -> String {
         let mut token = self.partition.to_be_bytes().to_vec();
-        token.extend(self.after.map(bytes).unwrap_or_default());
+        token.extend(self.after.map(encode_cursor).unwrap_or_default());
         hex::encode(&token)
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod http_watch;
 pub mod list;
 mod ordered;
 mod propose;
+mod schedule_batch;
 mod schedule_stream;
 mod service;
 mod total;
@@ -26,15 +27,15 @@ use tokio::sync::Semaphore;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<by_time::PartQuery>();
+    node.serve::<by_time::PageByTimeQuery>();
     node.serve::<total::TotalQuery>();
     node.serve::<total::ErrorsQuery>();
     node.serve::<forecast::NextDueQuery>();
-    node.serve::<forecast::CellsQuery>();
-    node.serve::<watch_reads::KeepQuery>();
+    node.serve::<forecast::ForecastCellsQuery>();
+    node.serve::<watch_reads::RetainChangesQuery>();
     node.serve::<watch_reads::ListPageQuery>();
     node.serve::<watch_reads::ChangesQuery>();
-    node.serve::<watch_reads::GetQuery>();
+    node.serve::<watch_reads::TriggersByIdQuery>();
 }
 
 /// Answers the calls about triggers.
@@ -42,7 +43,7 @@ pub(crate) fn serve(node: &Node) {
 pub(crate) struct TriggerHandler {
     pub node: Node,
     /// A permit for each further Wait call that may be open.
-    pub waits: Arc<Semaphore>,
+    pub wait_permits: Arc<Semaphore>,
 }
 
 rpc::handler!(TriggerHandler: SchedulerService, DeadLetterService);

@@ -18,29 +18,30 @@ use scheduler::read;
 use scheduler::store::Read;
 
 use super::TriggerHandler;
-use super::propose::{Answered, Queued};
-use crate::convert::{self, Scheduled};
+use super::propose::{QueuedSchedules, ScheduleResult};
+use crate::convert::{self, ValidatedSchedule};
 
-/// The results so far, by place in the batch.
+/// The results so far, each with its index in the batch.
 #[derive(Default)]
-struct Results {
-    answers: Vec<(usize, Answered)>,
-    /// The first undecided failure of each namespace and tag.
+struct OrderedResults {
+    by_index: Vec<(usize, ScheduleResult)>,
+    /// For each namespace and `{tag}` of an id, the index and the error of the first item that failed without a
+    /// decision.
     failures: BTreeMap<(String, String), (usize, Error)>,
 }
 
-impl Results {
-    fn fail(&mut self, place: usize, tag: (String, String), error: Error) {
+impl OrderedResults {
+    fn fail(&mut self, index: usize, tag: (String, String), error: Error) {
         if !matches!(error, Error::Invalid(_) | Error::Refused { .. }) {
-            let first = self.failures.entry(tag).or_insert_with(|| (place, error.clone()));
-            first.0 = first.0.min(place);
+            let first = self.failures.entry(tag).or_insert_with(|| (index, error.clone()));
+            first.0 = first.0.min(index);
         }
-        self.answers.push((place, Err(error)));
+        self.by_index.push((index, Err(error)));
     }
 
     /// Fails an item if an earlier one of its tag has failed, and returns whether it may go on. A retry of an
     /// accepted item goes on, because it only gets its first response.
-    fn lets_pass(&mut self, partition: &Replica, place: usize, command: &Schedule) -> bool {
+    fn may_proceed(&mut self, partition: &Replica, index: usize, command: &Schedule) -> bool {
         if self.failures.is_empty() {
             return true;
         }
@@ -50,35 +51,36 @@ impl Results {
             matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
                 && partition.find_local(find).unwrap_or(false)
         };
-        let failure = self.failures.get(&tag_of(command)).filter(|(first, _)| *first < place && !is_retry());
-        self.answers.extend(failure.map(|(_, error)| (place, Err(error.clone()))));
+        let failure = self.failures.get(&namespace_and_tag(command)).filter(|(first, _)| *first < index && !is_retry());
+        self.by_index.extend(failure.map(|(_, error)| (index, Err(error.clone()))));
         failure.is_none()
     }
 }
 
 impl TriggerHandler {
-    /// Schedules items in a partition that this node leads. Returns the result for each place.
+    /// Schedules items in a partition that this node leads. Returns the result for each index in the batch.
     pub(super) async fn schedule_in_order(
         &self,
         partition: Replica,
         items: Vec<(usize, v1::ScheduleRequest)>,
-    ) -> Vec<(usize, Answered)> {
-        let (mut results, mut rest) = (Results::default(), Vec::with_capacity(items.len()));
-        for (place, item) in items {
-            let prefix = format!("items[{place}].");
+    ) -> Vec<(usize, ScheduleResult)> {
+        let mut results = OrderedResults::default();
+        let mut remaining = Vec::with_capacity(items.len());
+        for (index, item) in items {
+            let prefix = format!("items[{index}].");
             match convert::schedule(item, self.node.zones(), &prefix) {
-                Ok(mut scheduled) => match self.prepare(&partition, &mut scheduled.command, &prefix).await {
-                    Ok(()) => rest.push((place, scheduled)),
-                    Err(error) => results.fail(place, tag_of(&scheduled.command), error),
+                Ok(mut scheduled) => match self.check_and_encrypt(&partition, &mut scheduled.command, &prefix).await {
+                    Ok(()) => remaining.push((index, scheduled)),
+                    Err(error) => results.fail(index, namespace_and_tag(&scheduled.command), error),
                 },
-                Err(error) => results.answers.push((place, Err(error))),
+                Err(error) => results.by_index.push((index, Err(error))),
             }
         }
-        let mut count_max = rest.len();
+        let mut count_max = remaining.len();
         loop {
-            rest.retain(|(place, item)| results.lets_pass(&partition, *place, &item.command));
-            let commands = self.next_entry(&rest, count_max);
-            let Some(first) = commands.first() else { return results.answers };
+            remaining.retain(|(index, item)| results.may_proceed(&partition, *index, &item.command));
+            let commands = self.next_entry(&remaining, count_max);
+            let Some(first) = commands.first() else { return results.by_index };
             let count = commands.len();
             let admit =
                 async { Intake::of(&self.node, &partition, &first.namespace).await?.admit_schedules(&commands).await };
@@ -86,22 +88,24 @@ impl TriggerHandler {
                 // Some of them may still fit.
                 Err(Error::QuotaExceeded { .. }) if count > 1 => count_max = count / 2,
                 Err(error) => {
-                    rest.drain(..count)
-                        .for_each(|(place, item)| results.fail(place, tag_of(&item.command), error.clone()));
+                    remaining
+                        .drain(..count)
+                        .for_each(|(index, item)| results.fail(index, namespace_and_tag(&item.command), error.clone()));
                 }
                 Ok(_admission) => {
-                    let items = rest.drain(..count).map(|(place, item)| ((place, tag_of(&item.command)), item));
-                    let respond = |(place, tag), answer: Answered| match answer {
-                        Ok(response) => results.answers.push((place, Ok(response))),
-                        Err(error) => results.fail(place, tag, error),
+                    let items =
+                        remaining.drain(..count).map(|(index, item)| ((index, namespace_and_tag(&item.command)), item));
+                    let respond = |(index, tag), result: ScheduleResult| match result {
+                        Ok(response) => results.by_index.push((index, Ok(response))),
+                        Err(error) => results.fail(index, tag, error),
                     };
-                    Queued::together(&partition, items).finish(std::future::pending(), respond).await;
+                    QueuedSchedules::in_one_entry(&partition, items).finish(std::future::pending(), respond).await;
                 }
             }
         }
     }
 
-    async fn prepare(&self, partition: &Replica, command: &mut Schedule, prefix: &str) -> Result<(), Error> {
+    async fn check_and_encrypt(&self, partition: &Replica, command: &mut Schedule, prefix: &str) -> Result<(), Error> {
         let namespace = command.namespace.clone();
         let intake = Intake::of(&self.node, partition, &namespace).await?;
         intake.check_schedule(prefix, command).await?;
@@ -109,11 +113,12 @@ impl TriggerHandler {
     }
 
     /// Returns the first commands that have one namespace and fit into one entry.
-    fn next_entry<'a>(&self, rest: &'a [(usize, Scheduled)], count_max: usize) -> Vec<&'a Schedule> {
+    fn next_entry<'a>(&self, remaining: &'a [(usize, ValidatedSchedule)], count_max: usize) -> Vec<&'a Schedule> {
         /// The size of the tags and lengths around a command in an entry.
         const FRAME_BYTES: usize = 8;
-        let (mut commands, mut bytes) = (Vec::<&Schedule>::new(), 0);
-        for (_, Scheduled { command, .. }) in rest.iter().take(count_max) {
+        let mut commands = Vec::<&Schedule>::new();
+        let mut bytes = 0;
+        for (_, ValidatedSchedule { command, .. }) in remaining.iter().take(count_max) {
             bytes += command.encoded_len() + FRAME_BYTES;
             let is_full = bytes > self.node.config().proposer.entry_bytes_max;
             if commands.first().is_some_and(|first| is_full || first.namespace != command.namespace) {
@@ -125,6 +130,6 @@ impl TriggerHandler {
     }
 }
 
-fn tag_of(command: &Schedule) -> (String, String) {
+fn namespace_and_tag(command: &Schedule) -> (String, String) {
     (command.namespace.clone(), tag(&command.id).to_owned())
 }

@@ -10,40 +10,40 @@ use scheduler::command::{Command, Kind};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
 
-use crate::convert::{Scheduled, Sent};
+use crate::convert::{EncodedRequest, ValidatedSchedule};
 
 /// The result of one request.
-pub(super) type Answered = Result<v1::ScheduleResponse, Error>;
+pub(super) type ScheduleResult = Result<v1::ScheduleResponse, Error>;
 
 /// Proposes one request, and waits for its result.
-pub(super) async fn one(partition: &Replica, scheduled: Scheduled) -> Answered {
-    let Scheduled { mut command, sent } = scheduled;
-    sent.match_rounded(partition, &mut command);
-    let pending = Pending { sent, namespace: command.namespace.clone(), id: command.id.clone() };
-    let awaited = partition.proposer().propose(Kind::Schedule(command))?;
-    pending.answer(partition, awaited.answer().await?.reply)
+pub(super) async fn schedule_one(partition: &Replica, scheduled: ValidatedSchedule) -> ScheduleResult {
+    let ValidatedSchedule { mut command, original } = scheduled;
+    original.match_rounded(partition, &mut command);
+    let pending = PendingSchedule { original, namespace: command.namespace.clone(), id: command.id.clone() };
+    let proposal = partition.proposer().propose(Kind::Schedule(command))?;
+    pending.into_result(partition, proposal.answer().await?.reply)
 }
 
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
-pub(super) fn response(partition: &Replica, namespace: String, id: String, reply: Reply) -> Answered {
+pub(super) fn response(partition: &Replica, namespace: String, id: String, reply: Reply) -> ScheduleResult {
     let mut response = wire::schedule_response(partition.number(), namespace, id, reply)?;
     // A replay has the receipt of the first request. The write has succeeded, so a failed read leaves the state unset.
     if response.replayed {
-        let found = partition.find_local(|rows| read::get(rows, &response.namespace, &response.id));
-        response.set_state(found.ok().flatten().map(|view| wire::state(view.state)).unwrap_or_default());
+        let stored = partition.find_local(|rows| read::get(rows, &response.namespace, &response.id));
+        response.set_state(stored.ok().flatten().map(|view| wire::state(view.state)).unwrap_or_default());
     }
     Ok(response)
 }
 
 /// The parts of a request that are needed to build its response.
-struct Pending {
-    sent: Sent,
+struct PendingSchedule {
+    original: EncodedRequest,
     namespace: String,
     id: String,
 }
 
-impl Pending {
-    fn answer(self, partition: &Replica, reply: Reply) -> Answered {
+impl PendingSchedule {
+    fn into_result(self, partition: &Replica, reply: Reply) -> ScheduleResult {
         let reply = match reply {
             Reply::Refused(refusal) => self
                 .first_reply(partition, &refusal)?
@@ -58,87 +58,104 @@ impl Pending {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
         }
-        let found = partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?;
+        let stored = partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?;
         let key = partition.keyring().key(&self.namespace).ok();
-        Ok(found.filter(|(fingerprint, _)| self.sent.may_be(*fingerprint, key.as_ref())).map(|(_, first)| first))
+        Ok(stored
+            .filter(|(fingerprint, _)| self.original.matches_fingerprint(*fingerprint, key.as_ref()))
+            .map(|(_, first)| first))
     }
 }
 
-/// The requests of one call or stream, each with a tag that the caller chooses. The requests for one partition share an
-/// item of its queue, and keep their order.
-pub(super) struct Bulk<T>(Vec<(Commands, Group<T>)>);
+/// The requests of one call or stream. The requests for one partition share an item of the proposer's queue, and keep
+/// their order. `T` identifies where a result goes, such as an index in a batch.
+pub(super) struct BulkProposal<T>(Vec<(Commands, PartitionRequests<T>)>);
 
-struct Group<T> {
+struct PartitionRequests<T> {
     partition: Replica,
-    requests: Vec<(T, Pending)>,
+    requests: Vec<(T, PendingSchedule)>,
 }
 
-/// Requests of a [`Bulk`] that go into one entry.
-pub(super) struct Queued<T> {
-    group: Group<T>,
-    awaited: Result<AwaitedAll, Error>,
+/// Requests of a [`BulkProposal`] that go into one entry.
+pub(super) struct QueuedSchedules<T> {
+    group: PartitionRequests<T>,
+    proposal: Result<AwaitedAll, Error>,
 }
 
-impl<T> Bulk<T> {
-    pub(super) fn new() -> Bulk<T> {
-        Bulk(Vec::new())
+impl<T> Default for BulkProposal<T> {
+    fn default() -> Self {
+        BulkProposal(Vec::new())
     }
+}
 
+impl<T> BulkProposal<T> {
     /// Adds a request for a partition that this node leads, in a namespace that needs no
     /// [`Intake`](node::admission::Intake).
-    pub(super) fn add(&mut self, partition: &Replica, Scheduled { mut command, sent }: Scheduled, tag: T) {
-        sent.match_rounded(partition, &mut command);
-        let (command, bytes_max) =
-            (Command { kind: Some(Kind::Schedule(command)) }, partition.proposer().bulk_bytes_max());
-        let open = self.0.iter().rposition(|(_, group)| group.partition.number() == partition.number());
-        let place = open.filter(|place| self.0[*place].0.push(&command, bytes_max)).unwrap_or_else(|| {
+    pub(super) fn add(
+        &mut self,
+        partition: &Replica,
+        ValidatedSchedule { mut command, original }: ValidatedSchedule,
+        reply_to: T,
+    ) {
+        original.match_rounded(partition, &mut command);
+        let command = Command { kind: Some(Kind::Schedule(command)) };
+        let bytes_max = partition.proposer().bulk_bytes_max();
+        // Append to the partition's last group. If that is full or missing, start a new one.
+        let last_group = self.0.iter().rposition(|(_, group)| group.partition.number() == partition.number());
+        let group_index = last_group.filter(|index| self.0[*index].0.push(&command, bytes_max)).unwrap_or_else(|| {
             let mut commands = Commands::default();
             commands.push(&command, bytes_max);
-            self.0.push((commands, Group { partition: partition.clone(), requests: Vec::new() }));
+            self.0.push((commands, PartitionRequests { partition: partition.clone(), requests: Vec::new() }));
             self.0.len() - 1
         });
         let Some(Kind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
-        self.0[place].1.requests.push((tag, Pending { sent, namespace: command.namespace, id: command.id }));
+        let (_, group) = &mut self.0[group_index];
+        group.requests.push((reply_to, PendingSchedule { original, namespace: command.namespace, id: command.id }));
     }
 
     /// Queues all requests, so that they share log entries.
-    pub(super) fn propose(self) -> Vec<Queued<T>> {
-        let propose = |(commands, group): (Commands, Group<T>)| Queued {
-            awaited: group.partition.proposer().propose_all(commands),
+    pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
+        let propose = |(commands, group): (Commands, PartitionRequests<T>)| QueuedSchedules {
+            proposal: group.partition.proposer().propose_all(commands),
             group,
         };
         self.0.into_iter().map(propose).collect()
     }
 }
 
-impl<T> Queued<T> {
+impl<T> QueuedSchedules<T> {
     /// Queues requests as one group, whatever their size.
-    pub(super) fn together(partition: &Replica, requests: impl Iterator<Item = (T, Scheduled)>) -> Queued<T> {
-        let (mut commands, mut group) =
-            (Commands::default(), Group { partition: partition.clone(), requests: Vec::new() });
-        for (tag, Scheduled { mut command, sent }) in requests {
-            sent.match_rounded(partition, &mut command);
-            group.requests.push((tag, Pending { sent, namespace: command.namespace.clone(), id: command.id.clone() }));
+    pub(super) fn in_one_entry(
+        partition: &Replica,
+        requests: impl Iterator<Item = (T, ValidatedSchedule)>,
+    ) -> QueuedSchedules<T> {
+        let mut commands = Commands::default();
+        let mut group = PartitionRequests { partition: partition.clone(), requests: Vec::new() };
+        for (reply_to, ValidatedSchedule { mut command, original }) in requests {
+            original.match_rounded(partition, &mut command);
+            group.requests.push((
+                reply_to,
+                PendingSchedule { original, namespace: command.namespace.clone(), id: command.id.clone() },
+            ));
             commands.append(Commands::of(Kind::Schedule(command)));
         }
-        Queued { awaited: partition.proposer().propose_all(commands), group }
+        QueuedSchedules { proposal: partition.proposer().propose_all(commands), group }
     }
 
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.
-    pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut respond: impl FnMut(T, Answered)) {
-        let Queued { group: Group { partition, requests }, awaited } = self;
+    pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut respond: impl FnMut(T, ScheduleResult)) {
+        let QueuedSchedules { group: PartitionRequests { partition, requests }, proposal } = self;
         let replies = tokio::select! {
             biased;
-            replies = async { awaited?.replies().await } => replies,
+            replies = async { proposal?.replies().await } => replies,
             error = give_up => Err(error),
         };
         match replies {
             Ok(replies) => {
-                for ((tag, pending), reply) in requests.into_iter().zip(replies) {
-                    respond(tag, pending.answer(&partition, reply));
+                for ((reply_to, pending), reply) in requests.into_iter().zip(replies) {
+                    respond(reply_to, pending.into_result(&partition, reply));
                 }
             }
-            Err(error) => requests.into_iter().for_each(|(tag, _)| respond(tag, Err(error.clone()))),
+            Err(error) => requests.into_iter().for_each(|(reply_to, _)| respond(reply_to, Err(error.clone()))),
         }
     }
 }

@@ -20,87 +20,96 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status};
 
 use super::TriggerHandler;
-use super::propose::{Answered, Bulk};
-use super::service::{missing_answer, with_id};
-use crate::convert::{self, within};
+use super::propose::{BulkProposal, ScheduleResult};
+use super::service::{timeout_error, with_generated_id};
+use crate::convert::{self, prefix_fields};
 
 /// The maximum number of items in flight on one stream.
 const UNANSWERED_MAX: usize = 8_192;
 /// The maximum number of items that are read before they are proposed.
-const AT_ONCE: usize = 512;
+const ITEMS_PER_READ_MAX: usize = 512;
 
-type Room = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
+type ResponsePermit = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
 
 /// The reserved place for the response to an item.
-struct Slot {
+struct ResponseSlot {
     sequence: u64,
-    room: Room,
+    permit: ResponsePermit,
     /// Keeps the item in the budget of request bodies until it is answered.
     _memory: Option<Retained>,
 }
 
-impl Slot {
-    fn send(self, answer: Answered) {
+impl ResponseSlot {
+    fn send(self, response: ScheduleResult) {
         use v1::schedule_stream_response::Result as Item;
-        let result = answer.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok);
-        self.room.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
+        let result = response.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok);
+        self.permit.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
     }
 
     /// Sends the response, with the prefix `item.` on the paths of invalid fields.
-    fn send_of_item(self, answer: Answered) {
-        self.send(answer.map_err(|error| within("item.", error)));
+    fn send_with_item_path(self, result: ScheduleResult) {
+        self.send(result.map_err(|error| prefix_fields("item.", error)));
     }
 }
 
 /// The items that have arrived together.
-struct Arrivals<'a> {
-    bulk: Bulk<Slot>,
+struct ArrivedItems<'a> {
+    bulk: BulkProposal<ResponseSlot>,
     /// The first item with a link and all later ones, and their size.
-    ordered: Vec<(Slot, v1::ScheduleRequest)>,
+    ordered: Vec<(ResponseSlot, v1::ScheduleRequest)>,
     ordered_bytes: usize,
     /// Each item of the stream that has its own call holds a read lock until it is answered.
     calls: &'a Arc<RwLock<()>>,
 }
 
 impl TriggerHandler {
-    pub(crate) fn schedule_each(
+    pub(crate) fn open_schedule_stream(
         &self,
         request: Request<MessageStream<v1::ScheduleStreamRequest>>,
     ) -> MessageStream<v1::ScheduleStreamResponse> {
         let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::of(request.extensions());
-        let mut tally = rpc::RequestAudit::of(request.extensions()).tally();
+        let mut audit_tally = rpc::RequestAudit::of(request.extensions()).tally();
         let meter = request.extensions().get::<Meter>().cloned();
         let mut items = request.into_inner();
         let handler = self.clone();
-        let (answers, stream) = mpsc::channel(UNANSWERED_MAX);
+        let (responses, stream) = mpsc::channel(UNANSWERED_MAX);
         tokio::spawn(async move {
-            let (mut is_open, mut failure, calls) = (true, None, Arc::default());
+            let mut is_open = true;
+            let mut failure = None;
+            let calls = Arc::default();
             while is_open {
                 // Reserve room for the response before reading an item. That applies backpressure to a caller that does
                 // not read its responses.
-                let Ok(room) = answers.clone().reserve_owned().await else { return };
+                let Ok(permit) = responses.clone().reserve_owned().await else { return };
                 let item = tokio::select! {
                     item = items.next() => item,
                     () = handler.node.stopping() => {
-                        room.send(Err(Status::from(Error::ShuttingDown)));
+                        permit.send(Err(Status::from(Error::ShuttingDown)));
                         return;
                     }
                 };
                 let arrived = std::iter::from_fn(|| {
-                    let room = answers.clone().try_reserve_owned().ok()?;
-                    Some((items.next().now_or_never()?, room))
+                    let permit = responses.clone().try_reserve_owned().ok()?;
+                    Some((items.next().now_or_never()?, permit))
                 });
-                let mut arrivals = Arrivals { bulk: Bulk::new(), ordered: Vec::new(), ordered_bytes: 0, calls: &calls };
+                let mut arrivals = ArrivedItems {
+                    bulk: BulkProposal::default(),
+                    ordered: Vec::new(),
+                    ordered_bytes: 0,
+                    calls: &calls,
+                };
                 let call = call.renewed();
-                for (item, room) in std::iter::once((item, room)).chain(arrived).take(AT_ONCE) {
+                for (item, permit) in std::iter::once((item, permit)).chain(arrived).take(ITEMS_PER_READ_MAX) {
                     // The requests have ended or failed. Items in flight still get their responses.
                     let Some(Ok(item)) = item else {
-                        (is_open, failure) = (false, item.and_then(Result::err));
+                        is_open = false;
+                        failure = item.and_then(Result::err);
                         break;
                     };
-                    tally.add(item.item.as_ref());
-                    let slot = Slot { sequence: item.sequence, room, _memory: meter.as_ref().map(Meter::retain) };
+                    audit_tally.add(item.item.as_ref());
+                    let slot =
+                        ResponseSlot { sequence: item.sequence, permit, _memory: meter.as_ref().map(Meter::retain) };
                     handler.schedule_item(item.item, slot, &caller, call, &mut arrivals);
                     // The batch may have to be forwarded as one message.
                     if arrivals.ordered_bytes > handler.node.config().message_bytes_max / 4 {
@@ -108,8 +117,8 @@ impl TriggerHandler {
                     }
                 }
                 for queued in arrivals.bulk.propose() {
-                    let too_late = tokio::time::sleep(call.left()).map(|()| missing_answer());
-                    tokio::spawn(queued.finish(too_late, Slot::send_of_item));
+                    let timeout = tokio::time::sleep(call.left()).map(|()| timeout_error());
+                    tokio::spawn(queued.finish(timeout, ResponseSlot::send_with_item_path));
                 }
                 if !arrivals.ordered.is_empty() {
                     let _earlier_calls = calls.write().await;
@@ -124,25 +133,25 @@ impl TriggerHandler {
             drop(items);
             // The error ends the responses, so it waits until all others have been sent.
             if let Some(status) = failure
-                && let Ok(mut rooms) = answers.reserve_many(UNANSWERED_MAX).await
-                && let Some(room) = rooms.next()
+                && let Ok(mut permits) = responses.reserve_many(UNANSWERED_MAX).await
+                && let Some(permit) = permits.next()
             {
-                room.send(Err(status));
+                permit.send(Err(status));
             }
         });
         Box::pin(ReceiverStream::new(stream))
     }
 
-    async fn schedule_as_batch(&self, items: Vec<(Slot, v1::ScheduleRequest)>, call: Call) {
+    async fn schedule_as_batch(&self, items: Vec<(ResponseSlot, v1::ScheduleRequest)>, call: Call) {
         use v1::batch_schedule_result::Result as Item;
         let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
         let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
-        match tokio::time::timeout(call.left(), batch).await.unwrap_or_else(|_| Err(missing_answer())) {
+        match tokio::time::timeout(call.left(), batch).await.unwrap_or_else(|_| Err(timeout_error())) {
             Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
                 slot.send(match item.result {
                     Some(Item::Ok(response)) => Ok(response),
                     Some(Item::Error(error)) => Err(Error::Passed(Box::new(status::from_message(error)))),
-                    None => Err(missing_answer()),
+                    None => Err(timeout_error()),
                 })
             }),
             Err(error) => slots.into_iter().for_each(|slot| slot.send(Err(error.clone()))),
@@ -154,39 +163,40 @@ impl TriggerHandler {
     fn schedule_item(
         &self,
         item: Option<v1::ScheduleRequest>,
-        slot: Slot,
+        slot: ResponseSlot,
         caller: &Caller,
         call: Call,
-        arrivals: &mut Arrivals<'_>,
+        arrivals: &mut ArrivedItems<'_>,
     ) {
-        let Some(message) = item.map(with_id) else {
+        let Some(message) = item.map(with_generated_id) else {
             return slot.send(Err(Error::invalid("item", "expected a request, got none")));
         };
         if let Err(error) = caller.check_namespace(&message.namespace) {
             return slot.send(Err(error));
         }
         if message.has_links() || !arrivals.ordered.is_empty() {
-            // The batch would name invalid fields by their place in it.
+            // The batch would name invalid fields by their index in it.
             if let Err(error) = convert::schedule(message.clone(), self.node.zones(), "") {
-                return slot.send_of_item(Err(error));
+                return slot.send_with_item_path(Err(error));
             }
             arrivals.ordered_bytes += message.encoded_len();
             return arrivals.ordered.push((slot, message));
         }
-        let (namespace, partition) = self.place_of(&message);
+        let (namespace, partition) = self.locate(&message);
         if let Some(partition) = &partition.led_here()
             && Intake::is_needless(&self.node, partition, namespace, &message.topic)
         {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => arrivals.bulk.add(partition, scheduled, slot),
-                Err(error) => slot.send_of_item(Err(error)),
+                Err(error) => slot.send_with_item_path(Err(error)),
             };
         }
-        let (handler, in_flight) = (self.clone(), arrivals.calls.clone().try_read_owned());
+        let handler = self.clone();
+        let in_flight = arrivals.calls.clone().try_read_owned();
         tokio::spawn(async move {
-            let answer = tokio::time::timeout(call.left(), handler.call_leader(message, call)).await;
+            let result = tokio::time::timeout(call.left(), handler.call_leader(message, call)).await;
             drop(in_flight);
-            slot.send_of_item(answer.unwrap_or_else(|_| Err(missing_answer())));
+            slot.send_with_item_path(result.unwrap_or_else(|_| Err(timeout_error())));
         });
     }
 }

@@ -14,25 +14,25 @@ use scheduler::read::{self, ListQuery, Total, TriggerView};
 use scheduler::record::error_group;
 
 use super::TriggerHandler;
-use super::by_time::{ROWS_MAX, Selection};
+use super::by_time::{ListSelection, ROWS_MAX};
 
 /// The most groups in a summary.
 const GROUPS_MAX: usize = 100;
 
 impl TriggerHandler {
-    pub(super) async fn total(&self, selection: Selection, call: Call) -> Result<v1::ListTotal, Error> {
-        Ok(sum(self.node.at_all(&TotalQuery { selection, rows: self.rows_each() }, call).await?))
+    pub(super) async fn total(&self, selection: ListSelection, call: Call) -> Result<v1::ListTotal, Error> {
+        Ok(sum_totals(self.node.at_all(&TotalQuery { selection, rows: self.rows_per_partition() }, call).await?))
     }
 
     pub(super) async fn summarize(
         &self,
-        selection: Selection,
+        selection: ListSelection,
         call: Call,
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
-        let parts = self.node.at_all(&ErrorsQuery { selection, rows: self.rows_each() }, call).await?;
-        let total = Some(sum(parts.iter().filter_map(|part| part.total)));
-        let mut merged = Groups::new();
-        parts.into_iter().flat_map(|part| part.groups).for_each(|group| add(&mut merged, group));
+        let parts = self.node.at_all(&ErrorsQuery { selection, rows: self.rows_per_partition() }, call).await?;
+        let total = Some(sum_totals(parts.iter().filter_map(|part| part.total)));
+        let mut merged = ErrorGroups::new();
+        parts.into_iter().flat_map(|part| part.groups).for_each(|group| merge_group(&mut merged, group));
         let mut groups: Vec<_> = merged.into_values().collect();
         groups.sort_by_key(|group| Reverse(group.count));
         groups.truncate(GROUPS_MAX);
@@ -40,35 +40,36 @@ impl TriggerHandler {
     }
 
     /// Returns the most rows that a count reads in one partition.
-    fn rows_each(&self) -> u64 {
+    fn rows_per_partition(&self) -> u64 {
         ROWS_MAX.div_ceil(self.node.partitions().len()) as u64
     }
 }
 
-fn sum(parts: impl IntoIterator<Item = v1::ListTotal>) -> v1::ListTotal {
+fn sum_totals(parts: impl IntoIterator<Item = v1::ListTotal>) -> v1::ListTotal {
     parts.into_iter().fold(v1::ListTotal::default(), |sum, part| v1::ListTotal {
         count: sum.count + part.count,
         at_least: sum.at_least || part.at_least,
     })
 }
 
-fn message(Total { count, at_least }: Total) -> v1::ListTotal {
+fn total_to_proto(Total { count, at_least }: Total) -> v1::ListTotal {
     v1::ListTotal { count, at_least }
 }
 
 /// Groups by topic and error.
-type Groups = BTreeMap<(String, String), v1::ErrorGroup>;
+type ErrorGroups = BTreeMap<(String, String), v1::ErrorGroup>;
 
-fn add(groups: &mut Groups, more: v1::ErrorGroup) {
-    let order = |time: Option<prost_types::Timestamp>| time.map(|time| (time.seconds, time.nanos));
-    let key = (more.topic.clone(), more.error.clone());
-    let Some(group) = groups.get_mut(&key) else { return drop(groups.insert(key, more)) };
-    group.count += more.count;
-    if order(more.first) < order(group.first) {
-        group.first = more.first;
+fn merge_group(groups: &mut ErrorGroups, addition: v1::ErrorGroup) {
+    let sort_key = |time: Option<prost_types::Timestamp>| time.map(|time| (time.seconds, time.nanos));
+    let key = (addition.topic.clone(), addition.error.clone());
+    let Some(group) = groups.get_mut(&key) else { return drop(groups.insert(key, addition)) };
+    group.count += addition.count;
+    if sort_key(addition.first) < sort_key(group.first) {
+        group.first = addition.first;
     }
-    if order(more.last) >= order(group.last) {
-        (group.last, group.example_id) = (more.last, more.example_id);
+    if sort_key(addition.last) >= sort_key(group.last) {
+        group.last = addition.last;
+        group.example_id = addition.example_id;
     }
 }
 
@@ -76,7 +77,7 @@ fn add(groups: &mut Groups, more: v1::ErrorGroup) {
 #[derive(Message)]
 pub(super) struct TotalQuery {
     #[prost(message, required, tag = "1")]
-    selection: Selection,
+    selection: ListSelection,
     /// The most rows to read.
     #[prost(uint64, tag = "2")]
     rows: u64,
@@ -92,7 +93,9 @@ impl Query for TotalQuery {
         let query = ListQuery { present: replica.present(), ..self.selection.query() };
         let (not_due, _, snapshot) = replica.with_wheel(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
-        replica.read_snapshot(&snapshot, |rows| read::total(rows, &query, not_due, self.rows as usize)).map(message)
+        replica
+            .read_snapshot(&snapshot, |rows| read::total(rows, &query, not_due, self.rows as usize))
+            .map(total_to_proto)
     }
 }
 
@@ -100,7 +103,7 @@ impl Query for TotalQuery {
 #[derive(Message)]
 pub(super) struct ErrorsQuery {
     #[prost(message, required, tag = "1")]
-    selection: Selection,
+    selection: ListSelection,
     /// The most rows to read.
     #[prost(uint64, tag = "2")]
     rows: u64,
@@ -112,15 +115,19 @@ impl Query for ErrorsQuery {
     type Response = v1::SummarizeDeadLettersResponse;
 
     async fn run(&self, replica: &Replica) -> Result<Self::Response, Error> {
-        let mut groups = Groups::new();
+        let mut groups = ErrorGroups::new();
         let visit = |view: TriggerView| {
-            let (error, died) = (error_group(&view.last_error), Some(wire::moment(view.position.due)));
-            let one =
+            let error = error_group(&view.last_error);
+            let died = Some(wire::moment(view.position.due));
+            let group =
                 v1::ErrorGroup { topic: view.topic, error, count: 1, first: died, last: died, example_id: view.id };
-            add(&mut groups, one);
+            merge_group(&mut groups, group);
         };
         let query = self.selection.query();
         let total = replica.read_local(|rows| read::visit_matches(rows, &query, self.rows as usize, visit))?;
-        Ok(v1::SummarizeDeadLettersResponse { groups: groups.into_values().collect(), total: Some(message(total)) })
+        Ok(v1::SummarizeDeadLettersResponse {
+            groups: groups.into_values().collect(),
+            total: Some(total_to_proto(total)),
+        })
     }
 }

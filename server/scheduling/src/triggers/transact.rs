@@ -4,7 +4,7 @@ use node::admission::Intake;
 use node::error::{Error, unexpected};
 use node::wire;
 use proto::v1;
-use proto::v1::operation_result::Result as Answer;
+use proto::v1::operation_result::Result as OperationResponse;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Change, Kind, LocalTime, Operation, Transact};
 use scheduler::reply::Reply;
@@ -15,17 +15,17 @@ use crate::convert;
 impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         mut message: v1::TransactRequest,
     ) -> Result<v1::TransactResponse, Error> {
-        at.call.fill_traceparent(&mut message.traceparent);
-        let result = self.commit_transaction(at, convert::transact(message.clone(), self.node.zones())?).await;
+        leader.call.fill_traceparent(&mut message.traceparent);
+        let result = self.commit_transaction(leader, convert::transact(message.clone(), self.node.zones())?).await;
         // The conflict may be with this same request, if its payloads were rounded when it was first sent.
         if matches!(result, Err(Error::Refused { .. }))
             && let Some(command) = convert::rounded::transact(message, self.node.zones())
         {
-            let second = self.commit_transaction(at, command).await;
-            return if matches!(second, Err(Error::Refused { .. })) { result } else { second };
+            let retry_result = self.commit_transaction(leader, command).await;
+            return if matches!(retry_result, Err(Error::Refused { .. })) { result } else { retry_result };
         }
         result
     }
@@ -34,10 +34,10 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
 impl TriggerHandler {
     async fn commit_transaction(
         &self,
-        at: LeaderContext<'_>,
+        leader: LeaderContext<'_>,
         mut command: Transact,
     ) -> Result<v1::TransactResponse, Error> {
-        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
@@ -47,10 +47,10 @@ impl TriggerHandler {
             }
         }
         let _admission = intake.admit_transaction(&schedules, &command.request).await?;
-        let pending: Vec<Pending> = command.operations.iter().filter_map(Pending::of).collect();
-        match at.partition.decide(Kind::Transact(command)).await? {
+        let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
+        match leader.partition.decide(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
-                let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(at, reply));
+                let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
             }
             other => Err(unexpected("Transact", other)),
@@ -59,44 +59,49 @@ impl TriggerHandler {
 }
 
 /// The parts of an operation that are needed to build its result.
-enum Pending {
+enum PendingOperation {
     Schedule { id: String },
     Cancel,
     Reschedule { local: Option<LocalTime> },
     RunNow,
 }
 
-impl Pending {
-    fn of(operation: &Operation) -> Option<Pending> {
+impl PendingOperation {
+    fn of(operation: &Operation) -> Option<PendingOperation> {
         Some(match operation.change.as_ref()? {
-            Change::Schedule(command) => Pending::Schedule { id: command.id.clone() },
-            Change::Cancel(_) => Pending::Cancel,
-            Change::Reschedule(command) => Pending::Reschedule { local: command.local.clone() },
-            Change::RunNow(_) => Pending::RunNow,
+            Change::Schedule(command) => PendingOperation::Schedule { id: command.id.clone() },
+            Change::Cancel(_) => PendingOperation::Cancel,
+            Change::Reschedule(command) => PendingOperation::Reschedule { local: command.local.clone() },
+            Change::RunNow(_) => PendingOperation::RunNow,
         })
     }
 
-    fn result(self, at: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
-        let partition = at.partition.number();
-        let answer = match (self, reply) {
-            (Pending::Schedule { id }, reply) => {
-                Answer::Schedule(propose::response(at.partition, at.namespace.to_owned(), id, reply)?)
+    fn result(self, leader: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
+        let partition = leader.partition.number();
+        let response = match (self, reply) {
+            (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(propose::response(
+                leader.partition,
+                leader.namespace.to_owned(),
+                id,
+                reply,
+            )?),
+            (PendingOperation::Cancel, Reply::Ended(receipt)) => {
+                OperationResponse::Cancel(v1::CancelResponse { receipt: Some(wire::receipt(partition, &receipt)) })
             }
-            (Pending::Cancel, Reply::Ended(receipt)) => {
-                Answer::Cancel(v1::CancelResponse { receipt: Some(wire::receipt(partition, &receipt)) })
+            (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
+                OperationResponse::Reschedule(v1::RescheduleResponse {
+                    due: Some(wire::moment(receipt.due)),
+                    generation: receipt.generation.number(),
+                    receipt: Some(wire::receipt(partition, &receipt)),
+                    local_time: local.map(wire::local_time),
+                })
             }
-            (Pending::Reschedule { local }, Reply::Moved(receipt)) => Answer::Reschedule(v1::RescheduleResponse {
-                due: Some(wire::moment(receipt.due)),
-                generation: receipt.generation.number(),
-                receipt: Some(wire::receipt(partition, &receipt)),
-                local_time: local.map(wire::local_time),
-            }),
-            (Pending::RunNow, Reply::Moved(receipt)) => Answer::RunNow(v1::RunNowResponse {
+            (PendingOperation::RunNow, Reply::Moved(receipt)) => OperationResponse::RunNow(v1::RunNowResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(partition, &receipt)),
             }),
             (_, other) => return Err(unexpected("an operation", other)),
         };
-        Ok(v1::OperationResult { result: Some(answer) })
+        Ok(v1::OperationResult { result: Some(response) })
     }
 }

@@ -21,12 +21,12 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     /// does this too, because a leader that hangs would not.
     async fn call_leader(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
         let namespace = Violations::check(|v| v.namespace("namespace", message.namespace.clone()))?;
-        let full = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
-        let _open = self.waits.try_acquire().map_err(full)?;
+        let overloaded = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
+        let _open = self.wait_permits.try_acquire().map_err(overloaded)?;
         let partition = self.node.partition_of(&namespace, &message.id);
-        let answer = async {
-            if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-                return Ok(answer);
+        let response = async {
+            if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+                return Ok(response);
             }
             partition.catch_up_within(call.left() * 9 / 10).await?;
             self.handle_on_leader(
@@ -40,7 +40,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
             biased;
             () = term_ends(partition) => Err(partition.not_leader()),
             () = self.node.stopping() => Err(Error::ShuttingDown),
-            answer = answer => answer,
+            response = response => response,
         }
     }
 
@@ -61,7 +61,8 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
             let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, at, get).await?.trigger;
-            let is_pending = |it: &v1::Trigger| matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired);
+            let is_pending =
+                |trigger: &v1::Trigger| matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired);
             let ended = !trigger.as_ref().is_some_and(is_pending);
             if ended || Instant::now() >= until {
                 return Ok(v1::WaitResponse { trigger, ended });
@@ -77,8 +78,8 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
 async fn term_ends(partition: &Partition) {
     let mut leadership = partition.group().leadership();
     let (term, we_led) = {
-        let first = leadership.borrow();
-        (first.term, first.we_lead)
+        let initial = leadership.borrow();
+        (initial.term, initial.we_lead)
     };
-    let _ = leadership.wait_for(|now| now.term != term || (we_led && !now.we_lead)).await;
+    let _ = leadership.wait_for(|current| current.term != term || (we_led && !current.we_lead)).await;
 }

@@ -23,23 +23,25 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::TriggerHandler;
-use super::list::query_of;
-use super::watch_reads::{Changes, ChangesQuery, GetQuery, KEPT_FOR, KeepQuery, ListPageQuery, Subject};
+use super::list::filter_to_query;
+use super::watch_reads::{
+    ChangedIds, ChangesQuery, ListPageQuery, RETAIN_FOR, RetainChangesQuery, TriggersByIdQuery, WatchSubject,
+};
 
-pub use super::watch_reads::Place;
+pub use super::watch_reads::WatchPosition;
 
 /// The number of events that are buffered for a slow connection.
-const EVENTS_AHEAD: usize = 64;
+const EVENT_BUFFER: usize = 64;
 /// The number of changed triggers that are read at once.
-const IDS_AT_ONCE: usize = 64;
+const IDS_PER_READ: usize = 64;
 /// The timeout of a read. It is longer than the longest wait for changes.
-const READ_WITHIN: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout of a request to keep changes.
-const KEEP_WITHIN: Duration = Duration::from_secs(2);
+const KEEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a partition without a leader is read again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-type Events = mpsc::Sender<Result<v1::WatchResponse, Status>>;
+type EventSender = mpsc::Sender<Result<v1::WatchResponse, Status>>;
 
 impl TriggerHandler {
     /// Validates a watch request.
@@ -50,42 +52,44 @@ impl TriggerHandler {
             v.id("id", &message.id);
         }
         let filter = message.filter.unwrap_or_default();
-        let namespace = query_of(&mut v, namespace, filter.clone()).namespace;
-        let places = parse_cursor(&message.cursor);
-        v.require(places.is_some(), "cursor", || "expected the cursor of an earlier event".into());
+        let namespace = filter_to_query(&mut v, namespace, filter.clone()).namespace;
+        let positions = parse_cursor(&message.cursor);
+        v.require(positions.is_some(), "cursor", || "expected the cursor of an earlier event".into());
         v.finish(())?;
-        let resumed = !message.cursor.is_empty();
+        let is_resumed = !message.cursor.is_empty();
         let id = Some(message.id).filter(|id| !id.is_empty());
         let partitions: Vec<Partition> = match &id {
             Some(id) => vec![self.node.partition_of(&namespace, id).clone()],
             None => self.node.partitions().to_vec(),
         };
-        let mut places = places.unwrap_or_default();
-        let may_be_stale = |(number, place): (&u32, &Place)| {
-            let is_kept = |partition: &Partition| partition.complete().is_some_and(|it| it.feed().is_kept(place.index));
+        let mut positions = positions.unwrap_or_default();
+        let may_be_stale = |(number, position): (&u32, &WatchPosition)| {
+            let is_kept = |partition: &Partition| {
+                partition.complete().is_some_and(|replica| replica.feed().is_kept(position.index))
+            };
             self.node.partition(*number).is_ok_and(|partition| !is_kept(partition))
         };
-        if places.iter().any(may_be_stale) {
+        if positions.iter().any(may_be_stale) {
             // A cursor from before `restore --partitions` lacks the new partitions. It is stale in them too.
             for partition in &partitions {
-                places.entry(partition.number()).or_default();
+                positions.entry(partition.number()).or_default();
             }
         }
-        if resumed && partitions.iter().any(|partition| !places.contains_key(&partition.number())) {
+        if is_resumed && partitions.iter().any(|partition| !positions.contains_key(&partition.number())) {
             return Err(Error::invalid("cursor", "expected the cursor of a watch with the same id and filter"));
         }
-        let subject = Subject { namespace, id, filter };
-        Ok(PreparedWatch { node: self.node.clone(), subject, partitions, places, resumed })
+        let subject = WatchSubject { namespace, id, filter };
+        Ok(PreparedWatch { node: self.node.clone(), subject, partitions, positions, is_resumed })
     }
 }
 
 /// A validated watch that has not started yet.
 pub(crate) struct PreparedWatch {
     node: Node,
-    subject: Subject,
+    subject: WatchSubject,
     partitions: Vec<Partition>,
-    places: BTreeMap<u32, Place>,
-    resumed: bool,
+    positions: BTreeMap<u32, WatchPosition>,
+    is_resumed: bool,
 }
 
 impl PreparedWatch {
@@ -95,30 +99,31 @@ impl PreparedWatch {
 
     /// Discards a cursor that is too old, so that the watch lists again instead of failing with STALE_CURSOR.
     pub(crate) async fn without_stale_cursor(self) -> PreparedWatch {
-        let (node, mut asked) = (&self.node, Vec::new());
+        let node = &self.node;
+        let mut queries = Vec::new();
         for partition in &self.partitions {
-            let Some(place) = self.places.get(&partition.number()) else { continue };
-            let query = KeepQuery { index: Some(place.index), keep: false };
-            asked.push(async move { node.at(partition, &query, Call::within(KEEP_WITHIN)).await });
+            let Some(position) = self.positions.get(&partition.number()) else { continue };
+            let query = RetainChangesQuery { index: Some(position.index), keep: false };
+            queries.push(async move { node.at(partition, &query, Call::within(KEEP_TIMEOUT)).await });
         }
-        let answers = join_all(asked).await;
-        if answers.into_iter().flatten().all(|kept| kept.is_kept) {
+        let responses = join_all(queries).await;
+        if responses.into_iter().flatten().all(|kept| kept.is_kept) {
             self
         } else {
-            PreparedWatch { resumed: false, places: BTreeMap::new(), ..self }
+            PreparedWatch { is_resumed: false, positions: BTreeMap::new(), ..self }
         }
     }
 
     /// Starts the watch, and returns its events.
     pub fn stream(self) -> MessageStream<v1::WatchResponse> {
-        let PreparedWatch { node, subject, partitions, places, resumed } = self;
-        let (events, stream) = mpsc::channel(EVENTS_AHEAD);
-        let progress = Mutex::new(Progress { places, holds: BTreeMap::new() });
-        let watch = Watch { node, subject, partitions, progress, events };
+        let PreparedWatch { node, subject, partitions, positions, is_resumed } = self;
+        let (events, stream) = mpsc::channel(EVENT_BUFFER);
+        let progress = Mutex::new(WatchProgress { positions, holds: BTreeMap::new() });
+        let watch = RunningWatch { node, subject, partitions, progress, events };
         tokio::spawn(async move {
             let result = tokio::select! {
-                result = watch.run(resumed) => result,
-                () = watch.keep_elsewhere(), if watch.subject.id.is_none() => Ok(()),
+                result = watch.run(is_resumed) => result,
+                () = watch.retain_remote_changes(), if watch.subject.id.is_none() => Ok(()),
                 () = watch.events.closed() => Ok(()),
                 () = watch.node.stopping() => Err(Error::ShuttingDown),
             };
@@ -133,73 +138,75 @@ impl PreparedWatch {
 }
 
 /// A running watch.
-struct Watch {
+struct RunningWatch {
     node: Node,
-    subject: Subject,
+    subject: WatchSubject,
     partitions: Vec<Partition>,
-    progress: Mutex<Progress>,
-    events: Events,
+    progress: Mutex<WatchProgress>,
+    events: EventSender,
 }
 
 /// The positions of a watch, by partition.
-struct Progress {
-    places: BTreeMap<u32, Place>,
-    /// They keep the later changes in the replicas on this node.
+struct WatchProgress {
+    positions: BTreeMap<u32, WatchPosition>,
+    /// Guards that keep the unsent changes in the buffers of the replicas on this node.
     holds: BTreeMap<u32, Hold>,
 }
 
-impl Watch {
-    async fn run(&self, resumed: bool) -> Result<(), Error> {
+impl RunningWatch {
+    async fn run(&self, is_resumed: bool) -> Result<(), Error> {
         // Take the positions before reading the rows, so that a concurrent change is sent twice and not missed.
         let started: Vec<_> = self.partitions.iter().map(|partition| self.start(partition)).collect();
-        let places = try_join_all(started).await?;
-        if !resumed {
+        let positions = try_join_all(started).await?;
+        if !is_resumed {
             for partition in &self.partitions {
                 self.list(partition).await?;
             }
             self.send(v1::WatchEventKind::Synced, None).await;
         }
         // These are tasks, so that they take their responses off the connection between nodes while the client is slow.
-        let mut waiting = JoinSet::new();
-        for (partition, place) in self.partitions.iter().zip(places) {
-            waiting.spawn(next_changes(self.node.clone(), partition.clone(), self.subject.clone(), place));
+        let mut change_queries = JoinSet::new();
+        for (partition, position) in self.partitions.iter().zip(positions) {
+            change_queries.spawn(next_changes(self.node.clone(), partition.clone(), self.subject.clone(), position));
         }
-        while let Some(joined) = waiting.join_next().await {
+        while let Some(joined) = change_queries.join_next().await {
             let (partition, changes) = joined.map_err(|error| Error::Internal(error.to_string()))??;
             // Events carry the old position, so that a client can resume after any of them. A duplicate is harmless,
             // and a gap is not.
-            for ids in changes.ids.chunks(IDS_AT_ONCE) {
-                self.send_found(&partition, ids.to_vec(), v1::WatchEventKind::Changed).await?;
+            for ids in changes.ids.chunks(IDS_PER_READ) {
+                self.send_matching(&partition, ids.to_vec(), v1::WatchEventKind::Changed).await?;
             }
-            self.reach(&partition, changes.place);
-            waiting.spawn(next_changes(self.node.clone(), partition, self.subject.clone(), changes.place));
+            self.advance_to(&partition, changes.position);
+            change_queries.spawn(next_changes(self.node.clone(), partition, self.subject.clone(), changes.position));
         }
         Ok(())
     }
 
     /// Returns the position at which the watch starts in a partition: that of its cursor, or else the current one.
-    async fn start(&self, partition: &Partition) -> Result<Place, Error> {
-        let known = self.progress.lock().places.get(&partition.number()).copied();
-        let place = match known {
-            Some(place) => place,
+    async fn start(&self, partition: &Partition) -> Result<WatchPosition, Error> {
+        let resumed_at = self.progress.lock().positions.get(&partition.number()).copied();
+        let position = match resumed_at {
+            Some(position) => position,
             None => {
-                let query =
-                    KeepQuery { index: None, keep: self.subject.id.is_none() && partition.complete().is_none() };
-                self.node.at(partition, &query, Call::within(READ_WITHIN)).await?.place
+                let query = RetainChangesQuery {
+                    index: None,
+                    keep: self.subject.id.is_none() && partition.complete().is_none(),
+                };
+                self.node.at(partition, &query, Call::within(READ_TIMEOUT)).await?.position
             }
         };
-        self.reach(partition, place);
-        Ok(place)
+        self.advance_to(partition, position);
+        Ok(position)
     }
 
     /// Sends the current matches of a partition.
     async fn list(&self, partition: &Partition) -> Result<(), Error> {
         if let Some(id) = &self.subject.id {
-            return self.send_found(partition, vec![id.clone()], v1::WatchEventKind::Listed).await;
+            return self.send_matching(partition, vec![id.clone()], v1::WatchEventKind::Listed).await;
         }
         let mut query = ListPageQuery { subject: self.subject.clone(), after: Vec::new() };
         loop {
-            let page = read(&self.node, partition, &query).await?;
+            let page = query_with_retry(&self.node, partition, &query).await?;
             for trigger in page.triggers {
                 self.send(v1::WatchEventKind::Listed, Some(trigger)).await;
             }
@@ -211,48 +218,58 @@ impl Watch {
     }
 
     /// Sends the triggers with these ids that match.
-    async fn send_found(&self, partition: &Partition, ids: Vec<String>, kind: v1::WatchEventKind) -> Result<(), Error> {
-        let query = GetQuery { subject: self.subject.clone(), ids };
-        for trigger in read(&self.node, partition, &query).await?.triggers {
+    async fn send_matching(
+        &self,
+        partition: &Partition,
+        ids: Vec<String>,
+        kind: v1::WatchEventKind,
+    ) -> Result<(), Error> {
+        let query = TriggersByIdQuery { subject: self.subject.clone(), ids };
+        for trigger in query_with_retry(&self.node, partition, &query).await?.triggers {
             self.send(kind, Some(trigger)).await;
         }
         Ok(())
     }
 
-    /// Records that everything up to `place` has been sent, or is about to be listed. For a watch of many triggers,
+    /// Records that everything up to `position` has been sent, or is about to be listed. For a watch of many triggers,
     /// also keeps later changes in the buffer of a replica on this node, however slow the client is.
-    fn reach(&self, partition: &Partition, place: Place) {
+    fn advance_to(&self, partition: &Partition, position: WatchPosition) {
         let mut progress = self.progress.lock();
-        progress.places.insert(partition.number(), place);
+        progress.positions.insert(partition.number(), position);
         if let Some(replica) = partition.local().filter(|_| self.subject.id.is_none()) {
-            let hold = progress.holds.entry(partition.number()).or_insert_with(|| replica.feed().hold(place.index));
-            hold.advance(place.index);
+            let hold = progress.holds.entry(partition.number()).or_insert_with(|| replica.feed().hold(position.index));
+            hold.advance(position.index);
         } else {
             progress.holds.remove(&partition.number());
         }
     }
 
     /// Makes the leaders on other nodes keep the changes that the watch has not sent yet, until dropped.
-    async fn keep_elsewhere(&self) {
+    async fn retain_remote_changes(&self) {
         loop {
-            let mut asked = Vec::new();
+            let mut queries = Vec::new();
             for partition in self.partitions.iter().filter(|partition| partition.complete().is_none()) {
-                let Some(index) = self.progress.lock().places.get(&partition.number()).map(|it| it.index) else {
+                let Some(index) =
+                    self.progress.lock().positions.get(&partition.number()).map(|position| position.index)
+                else {
                     continue;
                 };
-                let query = KeepQuery { index: Some(index), keep: true };
-                asked.push(async move { self.node.at(partition, &query, Call::within(KEEP_WITHIN)).await });
+                let query = RetainChangesQuery { index: Some(index), keep: true };
+                queries.push(async move { self.node.at(partition, &query, Call::within(KEEP_TIMEOUT)).await });
             }
             // A failure matters only if the client is also slow, and then the watch ends with STALE_CURSOR.
-            join_all(asked).await;
-            tokio::time::sleep(KEPT_FOR / 3).await;
+            join_all(queries).await;
+            tokio::time::sleep(RETAIN_FOR / 3).await;
         }
     }
 
     async fn send(&self, kind: v1::WatchEventKind, trigger: Option<v1::Trigger>) {
         // A listing cannot be resumed: the next watch lists again.
-        let cursor =
-            if kind == v1::WatchEventKind::Listed { String::new() } else { cursor_text(&self.progress.lock().places) };
+        let cursor = if kind == v1::WatchEventKind::Listed {
+            String::new()
+        } else {
+            cursor_text(&self.progress.lock().positions)
+        };
         // If the client has disconnected, the task ends through `events.closed()`.
         let options_applied = self.subject.filter.dead_letters.is_some();
         let _ = self.events.send(Ok(v1::WatchResponse { kind: kind as i32, trigger, cursor, options_applied })).await;
@@ -263,49 +280,49 @@ impl Watch {
 async fn next_changes(
     node: Node,
     partition: Partition,
-    subject: Subject,
-    after: Place,
-) -> Result<(Partition, Changes), Error> {
+    subject: WatchSubject,
+    after: WatchPosition,
+) -> Result<(Partition, ChangedIds), Error> {
     let query = ChangesQuery { subject, after, is_remote: partition.complete().is_none() };
-    let changes = read(&node, &partition, &query).await?;
+    let changes = query_with_retry(&node, &partition, &query).await?;
     Ok((partition, changes))
 }
 
 /// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
 /// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
-async fn read<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
+async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
     let is_closed = || partition.local().is_none() && !partition.group().is_vacant();
     loop {
-        match node.at(partition, query, Call::within(READ_WITHIN)).await {
+        match node.at(partition, query, Call::within(READ_TIMEOUT)).await {
             Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
-            answer => return answer,
+            response => return response,
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
-pub fn cursor_text(places: &BTreeMap<u32, Place>) -> String {
-    let bytes: Vec<u8> = places
+pub fn cursor_text(positions: &BTreeMap<u32, WatchPosition>) -> String {
+    let bytes: Vec<u8> = positions
         .iter()
-        .flat_map(|(partition, place)| {
-            let watermark = place.watermark_ms;
-            [&partition.to_be_bytes()[..], &place.index.to_be_bytes(), &watermark.to_be_bytes()].concat()
+        .flat_map(|(partition, position)| {
+            let watermark = position.watermark_ms;
+            [&partition.to_be_bytes()[..], &position.index.to_be_bytes(), &watermark.to_be_bytes()].concat()
         })
         .collect();
     hex::encode(&bytes)
 }
 
-pub fn parse_cursor(text: &str) -> Option<BTreeMap<u32, Place>> {
+pub fn parse_cursor(text: &str) -> Option<BTreeMap<u32, WatchPosition>> {
     let bytes = hex::decode(text).ok()?;
     let (records, rest) = bytes.as_chunks::<20>();
-    let places = records.iter().map(|record| {
+    let positions = records.iter().map(|record| {
         let (partition, rest) = record.split_first_chunk::<4>()?;
         let (index, watermark) = rest.split_first_chunk::<8>()?;
         let watermark = u64::from_be_bytes(watermark.try_into().ok()?);
-        let place = Place { index: u64::from_be_bytes(*index), watermark_ms: watermark };
-        Some((u32::from_be_bytes(*partition), place))
+        let position = WatchPosition { index: u64::from_be_bytes(*index), watermark_ms: watermark };
+        Some((u32::from_be_bytes(*partition), position))
     });
-    if rest.is_empty() { places.collect() } else { None }
+    if rest.is_empty() { positions.collect() } else { None }
 }
 
 #[cfg(test)]
@@ -316,9 +333,12 @@ mod tests {
 
     #[test]
     fn cursors_round_trip() {
-        let places: BTreeMap<u32, Place> =
-            [(0, Place { index: 7, watermark_ms: 1_000 }), (3, Place { index: u64::MAX, watermark_ms: 0 })].into();
-        assert_eq!(parse_cursor(&cursor_text(&places)), Some(places));
+        let positions: BTreeMap<u32, WatchPosition> = [
+            (0, WatchPosition { index: 7, watermark_ms: 1_000 }),
+            (3, WatchPosition { index: u64::MAX, watermark_ms: 0 }),
+        ]
+        .into();
+        assert_eq!(parse_cursor(&cursor_text(&positions)), Some(positions));
         assert_eq!(parse_cursor(""), Some(BTreeMap::new()));
         assert_eq!(parse_cursor("00"), None);
     }

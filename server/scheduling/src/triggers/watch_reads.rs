@@ -21,12 +21,12 @@ use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 use tokio::time::Instant;
 
-use super::list::query_of;
+use super::list::filter_to_query;
 
 /// The number of rows in one read.
-const ROWS_AT_ONCE: usize = 1_000;
+const ROWS_PER_READ: usize = 1_000;
 /// How long a replica keeps changes for a watch on another node, unless that renews its request.
-pub(super) const KEPT_FOR: Duration = Duration::from_secs(10);
+pub(super) const RETAIN_FOR: Duration = Duration::from_secs(10);
 /// How long a replica collects entries that do not concern a watch on another node before it reports its position.
 const QUIET_FOR: Duration = Duration::from_millis(500);
 /// The longest wait for an entry.
@@ -34,7 +34,7 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The position of a watch in one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Place {
+pub struct WatchPosition {
     /// Changes up to this log index have been sent.
     #[prost(uint64, tag = "1")]
     pub(super) index: u64,
@@ -43,15 +43,15 @@ pub struct Place {
     pub(super) watermark_ms: u64,
 }
 
-impl From<Progress> for Place {
-    fn from(progress: Progress) -> Place {
-        Place { index: progress.index, watermark_ms: progress.watermark.as_millis() }
+impl From<Progress> for WatchPosition {
+    fn from(progress: Progress) -> WatchPosition {
+        WatchPosition { index: progress.index, watermark_ms: progress.watermark.as_millis() }
     }
 }
 
 /// The triggers that a watch covers. The fields have been validated.
 #[derive(Clone, Message)]
-pub(super) struct Subject {
+pub(super) struct WatchSubject {
     #[prost(string, tag = "1")]
     pub namespace: String,
     /// The id of one trigger, or unset for all that match.
@@ -63,40 +63,40 @@ pub(super) struct Subject {
 
 /// Asks for a replica's position, and whether it has all changes after an index.
 #[derive(Message)]
-pub(super) struct KeepQuery {
+pub(super) struct RetainChangesQuery {
     /// Unset for the replica's position.
     #[prost(uint64, optional, tag = "1")]
     pub index: Option<u64>,
-    /// Whether to keep these changes for [`KEPT_FOR`].
+    /// Whether to keep these changes for [`RETAIN_FOR`].
     #[prost(bool, tag = "2")]
     pub keep: bool,
 }
 
 #[derive(Message)]
-pub(super) struct Kept {
+pub(super) struct RetainedChanges {
     #[prost(message, required, tag = "1")]
-    pub place: Place,
+    pub position: WatchPosition,
     #[prost(bool, tag = "2")]
     pub is_kept: bool,
 }
 
-impl Query for KeepQuery {
+impl Query for RetainChangesQuery {
     const NAME: &'static str = "watch.keep";
-    type Response = Kept;
+    type Response = RetainedChanges;
 
-    async fn run(&self, replica: &Replica) -> Result<Kept, Error> {
-        let place = Place::from(*replica.feed().progress().borrow());
-        let index = self.index.unwrap_or(place.index);
+    async fn run(&self, replica: &Replica) -> Result<RetainedChanges, Error> {
+        let position = WatchPosition::from(*replica.feed().progress().borrow());
+        let index = self.index.unwrap_or(position.index);
         if self.keep {
             let hold = replica.feed().hold(index);
             tokio::spawn(async move {
-                tokio::time::sleep(KEPT_FOR).await;
+                tokio::time::sleep(RETAIN_FOR).await;
                 drop(hold);
             });
         }
         let is_kept = replica.feed().is_kept(index);
         replica.check_open()?;
-        Ok(Kept { place, is_kept })
+        Ok(RetainedChanges { position, is_kept })
     }
 }
 
@@ -104,14 +104,14 @@ impl Query for KeepQuery {
 #[derive(Message)]
 pub(super) struct ListPageQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: Subject,
+    pub subject: WatchSubject,
     /// Empty for the first page.
     #[prost(bytes = "vec", tag = "2")]
     pub after: Vec<u8>,
 }
 
 #[derive(Message)]
-pub(super) struct Triggers {
+pub(super) struct MatchingTriggers {
     #[prost(message, repeated, tag = "1")]
     pub triggers: Vec<v1::Trigger>,
     /// The start of the next page of a list. Empty after the last.
@@ -121,12 +121,12 @@ pub(super) struct Triggers {
 
 impl Query for ListPageQuery {
     const NAME: &'static str = "watch.list";
-    type Response = Triggers;
+    type Response = MatchingTriggers;
 
-    async fn run(&self, replica: &Replica) -> Result<Triggers, Error> {
-        let query = ListQuery { present: replica.log_time(), ..Reader::new(replica, &self.subject).query };
+    async fn run(&self, replica: &Replica) -> Result<MatchingTriggers, Error> {
+        let query = ListQuery { present: replica.log_time(), ..SubjectReader::new(replica, &self.subject).query };
         let page = replica.read_local(|rows| read::list(rows, &query, Cursor::from_bytes(&self.after)))?;
-        Ok(Triggers {
+        Ok(MatchingTriggers {
             triggers: page.items.into_iter().map(|view| trigger(replica, view)).collect(),
             next: page.next.map(|cursor| cursor.to_bytes().to_vec()).unwrap_or_default(),
         })
@@ -135,24 +135,25 @@ impl Query for ListPageQuery {
 
 /// Asks for the triggers with these ids that match.
 #[derive(Message)]
-pub(super) struct GetQuery {
+pub(super) struct TriggersByIdQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: Subject,
+    pub subject: WatchSubject,
     #[prost(string, repeated, tag = "2")]
     pub ids: Vec<String>,
 }
 
-impl Query for GetQuery {
+impl Query for TriggersByIdQuery {
     const NAME: &'static str = "watch.get";
-    type Response = Triggers;
+    type Response = MatchingTriggers;
 
-    async fn run(&self, replica: &Replica) -> Result<Triggers, Error> {
-        let (reader, mut found) = (Reader::new(replica, &self.subject), Triggers::default());
+    async fn run(&self, replica: &Replica) -> Result<MatchingTriggers, Error> {
+        let reader = SubjectReader::new(replica, &self.subject);
+        let mut matching = MatchingTriggers::default();
         for id in &self.ids {
             let view = reader.get(id)?.filter(|view| reader.matches(view));
-            found.triggers.extend(view.map(|view| trigger(replica, view)));
+            matching.triggers.extend(view.map(|view| trigger(replica, view)));
         }
-        Ok(found)
+        Ok(matching)
     }
 }
 
@@ -160,65 +161,67 @@ impl Query for GetQuery {
 #[derive(Message)]
 pub(super) struct ChangesQuery {
     #[prost(message, required, tag = "1")]
-    pub subject: Subject,
+    pub subject: WatchSubject,
     #[prost(message, required, tag = "2")]
-    pub after: Place,
+    pub after: WatchPosition,
     /// Whether the watch runs on another node.
     #[prost(bool, tag = "3")]
     pub is_remote: bool,
 }
 
 #[derive(Message)]
-pub(super) struct Changes {
+pub(super) struct ChangedIds {
     #[prost(string, repeated, tag = "1")]
     pub ids: Vec<String>,
     #[prost(message, required, tag = "2")]
-    pub place: Place,
+    pub position: WatchPosition,
 }
 
 impl Query for ChangesQuery {
     const NAME: &'static str = "watch.changes";
-    type Response = Changes;
+    type Response = ChangedIds;
 
-    async fn run(&self, replica: &Replica) -> Result<Changes, Error> {
-        let (reader, mut progress) = (Reader::new(replica, &self.subject), replica.feed().progress());
-        let (begun, mut place) = (Instant::now(), self.after);
+    async fn run(&self, replica: &Replica) -> Result<ChangedIds, Error> {
+        let reader = SubjectReader::new(replica, &self.subject);
+        let mut progress = replica.feed().progress();
+        let started = Instant::now();
+        let mut position = self.after;
         loop {
-            let now = Place::from(*progress.borrow_and_update());
+            let applied = WatchPosition::from(*progress.borrow_and_update());
             // A cursor may come from a replica that was ahead of this one.
-            if now.index > place.index {
-                let ids = reader.changed_ids(place, now);
+            if applied.index > position.index {
+                let ids = reader.changed_ids(position, applied);
                 // The feed of a replica that was removed meanwhile has lost its changes, but the cursor is not stale.
                 replica.check_open()?;
-                let changes = Changes { ids: ids?, place: now };
+                let changes = ChangedIds { ids: ids?, position: applied };
                 if self.is_remote && changes.encoded_len() > RESPONSE_BYTES_MAX {
                     return Err(Error::StaleCursor);
                 }
                 if !changes.ids.is_empty() || !self.is_remote {
                     return Ok(changes);
                 }
-                place = now;
+                position = applied;
             }
             replica.check_open()?;
-            let until = begun + if place == self.after { WAIT_MAX } else { QUIET_FOR };
+            let until = started + if position == self.after { WAIT_MAX } else { QUIET_FOR };
             if Instant::now() >= until || tokio::time::timeout_at(until, progress.changed()).await.is_err() {
-                return Ok(Changes { ids: Vec::new(), place });
+                return Ok(ChangedIds { ids: Vec::new(), position });
             }
         }
     }
 }
 
 /// Reads the triggers of a subject from a replica.
-struct Reader<'a> {
+struct SubjectReader<'a> {
     replica: &'a Replica,
     id: Option<&'a str>,
     query: ListQuery,
 }
 
-impl<'a> Reader<'a> {
-    fn new(replica: &'a Replica, subject: &'a Subject) -> Reader<'a> {
-        let query = query_of(&mut Violations::new(), subject.namespace.clone(), subject.filter.clone());
-        Reader { replica, id: subject.id.as_deref(), query: ListQuery { limit: ROWS_AT_ONCE, ..query } }
+impl<'a> SubjectReader<'a> {
+    fn new(replica: &'a Replica, subject: &'a WatchSubject) -> SubjectReader<'a> {
+        let query = filter_to_query(&mut Violations::new(), subject.namespace.clone(), subject.filter.clone());
+        SubjectReader { replica, id: subject.id.as_deref(), query: ListQuery { limit: ROWS_PER_READ, ..query } }
     }
 
     fn get(&self, id: &str) -> Result<Option<TriggerView>, Error> {
@@ -227,26 +230,33 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the triggers that a command changed between two positions, or that fired between them.
-    fn changed_ids(&self, from: Place, to: Place) -> Result<Vec<String>, Error> {
+    fn changed_ids(&self, from: WatchPosition, to: WatchPosition) -> Result<Vec<String>, Error> {
         if let Some(id) = self.id {
             // The receipt has the index of the trigger's last change, so no other trigger is read.
-            let is_decided = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
+            let has_new_receipt = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
             // The exception is a change of its obstacles, which leaves the receipt as it is.
-            let is_it = |what: &Changed| match what {
+            let is_this_trigger = |what: &Changed| match what {
                 Changed::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
                 Changed::Released { .. } => false,
             };
-            let has_moved = |view: &TriggerView| {
+            let may_have_new_obstacles = |view: &TriggerView| {
                 view.content.as_ref().is_some_and(|content| content.links.is_some())
-                    && self.replica.feed().changes_after(from.index, is_it).is_none_or(|found| !found.is_empty())
+                    && self
+                        .replica
+                        .feed()
+                        .changes_after(from.index, is_this_trigger)
+                        .is_none_or(|found| !found.is_empty())
             };
-            let is_changed = |view: &TriggerView| is_decided(view) || has_moved(view);
+            let is_changed = |view: &TriggerView| has_new_receipt(view) || may_have_new_obstacles(view);
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
-        let is_ours =
-            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if **namespace != self.query.namespace);
-        let (mut ids, mut released) = (BTreeSet::new(), BTreeMap::new());
-        for change in self.replica.feed().changes_after(from.index, is_ours).ok_or(Error::StaleCursor)? {
+        let concerns_namespace = |what: &Changed| match what {
+            Changed::Trigger { namespace, .. } => **namespace == self.query.namespace,
+            Changed::Released { .. } => true,
+        };
+        let mut ids = BTreeSet::new();
+        let mut released = BTreeMap::new();
+        for change in self.replica.feed().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)? {
             match change.what {
                 Changed::Trigger { id, .. } => drop(ids.insert(id)),
                 // Keep a lane's first release, because it has the earliest position.
@@ -254,7 +264,7 @@ impl<'a> Reader<'a> {
             }
         }
         if to.watermark_ms > from.watermark_ms || !released.is_empty() {
-            let [from, to] = [from, to].map(|place| Timestamp::from_millis(place.watermark_ms));
+            let [from, to] = [from, to].map(|position| Timestamp::from_millis(position.watermark_ms));
             ids.extend(self.replica.read_local(|rows| self.fired_since(rows, from, to, &released))?);
         }
         Ok(ids.into_iter().collect())
@@ -279,10 +289,10 @@ impl<'a> Reader<'a> {
                 let lane = topic.lane(class);
                 let due = Position::end_of(from);
                 let mut after = Some(released.get(&lane).map_or(due, |released| due.min(*released)));
-                while let Some(at) = after {
-                    let found = read::due_rows(rows, lane, at, Position::end_of(to), ROWS_AT_ONCE, usize::MAX)?;
-                    ids.extend(found.rows.into_iter().map(|row| row.id));
-                    after = found.next;
+                while let Some(cursor) = after {
+                    let page = read::due_rows(rows, lane, cursor, Position::end_of(to), ROWS_PER_READ, usize::MAX)?;
+                    ids.extend(page.rows.into_iter().map(|row| row.id));
+                    after = page.next;
                 }
             }
         }

@@ -14,10 +14,10 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::AHEAD_MS;
-use super::part::{Cell, Name};
+use super::part::{DueCell, TopicName};
 
 /// The number of gifts that are read in each partition, from its fullest cell on.
-const SAMPLE: usize = 16;
+const SAMPLED_GIFTS: usize = 16;
 /// The most sales that are read in each partition.
 const SALES_MAX: usize = 1_000;
 /// The buyers of an opening sale are assumed to arrive evenly within this many seconds.
@@ -25,19 +25,23 @@ const RUSH_S: u64 = 60;
 
 /// Returns the topics that get a trigger when a gift is sent, each with its estimated share of the gifts: the
 /// notification of the sender, and the event for the seller.
-pub(super) fn of_gifts(rows: &dyn Read, topic: &Topic, cells: &[Cell]) -> Result<BTreeMap<String, f64>, StoreError> {
+pub(super) fn gift_follow_on(
+    rows: &dyn Read,
+    topic: &Topic,
+    cells: &[DueCell],
+) -> Result<BTreeMap<String, f64>, StoreError> {
     let mut shares = BTreeMap::new();
     if topic.name != GIFT_SEND {
         return Ok(shares);
     }
-    let Some(fullest) = cells.iter().rev().max_by_key(|cell| cell.sure) else { return Ok(shares) };
+    let Some(fullest) = cells.iter().rev().max_by_key(|cell| cell.certain) else { return Ok(shares) };
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
         states: vec![Outcome::Scheduled, Outcome::Fired],
         due_from: Some(Timestamp::from_millis(fullest.from)),
         due_to: cells.iter().map(|cell| Timestamp::from_millis(cell.to + 1)).max(),
-        limit: SAMPLE,
+        limit: SAMPLED_GIFTS,
         ..ListQuery::default()
     };
     let sample = read::list(rows, &query, None)?.items;
@@ -45,8 +49,8 @@ pub(super) fn of_gifts(rows: &dyn Read, topic: &Topic, cells: &[Cell]) -> Result
     for view in sample {
         let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
         let Some(gift) = gift::get(rows, &topic.namespace, &work.gift)? else { continue };
-        let news = gift.sender().news_channels().first().map_or("", |channel| channel.topic());
-        for name in [news, &gift.product().topic].into_iter().filter(|name| !name.is_empty()) {
+        let notification_topic = gift.sender().news_channels().first().map_or("", |channel| channel.topic());
+        for name in [notification_topic, &gift.product().topic].into_iter().filter(|name| !name.is_empty()) {
             *shares.entry(name.to_owned()).or_default() += share;
         }
     }
@@ -55,11 +59,11 @@ pub(super) fn of_gifts(rows: &dyn Read, topic: &Topic, cells: &[Cell]) -> Result
 
 /// Returns the payments, approvals and events of the sales that are open or about to open. An open sale needs its
 /// executors. An opening sale may also sell every unit at once, as far as its line admits buyers.
-pub(super) fn of_sales(
+pub(super) fn sale_follow_on(
     rows: &dyn Read,
     is_wanted: impl Fn(&str) -> bool,
     now: u64,
-) -> Result<Vec<(Name, Cell)>, StoreError> {
+) -> Result<Vec<(TopicName, DueCell)>, StoreError> {
     let is_near = |sale: &Sale| sale.opens_at <= now + AHEAD_MS && now.max(sale.opens_at) < sale.ends_at();
     let mut work = Vec::new();
     for (namespace, id) in
@@ -79,11 +83,12 @@ pub(super) fn of_sales(
         let admitted = sale.line.as_ref().map_or(u64::MAX, |line| line.active_max.into());
         for (topic, orders) in orders.into_iter().filter(|(topic, _)| !topic.is_empty()) {
             let name = (namespace.clone(), topic.to_owned());
-            work.push((name.clone(), Cell { from: opens, to: opens, sure: 1, more: 0 }));
+            work.push((name.clone(), DueCell { from: opens, to: opens, certain: 1, possible: 0 }));
             let rush = if opens > now { orders.min(admitted).saturating_sub(1) } else { 0 };
             for second in 0..RUSH_S {
-                let (at, more) = (opens + second * 1_000, rush * (second + 1) / RUSH_S - rush * second / RUSH_S);
-                work.extend((more > 0).then(|| (name.clone(), Cell { from: at, to: at, sure: 0, more })));
+                let at = opens + second * 1_000;
+                let possible = rush * (second + 1) / RUSH_S - rush * second / RUSH_S;
+                work.extend((possible > 0).then(|| (name.clone(), DueCell { from: at, to: at, certain: 0, possible })));
             }
         }
     }

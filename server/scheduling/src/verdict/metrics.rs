@@ -18,55 +18,60 @@ use scheduler::record::EVERY_NAMESPACE;
 use tokio::sync::Notify;
 
 /// The shortest pause between two calculations.
-const PAUSE: Duration = Duration::from_secs(5);
+const REFRESH_PAUSE: Duration = Duration::from_secs(5);
 /// An older verdict is not reported. It may be from an earlier term as the leader.
 const AGE_MAX: Duration = Duration::from_secs(330);
 /// The most problems that are reported, earliest first.
 const NAMED_MAX: usize = 100;
 
 #[derive(Default)]
-struct Latest {
+struct VerdictCache {
     verdict: Mutex<Option<(Instant, GetVerdictResponse)>>,
-    asked: Notify,
+    refresh_requested: Notify,
 }
 
 /// Asks a node for its latest verdict, which is empty if there is none.
 #[derive(prost::Message)]
-struct LatestQuery {}
+struct LatestVerdictQuery {}
 
-impl NodeQuery for LatestQuery {
+impl NodeQuery for LatestVerdictQuery {
     const NAME: &'static str = "verdict.latest";
     type Response = GetVerdictResponse;
-    type State = Arc<Latest>;
+    type State = Arc<VerdictCache>;
 
-    async fn run(self, latest: Arc<Arc<Latest>>, _: Partition) -> Result<GetVerdictResponse, Error> {
-        latest.asked.notify_one();
+    async fn run(self, latest: Arc<Arc<VerdictCache>>, _: Partition) -> Result<GetVerdictResponse, Error> {
+        latest.refresh_requested.notify_one();
         let verdict = latest.verdict.lock().clone();
-        Ok(verdict.filter(|(at, _)| at.elapsed() < AGE_MAX).map(|(_, verdict)| verdict).unwrap_or_default())
+        Ok(verdict
+            .filter(|(calculated_at, _)| calculated_at.elapsed() < AGE_MAX)
+            .map(|(_, verdict)| verdict)
+            .unwrap_or_default())
     }
 }
 
 /// Returns the task that calculates the verdict after each scrape.
 pub(crate) fn refresh_metrics(node: &Node) -> impl Future<Output = ()> + use<> {
-    let (node, latest) = (node.clone(), Arc::new(Latest::default()));
-    node.serve_node::<LatestQuery>(latest.clone());
+    let node = node.clone();
+    let latest = Arc::new(VerdictCache::default());
+    node.serve_node::<LatestVerdictQuery>(latest.clone());
     async move {
         loop {
-            latest.asked.notified().await;
-            if let Ok(mut verdict) = super::of(&node, EVERY_NAMESPACE, Call::within(PAUSE)).await {
+            latest.refresh_requested.notified().await;
+            if let Ok(mut verdict) = super::calculate_verdict(&node, EVERY_NAMESPACE, Call::within(REFRESH_PAUSE)).await
+            {
                 verdict.problems.truncate(NAMED_MAX);
                 verdict.doubts.clear();
                 *latest.verdict.lock() = Some((Instant::now(), verdict));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(REFRESH_PAUSE).await;
         }
     }
 }
 
 pub(crate) async fn write_metrics(page: &mut Page, node: &Node) {
-    let first = &node.partitions()[0];
-    let verdict = match first.leads() {
-        true => node.at_node(node.config().node, first, LatestQuery {}).await.unwrap_or_default(),
+    let first_partition = &node.partitions()[0];
+    let verdict = match first_partition.leads() {
+        true => node.at_node(node.config().node, first_partition, LatestVerdictQuery {}).await.unwrap_or_default(),
         false => GetVerdictResponse::default(),
     };
     page.gauge("bosingak_verdict", "The verdict on the next 24 hours: 1 is ready, 2 is uncertain, 3 is not ready.");

@@ -1,7 +1,23 @@
 //! GetVerdict: judges whether the work of the next 24 hours will be dispatched within its targets.
 //!
-//! A problem is certain if nothing changes, so it must show under the most favourable assumptions. "Ready" must hold
-//! under the least favourable ones. Everything in between is a doubt.
+//! An operator wants to know in the evening whether the night's work will be on time. The cluster knows the due times
+//! and the limits, but only estimates the speed of the executors. So each topic is calculated twice, as a queue in the
+//! best case and in the worst case, and compared with its *target*, the lateness that it allows:
+//!
+//! ```text
+//! best case   worst case   finding   verdict
+//! on time     on time      none      ready
+//! on time     late         doubt     uncertain
+//! late        late         problem   not ready
+//! ```
+//!
+//! For example, 60,000 triggers are due at midnight, with a target of one minute. At a rate limit of 100 a second they
+//! take ten minutes even in the best case, which is a problem. Without a limit, but with executors whose speed has not
+//! been measured, it is a doubt. Pauses, missing executors, failures and blocked triggers are findings too.
+//!
+//! A *cell* counts the triggers that are due in one span of time. A *peak* is a run of unusually busy minutes.
+//!
+//! # Modules, in the order of the calculation
 //!
 //! - `part`: the evidence of one partition. `follow_on` adds the work that gifts and sales will create.
 //! - `load`: adds up the parts by namespace and topic, with the occurrences of series.
@@ -30,17 +46,17 @@ use scheduler::store::Read;
 pub(crate) use metrics::{refresh_metrics, write_metrics};
 
 use crate::topics::{TopicHandler, activity};
-use load::Evidence;
-use part::{Part, PartQuery};
+use load::ClusterEvidence;
+use part::{EvidenceQuery, PartitionEvidence};
 
 /// How far ahead the verdict looks.
 const AHEAD_MS: u64 = 86_400_000;
 /// The work of a partition that takes longer to respond is unknown.
-const WITHIN: Duration = Duration::from_secs(2);
+const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<PartQuery>();
+    node.serve::<EvidenceQuery>();
 }
 
 impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
@@ -50,20 +66,25 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
         _: v1::GetVerdictRequest,
         call: Call,
     ) -> Result<v1::GetVerdictResponse, Error> {
-        of(&self.node, namespace, call).await
+        calculate_verdict(&self.node, namespace, call).await
     }
 }
 
 /// Returns the verdict on one namespace, or on all.
-async fn of(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictResponse, Error> {
-    let call = Call::within(WITHIN.min(call.left() / 2));
-    let (query, now) = (PartQuery { namespace: namespace.to_owned() }, node.present().as_millis());
-    let asked: Vec<_> = node.partitions().iter().map(|partition| node.at(partition, &query, call)).collect();
-    let (parts, recents) = tokio::join!(futures::future::join_all(asked), activity::recent(node, namespace, call));
+async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictResponse, Error> {
+    let call = Call::within(PARTITION_TIMEOUT.min(call.left() / 2));
+    let query = EvidenceQuery { namespace: namespace.to_owned() };
+    let now = node.present().as_millis();
+    let queries: Vec<_> = node.partitions().iter().map(|partition| node.at(partition, &query, call)).collect();
+    let (parts, recent_activity) =
+        tokio::join!(futures::future::join_all(queries), activity::recent(node, namespace, call));
     // A new leader's grace period does not end while a virtual clock stands still.
-    let settled = |part: Part| Part { is_new: part.is_new && !node.clock().is_virtual(), ..part };
-    let parts = parts.into_iter().map(|part| part.ok().map(settled)).collect();
-    let evidence = Evidence { now, parts, recent: recents.topics, is_partial: recents.partial };
+    let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {
+        has_new_leader: part.has_new_leader && !node.clock().is_virtual(),
+        ..part
+    };
+    let parts = parts.into_iter().map(|part| part.ok().map(end_virtual_grace)).collect();
+    let evidence = ClusterEvidence { now, parts, recent: recent_activity.topics, is_partial: recent_activity.partial };
     let node = node.clone();
     let judge = move || {
         // Every node has the calendars, in its replica of partition 0.
@@ -74,7 +95,7 @@ async fn of(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictRe
                 |rows: &dyn Read| Ok(crate::series::coming::dates(rows, node.zones(), (namespace, series), span));
             calendars.as_ref()?.read_local(read).ok()?
         };
-        model::judge(&load::night(evidence, node.config().default_target, dates))
+        model::judge(&load::combine(evidence, node.config().default_target, dates))
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

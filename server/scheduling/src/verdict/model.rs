@@ -1,20 +1,24 @@
 //! Judges the load of each topic, and predicts when its peaks finish. This module is pure.
+//!
+//! The [parent module](super) defines problems, doubts, cells and peaks. A *handler* is an executor's capacity for one
+//! job at a time.
 
 use std::cmp::Reverse;
 
 use node::wire;
 use proto::v1::{Finding, FindingKind as Kind, GetVerdictResponse, Peak, Readiness};
-use scheduler::time::{Delay, Timestamp};
+use scheduler::time::Delay;
 
-use super::load::{Load, Night};
-use super::part::{Cell, Name};
-use super::queue::{self, Flow, Gate, Missed, UNKNOWN_MS};
+use super::load::{ClusterLoad, TopicLoad};
+use super::part::{DueCell, TopicName};
+use super::queue::{self, Bottleneck, MissedTarget, TopicFlow, UNKNOWN_MS};
 use super::{AHEAD_MS, text};
+use crate::convert::time_field;
 
 /// Measured speeds and run times are trusted within this factor.
-const MARGIN: f64 = 1.25;
+const MEASUREMENT_MARGIN: f64 = 1.25;
 /// Executors that have reached this part of a limit keep up with it.
-const KEPT_UP: f64 = 0.9;
+const KEPT_UP_RATIO: f64 = 0.9;
 /// The time allowed between an outcome and the next dispatch to the same handler.
 const TURNAROUND_MS: f64 = 10.0;
 /// The number of attempts from which a run time can prove a problem, and failures are more than chance.
@@ -34,21 +38,29 @@ const PEAKS_OF_TOPIC_MAX: usize = 3;
 /// A finish time is given if its uncertainty is below this, or within the margin.
 const FINISH_WITHIN_MS: f64 = 10_000.0;
 
-/// The start of a peak, its count, and the earliest and the latest time at which all of it has been dispatched.
-type Burst = (u64, u64, [f64; 2]);
+/// A run of busy minutes in one topic.
+struct Burst {
+    start: u64,
+    count: u64,
+    /// The earliest and the latest time at which all of it has been dispatched.
+    dispatched_by: [f64; 2],
+}
 
-pub(super) fn judge(night: &Night) -> GetVerdictResponse {
-    let mut verdict =
-        GetVerdictResponse { as_of: moment(night.now), until: moment(night.now + AHEAD_MS), ..Default::default() };
-    let topics: Vec<_> = night.loads.iter().map(|(name, load)| Judged::new(night, name, load)).collect();
-    let groups = groups(&topics);
+pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
+    let mut verdict = GetVerdictResponse {
+        as_of: time_field(cluster.now),
+        until: time_field(cluster.now + AHEAD_MS),
+        ..Default::default()
+    };
+    let topics: Vec<_> = cluster.loads.iter().map(|(name, load)| TopicModel::new(cluster, name, load)).collect();
+    let groups = executor_groups(&topics);
     let mut largest = Vec::new();
     for group in &groups {
-        for (topic, crowded) in group.iter().zip(crowded(group, night.now)) {
-            for (is_sure, mut finding) in topic.findings(crowded) {
-                finding.text = text::of(&finding, is_sure);
+        for (topic, executor_delay) in group.iter().zip(executor_delays(group, cluster.now)) {
+            for (is_problem, mut finding) in topic.findings(executor_delay) {
+                finding.text = text::describe_finding(&finding, is_problem);
                 match finding.kind() {
-                    _ if is_sure => verdict.problems.push(finding),
+                    _ if is_problem => verdict.problems.push(finding),
                     Kind::Blocked if topic.load.settings.target_ms == 0 => verdict.unjudged.push(finding),
                     _ => verdict.doubts.push(finding),
                 }
@@ -56,19 +68,20 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
             // The notifications of gifts only repeat the peak of the gifts.
             if !topic.load.follows_gifts {
                 let mut bursts = topic.bursts();
-                bursts.sort_by_key(|(_, count, _)| Reverse(*count));
+                bursts.sort_by_key(|burst| Reverse(burst.count));
                 largest.extend(bursts.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
             }
         }
     }
-    if !night.unknown.is_empty() || night.is_partial {
-        let (kind, count) = (Kind::Unavailable.into(), night.unknown.len() as u64);
-        verdict.doubts.push(Finding { kind, count, text: text::unavailable(&night.unknown), ..Finding::default() });
+    if !cluster.unknown.is_empty() || cluster.is_partial {
+        let kind = Kind::Unavailable.into();
+        let count = cluster.unknown.len() as u64;
+        verdict.doubts.push(Finding { kind, count, text: text::unavailable(&cluster.unknown), ..Finding::default() });
     }
     for findings in [&mut verdict.problems, &mut verdict.doubts] {
         findings.sort_by_key(|finding| finding.at.map(|at| at.seconds));
     }
-    largest.sort_by_key(|((_, count, _), ..)| Reverse(*count));
+    largest.sort_by_key(|(burst, ..)| Reverse(burst.count));
     verdict.peaks = largest.into_iter().take(PEAKS_MAX).map(|(burst, topic, group)| topic.peak(burst, group)).collect();
     verdict.peaks.sort_by_key(|peak| peak.start.map(|at| at.seconds));
     verdict.set_readiness(match (verdict.problems.is_empty(), verdict.doubts.is_empty()) {
@@ -80,27 +93,27 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
 }
 
 /// A topic, with the speeds that follow from its settings and its recent work.
-struct Judged<'a> {
-    night: &'a Night,
-    name: &'a Name,
-    load: &'a Load,
+struct TopicModel<'a> {
+    cluster: &'a ClusterLoad,
+    name: &'a TopicName,
+    load: &'a TopicLoad,
     count: u64,
     /// The mean time from dispatch to outcome.
     run_ms: Option<f64>,
     /// The triggers per second that its executors are expected to do.
-    shown: Option<f64>,
+    expected_rate: Option<f64>,
     /// Everything that is known to limit its triggers per second, slowest first.
     limits: Vec<(Kind, f64)>,
 }
 
-impl<'a> Judged<'a> {
-    fn new(night: &'a Night, name: &'a Name, load: &'a Load) -> Self {
-        let Load { recent, settings, .. } = load;
+impl<'a> TopicModel<'a> {
+    fn new(cluster: &'a ClusterLoad, name: &'a TopicName, load: &'a TopicLoad) -> Self {
+        let TopicLoad { recent, settings, .. } = load;
         let run_ms = (recent.ended > 0).then(|| recent.run_ms as f64 / recent.ended as f64);
         let handlers = load.executors.values().sum::<u32>().max(1);
         // A measured speed holds only for the handlers that showed it: fewer are slower, and more lift its limit.
-        let limit = recent.speed.filter(|speed| speed.is_limit && handlers <= speed.handlers && !night.is_partial);
-        let shown = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
+        let limit = recent.speed.filter(|speed| speed.is_limit && handlers <= speed.handlers && !cluster.is_partial);
+        let expected_rate = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
             let measured = speed.per_second * f64::from(handlers) / f64::from(speed.handlers.max(handlers));
             if limit.is_some() { measured } else { measured.max(f64::from(handlers) * 1e3 / (run_ms + TURNAROUND_MS)) }
         });
@@ -113,7 +126,15 @@ impl<'a> Judged<'a> {
         ];
         limits.retain(|(_, per_second)| *per_second > 0.0);
         limits.sort_by(|one, other| one.1.total_cmp(&other.1));
-        Judged { night, name, load, count: load.cells.iter().map(Cell::count).sum(), run_ms, shown, limits }
+        TopicModel {
+            cluster,
+            name,
+            load,
+            count: load.cells.iter().map(DueCell::count).sum(),
+            run_ms,
+            expected_rate,
+            limits,
+        }
     }
 
     /// Returns the reason why none of its work is dispatched.
@@ -123,155 +144,175 @@ impl<'a> Judged<'a> {
     }
 
     /// Returns the speed of the rate limit or concurrency limit, if the executors have kept up with it.
-    fn held_to(&self) -> Option<f64> {
+    fn binding_limit(&self) -> Option<f64> {
         let &(kind, per_second) = self.limits.first()?;
-        (kind != Kind::SlowExecutors && self.shown? >= KEPT_UP * per_second).then_some(per_second)
+        (kind != Kind::SlowExecutors && self.expected_rate? >= KEPT_UP_RATIO * per_second).then_some(per_second)
     }
 
     /// Returns the handlers to set aside for it: those that its limit allows, or one for each job of unknown length.
     fn reserved_handlers(&self) -> f64 {
-        match self.shown {
-            Some(_) => self.held_to().map_or(0.0, |per_second| (per_second * self.slow_run_ms() / 1e3).ceil()),
-            None => (self.count - self.load.repeats + self.load.running) as f64,
+        match self.expected_rate {
+            Some(_) => self.binding_limit().map_or(0.0, |per_second| (per_second * self.slow_run_ms() / 1e3).ceil()),
+            None => (self.count - self.load.non_overlapping + self.load.running) as f64,
         }
     }
 
-    fn flow(&self, gate: Gate, running: u64) -> Flow<'a> {
-        let most = self.count - self.load.repeats + running;
-        Flow { cells: &self.load.cells, gate, target_ms: self.load.target_ms, running, most }
+    fn flow(&self, bottleneck: Bottleneck, running: u64) -> TopicFlow<'a> {
+        let unfinished_max = self.count - self.load.non_overlapping + running;
+        TopicFlow { cells: &self.load.cells, bottleneck, target_ms: self.load.target_ms, running, unfinished_max }
     }
 
     fn slow_run_ms(&self) -> f64 {
-        self.run_ms.map_or(UNKNOWN_MS, |ms| ms * MARGIN)
+        self.run_ms.map_or(UNKNOWN_MS, |ms| ms * MEASUREMENT_MARGIN)
     }
 
-    /// Returns its findings, each with whether it is a problem. `crowded` is the work that its executors may delay.
-    fn findings(&self, crowded: Option<Missed>) -> Vec<(bool, Finding)> {
-        let (load, now, mut found) = (self.load, self.night.now, Vec::new());
-        let has_sure_work = load.cells.iter().any(|cell| cell.sure > 0);
+    /// Returns the topic's findings, each with `true` for a problem and `false` for a doubt. `executor_delay` is the
+    /// work that its executors may delay.
+    fn findings(&self, executor_delay: Option<MissedTarget>) -> Vec<(bool, Finding)> {
+        let load = self.load;
+        let now = self.cluster.now;
+        let mut findings = Vec::new();
+        let has_sure_work = load.cells.iter().any(|cell| cell.certain > 0);
         let expected = self.count + load.blocked;
-        let all =
-            |kind| Finding { at: moment(load.cells.first().map_or(now, |it| it.from)), ..self.finding(kind, expected) };
+        let about_all_work = |kind| Finding {
+            at: time_field(load.cells.first().map_or(now, |first| first.from)),
+            ..self.finding(kind, expected)
+        };
         if load.pause.is_some() && expected > 0 {
-            found.push((has_sure_work, Finding { pause: load.pause.clone(), ..all(Kind::Paused) }));
+            findings.push((has_sure_work, Finding { pause: load.pause.clone(), ..about_all_work(Kind::Paused) }));
         }
         let is_between_polls = load.executors.is_empty() && load.running == 0 && load.target_ms < POLL_PAUSE_MS;
-        let is_connecting = self.stopped_by() != Some(Kind::NoExecutor) && !self.night.unknown.is_empty();
+        let is_connecting = self.stopped_by() != Some(Kind::NoExecutor) && !self.cluster.unknown.is_empty();
         if expected > 0 && (load.unserved > 0 || is_between_polls) && !is_connecting {
-            found.push((has_sure_work && load.served == 0, all(Kind::NoExecutor)));
+            findings.push((has_sure_work && load.served == 0, about_all_work(Kind::NoExecutor)));
         }
-        if let Some(finding) = self.sure_delay() {
-            found.push((true, finding));
+        if let Some(finding) = self.certain_delay() {
+            findings.push((true, finding));
         } else if self.stopped_by().is_none() && load.waiting_ms > load.target_ms {
-            found.push((true, self.overdue(Kind::Late, load.waiting, load.waiting_ms)));
-        } else if found.is_empty() {
-            found.extend(self.possible_delay(crowded).map(|finding| (false, finding)));
+            findings.push((true, self.overdue(Kind::Late, load.waiting, load.waiting_ms)));
+        } else if findings.is_empty() {
+            findings.extend(self.possible_delay(executor_delay).map(|finding| (false, finding)));
         }
 
-        let (failed, completed) = (load.recent.failed, load.recent.completed);
+        let failed = load.recent.failed;
+        let completed = load.recent.completed;
         let are_many = failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
         // Failures are over when their triggers have ended, unless more work comes and none has succeeded.
         if are_many && (load.failed > 0 || (completed == 0 && expected > 0)) {
             let failing = Finding { error: load.recent.error.clone(), ..self.finding(Kind::Failing, failed) };
-            found.push((failed > completed && failed >= ATTEMPTS_MIN, failing));
+            findings.push((failed > completed && failed >= ATTEMPTS_MIN, failing));
         }
-        if load.blocking > 0 {
-            found.push((true, self.finding(Kind::DeadLetter, load.blocking)));
+        if load.blocking_dead_letters > 0 {
+            findings.push((true, self.finding(Kind::DeadLetter, load.blocking_dead_letters)));
         }
         if load.blocked > 0 {
             let is_stuck = load.blocked_ms >= BLOCKED_MS.max(load.target_ms);
-            found.push((is_stuck, self.overdue(Kind::Blocked, load.blocked, load.blocked_ms)));
+            findings.push((is_stuck, self.overdue(Kind::Blocked, load.blocked, load.blocked_ms)));
         }
         if load.lacks_dates {
-            found.push((false, self.finding(Kind::Unavailable, 0)));
+            findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
-        found
+        findings
     }
 
     /// Returns the delay that the tightest limit causes even in the best case.
-    fn sure_delay(&self) -> Option<Finding> {
+    fn certain_delay(&self) -> Option<Finding> {
         let load = self.load;
         let missed = self.limits.iter().filter_map(|&(kind, per_second)| {
             let (slots, margin) = match kind {
                 // A bucket holds a tenth of the rate, and at least one trigger in each partition.
-                Kind::RateLimit => (per_second / 10.0 + self.night.partitions as f64, 1.0),
-                Kind::ConcurrencyLimit => (load.settings.concurrency_total.into(), MARGIN),
+                Kind::RateLimit => (per_second / 10.0 + self.cluster.partitions as f64, 1.0),
+                Kind::ConcurrencyLimit => (load.settings.concurrency_total.into(), MEASUREMENT_MARGIN),
                 // Executors also take work in advance.
-                _ => (load.credit as f64 + per_second, MARGIN),
+                _ => (load.credit as f64 + per_second, MEASUREMENT_MARGIN),
             };
-            let gate = Gate { slots, cost_ms: 1e3 / per_second / margin, run_ms: 0.0 };
-            Some((kind, queue::at_best(&load.cells, gate, self.night.now, load.target_ms)?))
+            let bottleneck = Bottleneck { slots, cost_ms: 1e3 / per_second / margin, run_ms: 0.0 };
+            Some((kind, queue::missed_at_best(&load.cells, bottleneck, self.cluster.now, load.target_ms)?))
         });
-        self.delay(missed)
+        self.longest_delay(missed)
     }
 
     /// Returns the longest delay of the worst case.
-    fn possible_delay(&self, crowded: Option<Missed>) -> Option<Finding> {
-        let (load, run_ms) = (self.load, self.slow_run_ms());
-        let worst = |gate, running| queue::at_worst(&[self.flow(gate, running)], !load.is_mixed, self.night.now)[0];
+    fn possible_delay(&self, executor_delay: Option<MissedTarget>) -> Option<Finding> {
+        let load = self.load;
+        let run_ms = self.slow_run_ms();
+        let worst = |bottleneck, running| {
+            queue::missed_at_worst(&[self.flow(bottleneck, running)], !load.has_several_lanes, self.cluster.now)[0]
+        };
         let limit = |limit: u32| (limit > 0).then_some(f64::from(limit));
         // Busy nodes use less than the rate, because its shares move between the partitions.
-        let rate = limit(load.settings.rate_per_second_total)
-            .and_then(|rate| worst(Gate { slots: 1.0, cost_ms: 1e3 / rate * MARGIN, run_ms: 0.0 }, 0));
+        let rate = limit(load.settings.rate_per_second_total).and_then(|rate| {
+            worst(Bottleneck { slots: 1.0, cost_ms: 1e3 / rate * MEASUREMENT_MARGIN, run_ms: 0.0 }, 0)
+        });
         let concurrency = limit(load.settings.concurrency_total)
-            .and_then(|slots| worst(Gate { slots, cost_ms: run_ms / slots, run_ms }, load.running));
+            .and_then(|slots| worst(Bottleneck { slots, cost_ms: run_ms / slots, run_ms }, load.running));
         let is_limit = self.limits.iter().any(|(kind, _)| *kind == Kind::SlowExecutors);
         let missed = [
             (Kind::RateLimit, rate),
             (if self.run_ms.is_some() { Kind::ConcurrencyLimit } else { Kind::UnknownSpeed }, concurrency),
-            (if is_limit { Kind::SlowExecutors } else { Kind::UnknownSpeed }, crowded),
+            (if is_limit { Kind::SlowExecutors } else { Kind::UnknownSpeed }, executor_delay),
         ];
-        self.delay(missed.into_iter().filter_map(|(kind, missed)| Some((kind, missed?))))
+        self.longest_delay(missed.into_iter().filter_map(|(kind, missed)| Some((kind, missed?))))
     }
 
     /// Describes the longest of these delays.
-    fn delay(&self, missed: impl Iterator<Item = (Kind, Missed)>) -> Option<Finding> {
+    fn longest_delay(&self, missed: impl Iterator<Item = (Kind, MissedTarget)>) -> Option<Finding> {
         let (kind, missed) = missed.max_by(|one, other| one.1.late_ms.total_cmp(&other.1.late_ms))?;
         let limit = match kind {
             Kind::RateLimit => self.load.settings.rate_per_second_total.into(),
             Kind::ConcurrencyLimit => self.load.settings.concurrency_total.into(),
-            _ => self.shown.unwrap_or(0.0),
+            _ => self.expected_rate.unwrap_or(0.0),
         };
-        let late_by = length(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_MS);
-        Some(Finding { at: moment(missed.at), late_by, limit, ..self.finding(kind, missed.count) })
+        let late_by = proto_duration(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_MS);
+        Some(Finding { at: time_field(missed.at), late_by, limit, ..self.finding(kind, missed.count) })
     }
 
     fn overdue(&self, kind: Kind, count: u64, by_ms: u64) -> Finding {
-        let at = moment(self.night.now.saturating_sub(by_ms));
-        Finding { at, late_by: length(by_ms as f64), ..self.finding(kind, count) }
+        let at = time_field(self.cluster.now.saturating_sub(by_ms));
+        Finding { at, late_by: proto_duration(by_ms as f64), ..self.finding(kind, count) }
     }
 
     fn finding(&self, kind: Kind, count: u64) -> Finding {
-        let ((namespace, topic), target) = (self.name.clone(), length(self.load.target_ms as f64));
+        let (namespace, topic) = self.name.clone();
+        let target = proto_duration(self.load.target_ms as f64);
         Finding { kind: kind.into(), namespace, topic, count, target, ..Finding::default() }
     }
 
     /// Returns its peaks, with their backlog: the minutes with at least a fifth of the work of its busiest one, and
     /// twice that of its median one.
     fn bursts(&self) -> Vec<Burst> {
-        let (cells, now) = (&self.load.cells, self.night.now);
+        let cells = &self.load.cells;
+        let now = self.cluster.now;
         let minutes = || cells.chunk_by(|one, next| one.from.max(now) / 60_000 == next.from.max(now) / 60_000);
-        let count = |cells: &[Cell]| cells.iter().map(Cell::count).sum::<u64>();
+        let count = |cells: &[DueCell]| cells.iter().map(DueCell::count).sum::<u64>();
         let mut counts: Vec<_> = minutes().map(count).collect();
         counts.sort_unstable_by_key(|count| Reverse(*count));
-        let [most, median] = [0, AHEAD_MS / 60_000 / 2].map(|place| counts.get(place as usize).copied().unwrap_or(0));
-        let least = PEAK_MIN.max(most / 5).max(median * 2);
+        let [busiest, median] = [0, AHEAD_MS / 60_000 / 2].map(|rank| counts.get(rank as usize).copied().unwrap_or(0));
+        let threshold = PEAK_MIN.max(busiest / 5).max(median * 2);
         let fastest = self.limits.first().map_or(f64::INFINITY, |(_, per_second)| *per_second);
-        let slowest = self.held_to().or(self.shown).map_or(0.0, |shown| shown.min(fastest));
+        let slowest =
+            self.binding_limit().or(self.expected_rate).map_or(0.0, |expected_rate| expected_rate.min(fastest));
         let costs = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_MS)];
         // The earliest and the latest time at which the work so far has been dispatched.
-        let (mut free, mut peaks, mut open_until) = ([now as f64; 2], Vec::<Burst>::new(), 0);
+        let mut busy_until = [now as f64; 2];
+        let mut peaks = Vec::<Burst>::new();
+        let mut open_until = 0;
         for minute in minutes() {
-            let (start, is_high) = (minute[0].from, count(minute) >= least);
-            let continues = open_until > 0 && (free[0] > start as f64 || (is_high && start <= open_until));
+            let start = minute[0].from;
+            let is_high = count(minute) >= threshold;
+            let continues = open_until > 0 && (busy_until[0] > start as f64 || (is_high && start <= open_until));
             for cell in minute {
-                for (free, cost_ms) in free.iter_mut().zip(costs) {
-                    *free = (free.max(cell.from as f64) + cell.count() as f64 * cost_ms).max(cell.to as f64);
+                for (busy_until, cost_ms) in busy_until.iter_mut().zip(costs) {
+                    *busy_until =
+                        (busy_until.max(cell.from as f64) + cell.count() as f64 * cost_ms).max(cell.to as f64);
                 }
             }
             match peaks.last_mut() {
-                Some(peak) if continues => *peak = (peak.0, peak.1 + count(minute), free),
-                _ if is_high => peaks.push((start, count(minute), free)),
+                Some(peak) if continues => {
+                    peak.count += count(minute);
+                    peak.dispatched_by = busy_until;
+                }
+                _ if is_high => peaks.push(Burst { start, count: count(minute), dispatched_by: busy_until }),
                 _ => {}
             }
             open_until = if continues || is_high { (start.max(now) / 60_000 + 2) * 60_000 - 1 } else { 0 };
@@ -280,48 +321,52 @@ impl<'a> Judged<'a> {
     }
 
     /// Describes a peak. The other topics of its group may delay it.
-    fn peak(&self, (start, count, [earliest, latest]): Burst, group: &[&Judged<'_>]) -> Peak {
-        let delay_ms = |other: &&Judged<'_>| {
-            let cost_ms = other.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown);
-            let (mut free, mut during_ms) = (0.0, 0.0);
+    fn peak(&self, burst: Burst, group: &[&TopicModel<'_>]) -> Peak {
+        let Burst { start, count, dispatched_by: [earliest, latest] } = burst;
+        let delay_ms = |other: &&TopicModel<'_>| {
+            let cost_ms = other.expected_rate.map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate);
+            let mut busy_until = 0.0;
+            let mut during_ms = 0.0;
             for cell in &other.load.cells {
                 // Each delay lets more of the other work in.
                 if cell.from as f64 > latest + during_ms {
                     break;
                 }
                 let work_ms = cell.count() as f64 * cost_ms;
-                free = f64::max(free, cell.from.max(self.night.now) as f64) + work_ms;
-                during_ms += (free - start as f64).clamp(0.0, work_ms);
+                busy_until = f64::max(busy_until, cell.from.max(self.cluster.now) as f64) + work_ms;
+                during_ms += (busy_until - start as f64).clamp(0.0, work_ms);
             }
             during_ms
         };
-        let doubt_ms =
+        let uncertainty_ms =
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
-        let allowed_ms = FINISH_WITHIN_MS.max((earliest - start.max(self.night.now) as f64) * (MARGIN - 1.0));
-        let is_incomplete = !self.night.unknown.is_empty() || self.load.lacks_dates;
+        let allowed_ms =
+            FINISH_WITHIN_MS.max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
+        let is_incomplete = !self.cluster.unknown.is_empty() || self.load.lacks_dates;
         let obstacle = self.stopped_by().or(is_incomplete.then_some(Kind::Unavailable));
-        let obstacle = obstacle.or((doubt_ms > allowed_ms).then_some(Kind::UnknownSpeed));
+        let obstacle = obstacle.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
         let limit = self.limits.first().map(|(kind, _)| *kind);
         let (namespace, topic) = self.name.clone();
         Peak {
             namespace,
             topic,
-            start: moment(start),
+            start: time_field(start),
             count,
-            finish: obstacle.map_or_else(|| moment((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
+            finish: obstacle.map_or_else(|| time_field((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
             bound: obstacle.or(limit).unwrap_or(Kind::SlowExecutors).into(),
-            not_before: obstacle.and(limit).and(moment(earliest as u64)),
+            not_before: obstacle.and(limit).and(time_field(earliest as u64)),
         }
     }
 }
 
 /// Divides the topics into groups whose work shares executors, and so one queue.
-fn groups<'a>(topics: &'a [Judged<'a>]) -> Vec<Vec<&'a Judged<'a>>> {
-    let is_idle = |topic: &&Judged<'_>| topic.stopped_by().is_some() || topic.count + topic.load.running == 0;
+fn executor_groups<'a>(topics: &'a [TopicModel<'a>]) -> Vec<Vec<&'a TopicModel<'a>>> {
+    let is_idle = |topic: &&TopicModel<'_>| topic.stopped_by().is_some() || topic.count + topic.load.running == 0;
     let mut groups = Vec::<Vec<_>>::new();
     for topic in topics.iter().filter(|topic| !is_idle(topic)) {
-        let shares_executor = |other: &&Judged<'_>| {
-            other.name.0 == topic.name.0 && other.load.executors.keys().any(|it| topic.load.executors.contains_key(it))
+        let shares_executor = |other: &&TopicModel<'_>| {
+            other.name.0 == topic.name.0
+                && other.load.executors.keys().any(|executor| topic.load.executors.contains_key(executor))
         };
         let joined =
             groups.extract_if(.., |group| group.iter().any(shares_executor)).flatten().chain([topic]).collect();
@@ -332,30 +377,31 @@ fn groups<'a>(topics: &'a [Judged<'a>]) -> Vec<Vec<&'a Judged<'a>>> {
 }
 
 /// Returns, for each topic of a group, the work that its executors may delay.
-fn crowded(group: &[&Judged<'_>], now: u64) -> Vec<Option<Missed>> {
+fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarget>> {
     // Shards may send all deliveries to the smallest executor.
     let slots = f64::from(*group.iter().flat_map(|topic| topic.load.executors.values()).min().unwrap_or(&1));
     // A topic forms no queue at the executors if they can spare the handlers that it may occupy.
-    let taken: f64 = group.iter().map(|topic| topic.reserved_handlers()).sum();
-    let left = if taken < slots { slots - taken } else { slots };
+    let reserved: f64 = group.iter().map(|topic| topic.reserved_handlers()).sum();
+    let unreserved = if reserved < slots { slots - reserved } else { slots };
     let flows = group.iter().map(|topic| {
-        if topic.shown.is_none() && taken < slots {
-            return Flow { most: 0, ..topic.flow(Gate { slots: left, cost_ms: 0.0, run_ms: 0.0 }, 0) };
+        if topic.expected_rate.is_none() && reserved < slots {
+            return TopicFlow {
+                unfinished_max: 0,
+                ..topic.flow(Bottleneck { slots: unreserved, cost_ms: 0.0, run_ms: 0.0 }, 0)
+            };
         }
-        let cost_ms = topic.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown * MARGIN * slots / left);
+        let cost_ms = topic
+            .expected_rate
+            .map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate * MEASUREMENT_MARGIN * slots / unreserved);
         let run_ms = topic.slow_run_ms() + if topic.load.executors.len() > 1 { STALL_MS } else { 0.0 };
-        let flow = topic.flow(Gate { slots: left, cost_ms, run_ms }, topic.load.running);
-        let is_held = topic.held_to().is_some() && (group.len() == 1 || taken < slots);
-        if is_held { Flow { cells: &[], running: 0, most: 0, ..flow } } else { flow }
+        let flow = topic.flow(Bottleneck { slots: unreserved, cost_ms, run_ms }, topic.load.running);
+        let is_limited = topic.binding_limit().is_some() && (group.len() == 1 || reserved < slots);
+        if is_limited { TopicFlow { cells: &[], running: 0, unfinished_max: 0, ..flow } } else { flow }
     });
-    queue::at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.is_mixed), now)
+    queue::missed_at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.has_several_lanes), now)
 }
 
-fn moment(ms: u64) -> Option<prost_types::Timestamp> {
-    Some(wire::moment(Timestamp::from_millis(ms)))
-}
-
-fn length(ms: f64) -> Option<prost_types::Duration> {
+fn proto_duration(ms: f64) -> Option<prost_types::Duration> {
     Some(wire::delay(Delay::from_millis(ms as u64)))
 }
 
@@ -366,11 +412,11 @@ mod tests {
     use super::*;
 
     /// Returns a load of due times and counts, whose executor has four handlers and has run jobs of 40 ms.
-    fn load(executor: &str, speed: Option<(f64, bool)>, dues: impl IntoIterator<Item = (u64, u64)>) -> Load {
+    fn load(executor: &str, speed: Option<(f64, bool)>, dues: impl IntoIterator<Item = (u64, u64)>) -> TopicLoad {
         let speed = speed.map(|(per_second, is_limit)| Speed { per_second, is_limit, handlers: 4 });
-        Load {
+        TopicLoad {
             target_ms: 1_000,
-            cells: dues.into_iter().map(|(at, sure)| Cell { from: at, to: at, sure, more: 0 }).collect(),
+            cells: dues.into_iter().map(|(at, certain)| DueCell { from: at, to: at, certain, possible: 0 }).collect(),
             served: 1,
             executors: [(executor.to_owned(), 4)].into(),
             credit: 16,
@@ -380,13 +426,13 @@ mod tests {
                 speed,
                 ..Recent::default()
             }),
-            ..Load::default()
+            ..TopicLoad::default()
         }
     }
 
-    fn verdict<const N: usize>(loads: [(&str, Load); N]) -> GetVerdictResponse {
+    fn verdict<const N: usize>(loads: [(&str, TopicLoad); N]) -> GetVerdictResponse {
         let loads = loads.into_iter().map(|(topic, load)| (("shop".into(), topic.into()), load)).collect();
-        judge(&Night { now: 0, loads, partitions: 1, unknown: Vec::new(), is_partial: false })
+        judge(&ClusterLoad { now: 0, loads, partitions: 1, unknown: Vec::new(), is_partial: false })
     }
 
     #[test]
@@ -404,9 +450,10 @@ mod tests {
     fn work_that_is_due_together_may_wait_for_the_other_topic_of_its_executor() {
         // Either topic alone fits into the slots, and only the urgent one can miss its target.
         let doubts = |name, (from, to), (other_at, other_count)| {
-            let cells = vec![Cell { from, to, sure: 4, more: 0 }];
-            let urgent = Load { target_ms: 50, cells, ..load("w", Some((100.0, true)), []) };
-            let patient = Load { target_ms: 3_600_000, ..load("w", Some((10.0, true)), [(other_at, other_count)]) };
+            let cells = vec![DueCell { from, to, certain: 4, possible: 0 }];
+            let urgent = TopicLoad { target_ms: 50, cells, ..load("w", Some((100.0, true)), []) };
+            let patient =
+                TopicLoad { target_ms: 3_600_000, ..load("w", Some((10.0, true)), [(other_at, other_count)]) };
             let doubts = verdict([(name, urgent), ("m", patient)]).doubts;
             doubts.iter().map(|doubt| (doubt.topic == name, doubt.count)).collect::<Vec<_>>()
         };
@@ -438,7 +485,7 @@ mod tests {
     #[test]
     fn work_that_is_blocked_for_a_day_is_a_problem() {
         let problems =
-            |blocked_ms| verdict([("sync", Load { blocked: 1, blocked_ms, ..load("w", None, []) })]).problems;
+            |blocked_ms| verdict([("sync", TopicLoad { blocked: 1, blocked_ms, ..load("w", None, []) })]).problems;
         assert_eq!(problems(BLOCKED_MS - 1), []);
         assert_eq!(problems(BLOCKED_MS)[0].kind(), Kind::Blocked);
     }
@@ -448,7 +495,7 @@ mod tests {
         let readiness = |handlers, count| {
             let executors = [("w".to_owned(), handlers)].into();
             let measured = load("w", Some((100.0, true)), [(60_000, count)]);
-            verdict([("mail", Load { target_ms: 60_000, executors, ..measured })]).readiness()
+            verdict([("mail", TopicLoad { target_ms: 60_000, executors, ..measured })]).readiness()
         };
         assert_eq!([readiness(4, 3_000), readiness(1, 3_000)], [Readiness::Ready, Readiness::Uncertain]);
         assert_eq!([readiness(4, 9_000), readiness(16, 9_000)], [Readiness::NotReady, Readiness::Ready]);
@@ -458,7 +505,7 @@ mod tests {
     fn failures_are_over_when_their_triggers_have_completed() {
         let readiness = |unresolved, completed| {
             let recent = Recent { failed: 4, completed, ..Recent::default() };
-            verdict([("mail", Load { failed: unresolved, recent, ..load("w", None, [(60_000, 1)]) })]).readiness()
+            verdict([("mail", TopicLoad { failed: unresolved, recent, ..load("w", None, [(60_000, 1)]) })]).readiness()
         };
         assert_eq!(readiness(1, 1), Readiness::NotReady);
         assert_eq!(readiness(0, 2), Readiness::Ready);
@@ -469,7 +516,10 @@ mod tests {
     fn steady_work_is_not_a_peak() {
         let dues = (1..1_440).map(|minute| (minute * 60_000, if minute == 600 { 200 } else { 60 }));
         let peaks = verdict([("tick", load("w", Some((100.0, true)), dues))]).peaks;
-        assert_eq!(peaks.iter().map(|peak| (peak.start, peak.count)).collect::<Vec<_>>(), [(moment(36_000_000), 200)]);
+        assert_eq!(
+            peaks.iter().map(|peak| (peak.start, peak.count)).collect::<Vec<_>>(),
+            [(time_field(36_000_000), 200)]
+        );
     }
 
     #[test]
@@ -482,8 +532,8 @@ mod tests {
     #[test]
     fn the_notifications_of_gifts_are_not_a_second_peak() {
         let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
-        let news = Load { follows_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let news = TopicLoad { follows_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
         let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
-        assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [moment(110_040)]);
+        assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [time_field(110_040)]);
     }
 }

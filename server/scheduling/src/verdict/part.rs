@@ -22,7 +22,7 @@ use scheduler::wheel::Wheel;
 use scheduler::{keys, read};
 
 use super::{AHEAD_MS, follow_on};
-use crate::series::coming::{self, Alike};
+use crate::series::coming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
 
 /// The most slots of a partition whose rows are probed for more exact due times.
@@ -31,27 +31,27 @@ const PROBES_MAX: usize = 64;
 const DEAD_LETTERS_MAX: usize = 1_000;
 
 /// A namespace and the name of a topic.
-pub(super) type Name = (String, String);
+pub(super) type TopicName = (String, String);
 
 /// Asks for the evidence on one namespace, or on all.
 #[derive(prost::Message)]
-pub(super) struct PartQuery {
+pub(super) struct EvidenceQuery {
     #[prost(string, tag = "1")]
     pub namespace: String,
 }
 
 #[derive(prost::Message)]
-pub(super) struct Part {
+pub(super) struct PartitionEvidence {
     #[prost(message, repeated, tag = "1")]
-    pub topics: Vec<TopicPart>,
+    pub topics: Vec<TopicEvidence>,
     /// Its leader is so new that executors may not have connected yet.
     #[prost(bool, tag = "2")]
-    pub is_new: bool,
+    pub has_new_leader: bool,
 }
 
 /// A topic in one partition. It may not exist there until its first trigger is scheduled.
 #[derive(prost::Message)]
-pub(super) struct TopicPart {
+pub(super) struct TopicEvidence {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -64,9 +64,9 @@ pub(super) struct TopicPart {
     pub pause: Option<Pause>,
     /// The work that has not been dispatched, whether or not it is due.
     #[prost(message, repeated, tag = "6")]
-    pub cells: Vec<Cell>,
+    pub cells: Vec<DueCell>,
     #[prost(message, repeated, tag = "7")]
-    pub series: Vec<Alike>,
+    pub series: Vec<SeriesGroup>,
     /// The number of triggers that each trigger of this topic creates in other topics.
     #[prost(btree_map = "string, double", tag = "8")]
     pub follow_on: BTreeMap<String, f64>,
@@ -99,41 +99,43 @@ pub(super) struct TopicPart {
     pub failed: u64,
     /// The dead letters that other triggers wait for.
     #[prost(uint64, tag = "20")]
-    pub blocking: u64,
+    pub blocking_dead_letters: u64,
 }
 
 /// Triggers that are due from `from` up to and including `to`.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(super) struct Cell {
+pub(super) struct DueCell {
     #[prost(uint64, tag = "1")]
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
     /// The number that is certain.
     #[prost(uint64, tag = "3")]
-    pub sure: u64,
+    pub certain: u64,
     /// The number that may come in addition.
     #[prost(uint64, tag = "4")]
-    pub more: u64,
+    pub possible: u64,
 }
 
-impl Cell {
+impl DueCell {
     pub fn count(&self) -> u64 {
-        self.sure + self.more
+        self.certain + self.possible
     }
 }
 
 /// The counts that are taken from the wheel, while it is locked.
-pub(super) struct Dues {
+pub(super) struct WheelCounts {
+    /// For each topic, the first and the last due time of each wheel slot, and its number of triggers.
     slots: BTreeMap<TopicId, Vec<(u64, u64, u64)>>,
+    /// The number of triggers in each lane that are not due yet.
     pending: BTreeMap<LaneId, u64>,
     blocked: BTreeMap<TopicId, Vec<(u64, u64, u64)>>,
 }
 
-impl Dues {
-    pub fn of(wheel: &Wheel, now: u64) -> Dues {
+impl WheelCounts {
+    pub fn of(wheel: &Wheel, now: u64) -> WheelCounts {
         let until = Timestamp::from_millis(now + AHEAD_MS);
-        Dues {
+        WheelCounts {
             slots: wheel.by_slot(until, |lane| lane.class().is_delivered()),
             pending: wheel.pending_by_lane().iter().collect(),
             blocked: wheel.by_slot(until, |lane| lane.class() == Class::Blocked),
@@ -145,107 +147,117 @@ impl Dues {
     }
 }
 
-impl Query for PartQuery {
+impl Query for EvidenceQuery {
     const NAME: &'static str = "verdict.part";
     const LEADER_ONLY: bool = true;
-    type Response = Part;
+    type Response = PartitionEvidence;
 
-    async fn run(&self, replica: &Replica) -> Result<Part, Error> {
+    async fn run(&self, replica: &Replica) -> Result<PartitionEvidence, Error> {
         let now = replica.present().as_millis();
-        let (dues, topics, snapshot) = replica.with_wheel(|wheel| Dues::of(wheel, now)).await?;
-        let standing = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
-        let mut found = replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &dues, &standing, now))?;
+        let (wheel_counts, topics, snapshot) = replica.with_wheel(|wheel| WheelCounts::of(wheel, now)).await?;
+        let dispatch_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let mut evidence =
+            replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
         for topic in topics.iter().filter(|topic| !topic.deleted) {
-            let part = found.get_mut(&(topic.namespace.clone(), topic.name.clone()));
+            let part = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
             if let Some(part) = part.filter(|part| part.blocked > 0) {
-                part.blocked_ms = replica.longest_blocked(topic.id)?.map_or(0, |(by, _)| by.as_millis());
+                part.blocked_ms = replica.longest_blocked(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
             }
         }
-        Ok(Part { topics: found.into_values().collect(), is_new: standing.status.in_grace })
+        Ok(PartitionEvidence {
+            topics: evidence.into_values().collect(),
+            has_new_leader: dispatch_state.status.in_grace,
+        })
     }
 }
 
-impl PartQuery {
-    /// Returns the topics that exist or will get work. `dues` must have applied the same entries as `rows`.
+impl EvidenceQuery {
+    /// Returns the topics that exist or will get work. `wheel_counts` must have applied the same entries as `rows`.
     pub fn read(
         &self,
         rows: &dyn Read,
         topics: &[Topic],
-        dues: &Dues,
-        standing: &Standing,
+        wheel_counts: &WheelCounts,
+        dispatch_state: &Standing,
         now: u64,
-    ) -> Result<BTreeMap<Name, TopicPart>, StoreError> {
+    ) -> Result<BTreeMap<TopicName, TopicEvidence>, StoreError> {
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&&*self.namespace);
-        let is_own = |topic: &Topic| canary::is_own(topic) || topic.name.starts_with(RESERVED);
-        let topics = topics.iter().filter(|topic| is_wanted(&topic.namespace) && !topic.deleted && !is_own(topic));
+        let is_internal = |topic: &Topic| canary::is_own(topic) || topic.name.starts_with(RESERVED);
+        let topics = topics.iter().filter(|topic| is_wanted(&topic.namespace) && !topic.deleted && !is_internal(topic));
         let mut stored = Vec::new();
         for topic in topics {
-            stored.push((topic, of_topic(rows, topic, dues, standing, now)?));
+            stored.push((topic, topic_evidence(rows, topic, wheel_counts, dispatch_state, now)?));
         }
-        narrow(rows, dues, &mut stored)?;
+        narrow_cells(rows, wheel_counts, &mut stored)?;
 
-        let mut found = BTreeMap::<Name, TopicPart>::new();
+        let mut evidence = BTreeMap::<TopicName, TopicEvidence>::new();
         let has_blocked = stored.iter().any(|(_, part)| part.blocked > 0);
         for (topic, mut part) in stored {
             if has_blocked && part.failed > 0 {
                 let all = ListQuery::of_dead_letters(&topic.namespace);
                 let query = ListQuery { topic: Some(topic.name.clone()), limit: DEAD_LETTERS_MAX, ..all };
-                part.blocking =
-                    read::list(rows, &query, None)?.items.iter().filter(|it| it.blocks_others).count() as u64;
+                part.blocking_dead_letters =
+                    read::list(rows, &query, None)?.items.iter().filter(|letter| letter.blocks_others).count() as u64;
             }
-            part.follow_on = follow_on::of_gifts(rows, topic, &part.cells)?;
+            part.follow_on = follow_on::gift_follow_on(rows, topic, &part.cells)?;
             for name in part.follow_on.keys() {
-                found.entry((topic.namespace.clone(), name.clone())).or_default();
+                evidence.entry((topic.namespace.clone(), name.clone())).or_default();
             }
-            found.insert((topic.namespace.clone(), topic.name.clone()), part);
+            evidence.insert((topic.namespace.clone(), topic.name.clone()), part);
         }
-        for (namespace, alike) in coming::read(rows, is_wanted, (now, now + AHEAD_MS))? {
-            found.entry((namespace, alike.series.settings.template.topic.clone())).or_default().series.push(alike);
+        for (namespace, group) in coming::read(rows, is_wanted, (now, now + AHEAD_MS))? {
+            evidence.entry((namespace, group.series.settings.template.topic.clone())).or_default().series.push(group);
         }
-        for (name, cell) in follow_on::of_sales(rows, is_wanted, now)? {
-            found.entry(name).or_default().cells.push(cell);
+        for (name, cell) in follow_on::sale_follow_on(rows, is_wanted, now)? {
+            evidence.entry(name).or_default().cells.push(cell);
         }
 
-        for session in standing.status.sessions.iter().filter(|session| !session.draining) {
-            for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
-                if let Some(part) = found.get_mut(&(session.namespace.to_string(), topic.to_string())) {
-                    *part.executors.entry(session.executor.to_string()).or_default() +=
-                        session.credit + session.in_flight;
-                    part.handlers.insert(session.executor.to_string(), *handlers);
-                }
-            }
-        }
-        let served = delivery::served(standing);
-        for ((namespace, name), part) in &mut found {
-            part.pause = pause::of_topic(&part.settings, read::paused_namespace(rows, namespace, name)?);
+        add_executors(&mut evidence, dispatch_state);
+        let served = delivery::served_topics(dispatch_state);
+        for ((namespace, name), part) in &mut evidence {
+            part.pause = pause::effective_pause(&part.settings, read::paused_namespace(rows, namespace, name)?);
             part.is_served = served.contains(&(namespace.as_str(), name.as_str()));
-            (part.namespace, part.name) = (namespace.clone(), name.clone());
+            part.namespace = namespace.clone();
+            part.name = name.clone();
         }
-        Ok(found)
+        Ok(evidence)
     }
 }
 
-fn of_topic(
+/// Adds the credit and the handlers of each executor to the topics that it subscribes to.
+fn add_executors(evidence: &mut BTreeMap<TopicName, TopicEvidence>, dispatch_state: &Standing) {
+    for session in dispatch_state.status.sessions.iter().filter(|session| !session.draining) {
+        for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
+            if let Some(part) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
+                *part.executors.entry(session.executor.to_string()).or_default() += session.credit + session.in_flight;
+                part.handlers.insert(session.executor.to_string(), *handlers);
+            }
+        }
+    }
+}
+
+fn topic_evidence(
     rows: &dyn Read,
     topic: &Topic,
-    dues: &Dues,
-    standing: &Standing,
+    wheel_counts: &WheelCounts,
+    dispatch_state: &Standing,
     now: u64,
-) -> Result<TopicPart, StoreError> {
-    let mut part = TopicPart { settings: topic.settings.clone(), version: topic.version, ..TopicPart::default() };
+) -> Result<TopicEvidence, StoreError> {
+    let mut part =
+        TopicEvidence { settings: topic.settings.clone(), version: topic.version, ..TopicEvidence::default() };
     for class in Class::ALL {
         let lane = topic.lane(class);
         let (live, _) = read::lane_counts(rows, lane)?;
-        let due = live.saturating_sub(dues.pending(lane));
+        let due = live.saturating_sub(wheel_counts.pending(lane));
         if class == Class::Dead || class.is_retry() {
             part.failed += live;
         }
         if class == Class::Blocked {
             part.blocked =
-                due + dues.blocked.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
+                due + wheel_counts.blocked.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
         } else if live > 0 && class.is_delivered() {
             part.classes |= 1 << class as u32;
-            let status = standing.status.lanes.iter().find(|status| status.lane == lane);
+            let status = dispatch_state.status.lanes.iter().find(|status| status.lane == lane);
             let held = status.map_or(0, |status| status.held as u64);
             part.running += held;
             // Without a status, the dispatcher has finished this work since the snapshot.
@@ -255,12 +267,18 @@ fn of_topic(
                 None => oldest_unread(rows, lane, held, now)?,
             };
             let from = oldest.unwrap_or(now).min(now);
-            part.cells.push(Cell { from, to: now, sure: due - held, more: 0 });
-            (part.waiting, part.waiting_ms) = (part.waiting + due - held, part.waiting_ms.max(now - from));
+            part.cells.push(DueCell { from, to: now, certain: due - held, possible: 0 });
+            part.waiting = part.waiting + due - held;
+            part.waiting_ms = part.waiting_ms.max(now - from);
         }
     }
-    let slots = dues.slots.get(&topic.id).into_iter().flatten();
-    part.cells.extend(slots.map(|&(from, to, sure)| Cell { from: from.max(now).min(to), to, sure, more: 0 }));
+    let slots = wheel_counts.slots.get(&topic.id).into_iter().flatten();
+    part.cells.extend(slots.map(|&(from, to, certain)| DueCell {
+        from: from.max(now).min(to),
+        to,
+        certain,
+        possible: 0,
+    }));
     Ok(part)
 }
 
@@ -281,29 +299,33 @@ fn oldest_unread(rows: &dyn Read, lane: LaneId, held: u64, now: u64) -> Result<O
 
 /// Narrows the fullest coarse slots to the second of their first trigger, if all their triggers are due in it. The
 /// wheel counts by minute beyond the next hour, where a campaign would otherwise look like steady work.
-fn narrow(rows: &dyn Read, dues: &Dues, topics: &mut [(&Topic, TopicPart)]) -> Result<(), StoreError> {
+fn narrow_cells(
+    rows: &dyn Read,
+    wheel_counts: &WheelCounts,
+    topics: &mut [(&Topic, TopicEvidence)],
+) -> Result<(), StoreError> {
     let mut coarse = Vec::new();
     for (topic, part) in topics {
-        let slots = part.cells.len() - dues.slots.get(&topic.id).map_or(0, Vec::len);
+        let slots = part.cells.len() - wheel_counts.slots.get(&topic.id).map_or(0, Vec::len);
         coarse.extend(part.cells[slots..].iter_mut().filter(|cell| cell.to > cell.from).map(|cell| (*topic, cell)));
     }
     if coarse.len() > PROBES_MAX {
-        coarse.select_nth_unstable_by_key(PROBES_MAX, |(_, cell)| Reverse(cell.sure));
+        coarse.select_nth_unstable_by_key(PROBES_MAX, |(_, cell)| Reverse(cell.certain));
     }
     for (topic, cell) in coarse.into_iter().take(PROBES_MAX) {
         let lanes = Class::ALL.into_iter().filter(|class| class.is_delivered()).map(|class| topic.lane(class));
-        let lanes: Vec<_> = lanes.filter(|lane| dues.pending(*lane) > 0).collect();
+        let lanes: Vec<_> = lanes.filter(|lane| wheel_counts.pending(*lane) > 0).collect();
         let end = Position::end_of(Timestamp::from_millis(cell.to));
-        let first = |from: u64| -> Result<Option<u64>, StoreError> {
+        let first_due_from = |from: u64| -> Result<Option<u64>, StoreError> {
             let from = Position { due: Timestamp::from_millis(from), ..Position::MIN };
-            let found: Result<Vec<_>, _> = lanes.iter().map(|lane| first_due(rows, *lane, from, end)).collect();
-            Ok(found?.into_iter().flatten().min())
+            let first_dues: Result<Vec<_>, _> = lanes.iter().map(|lane| first_due(rows, *lane, from, end)).collect();
+            Ok(first_dues?.into_iter().flatten().min())
         };
-        let Some(from) = first(cell.from)? else { continue };
+        let Some(from) = first_due_from(cell.from)? else { continue };
         cell.from = from;
-        match first(from + 1)? {
+        match first_due_from(from + 1)? {
             None => cell.to = from,
-            Some(_) if first(from + 1_000)?.is_none() => cell.to = cell.to.min(from + 999),
+            Some(_) if first_due_from(from + 1_000)?.is_none() => cell.to = cell.to.min(from + 999),
             Some(_) => {}
         }
     }

@@ -1,8 +1,17 @@
 //! The arithmetic of a queue: how late work is dispatched if it passes a limit, with the backlog carried over.
+//!
+//! Each cell keeps the bottleneck busy for `cost_ms` per trigger. With a cost of 10 ms:
+//!
+//! ```text
+//! due at   triggers   busy until   the last one waits about
+//!  0 s     3,000      30 s         30 s
+//! 10 s     1,000      40 s         30 s, of which 20 s are for the backlog
+//! 60 s       100      61 s          1 s
+//! ```
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::part::Cell;
+use super::part::DueCell;
 
 /// Stands for a time that is unknown. It is finite, so that sums stay comparable.
 pub(super) const UNKNOWN_MS: f64 = 1e12;
@@ -12,7 +21,7 @@ const OVERTAKES_MS: f64 = 100.0;
 
 /// A rate limit, a concurrency limit, or executors.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Gate {
+pub(super) struct Bottleneck {
     /// The number of triggers that pass at once.
     pub slots: f64,
     /// The interval at which further triggers pass.
@@ -23,113 +32,129 @@ pub(super) struct Gate {
 
 /// Work that misses its target.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Missed {
+pub(super) struct MissedTarget {
     /// The due time of the first such work.
     pub at: u64,
     pub count: u64,
     pub late_ms: f64,
 }
 
-impl Missed {
-    fn add(sum: &mut Option<Missed>, at: u64, count: u64, late_ms: f64) {
-        let sum = sum.get_or_insert(Missed { at, count: 0, late_ms });
-        (sum.count, sum.late_ms) = (sum.count + count, sum.late_ms.max(late_ms));
+impl MissedTarget {
+    fn add(sum: &mut Option<MissedTarget>, at: u64, count: u64, late_ms: f64) {
+        let sum = sum.get_or_insert(MissedTarget { at, count: 0, late_ms });
+        sum.count += count;
+        sum.late_ms = sum.late_ms.max(late_ms);
     }
 }
 
 /// Returns the work that misses the target even if only the sure work comes, at the most favourable times.
-pub(super) fn at_best(cells: &[Cell], gate: Gate, now: u64, target_ms: u64) -> Option<Missed> {
-    let (mut missed, mut free, mut last_due) = (None, now as f64, 0);
-    for cell in cells.iter().filter(|cell| cell.sure > 0) {
-        free = carried(free).max(cell.from.max(now) as f64) + cell.sure as f64 * gate.cost_ms;
+pub(super) fn missed_at_best(
+    cells: &[DueCell],
+    bottleneck: Bottleneck,
+    now: u64,
+    target_ms: u64,
+) -> Option<MissedTarget> {
+    let mut missed = None;
+    let mut busy_until = now as f64;
+    let mut last_due = 0;
+    for cell in cells.iter().filter(|cell| cell.certain > 0) {
+        busy_until = backlog_end(busy_until).max(cell.from.max(now) as f64) + cell.certain as f64 * bottleneck.cost_ms;
         last_due = cell.to.max(last_due);
-        let late_ms = free - gate.slots * gate.cost_ms - last_due as f64;
+        let late_ms = busy_until - bottleneck.slots * bottleneck.cost_ms - last_due as f64;
         if late_ms > target_ms as f64 {
-            let count = ((late_ms - target_ms as f64) / gate.cost_ms).ceil() as u64;
-            Missed::add(&mut missed, cell.from, count.min(cell.sure), late_ms);
+            let count = ((late_ms - target_ms as f64) / bottleneck.cost_ms).ceil() as u64;
+            MissedTarget::add(&mut missed, cell.from, count.min(cell.certain), late_ms);
         }
     }
     missed
 }
 
-/// One of the topics that pass a gate together.
-pub(super) struct Flow<'a> {
-    pub cells: &'a [Cell],
-    pub gate: Gate,
+/// One of the topics that pass a bottleneck together.
+pub(super) struct TopicFlow<'a> {
+    pub cells: &'a [DueCell],
+    pub bottleneck: Bottleneck,
     pub target_ms: u64,
     /// The triggers that have a slot now.
     pub running: u64,
     /// The most triggers that can be unfinished at once.
-    pub most: u64,
+    pub unfinished_max: u64,
 }
 
 /// Returns, for each flow, the work that misses its target if all possible work comes at the least favourable times.
 /// Unless `is_in_order`, any trigger may be the last to leave the queue.
-pub(super) fn at_worst(flows: &[Flow<'_>], is_in_order: bool, now: u64) -> Vec<Option<Missed>> {
+pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u64) -> Vec<Option<MissedTarget>> {
     let mut missed = vec![None; flows.len()];
-    let slots = flows.iter().map(|flow| flow.gate.slots).fold(f64::MAX, f64::min);
-    if flows.iter().map(|flow| flow.most).sum::<u64>() as f64 <= slots {
+    let slots = flows.iter().map(|flow| flow.bottleneck.slots).fold(f64::MAX, f64::min);
+    if flows.iter().map(|flow| flow.unfinished_max).sum::<u64>() as f64 <= slots {
         return missed;
     }
-    let most_ms: f64 = flows.iter().map(|flow| flow.most as f64 * flow.gate.cost_ms).sum();
-    let mut cells: Vec<_> =
-        flows.iter().enumerate().flat_map(|(place, flow)| flow.cells.iter().map(move |cell| (place, cell))).collect();
+    let work_max_ms: f64 = flows.iter().map(|flow| flow.unfinished_max as f64 * flow.bottleneck.cost_ms).sum();
+    let mut cells: Vec<_> = flows
+        .iter()
+        .enumerate()
+        .flat_map(|(flow_index, flow)| flow.cells.iter().map(move |cell| (flow_index, cell)))
+        .collect();
     cells.sort_by_key(|(_, cell)| cell.from);
-    let mut queue = Queue { free: now as f64, ..Queue::default() };
+    let mut queue = UnfinishedWork { busy_until: now as f64, ..UnfinishedWork::default() };
     for flow in flows.iter().filter(|flow| flow.running > 0) {
-        queue.push(now as f64 + flow.gate.run_ms, flow.running, 0.0, flow.gate.run_ms);
+        queue.push(now as f64 + flow.bottleneck.run_ms, flow.running, 0.0, flow.bottleneck.run_ms);
     }
     // The flows that have waited since the queue was last certain to be empty, and the work since then.
-    let (mut waited, mut busy_ms, mut longest_ms) = (BTreeMap::new(), 0.0, 0.0);
+    let mut waited = BTreeMap::new();
+    let mut busy_ms = 0.0;
+    let mut longest_ms = 0.0;
     // The earlier cells that may not have been dispatched yet.
-    let mut open = Vec::<(usize, &Cell)>::new();
-    let flush = |missed: &mut [Option<Missed>], waited: &mut BTreeMap<usize, (u64, u64)>, wait_ms: f64| {
-        for (place, (at, count)) in std::mem::take(waited) {
-            let late_ms = wait_ms + now.saturating_sub(at) as f64;
-            if late_ms > flows[place].target_ms as f64 {
-                Missed::add(&mut missed[place], at, count, late_ms);
+    let mut undispatched = Vec::<(usize, &DueCell)>::new();
+    let record_misses =
+        |missed: &mut [Option<MissedTarget>], waited: &mut BTreeMap<usize, (u64, u64)>, wait_ms: f64| {
+            for (flow_index, (at, count)) in std::mem::take(waited) {
+                let late_ms = wait_ms + now.saturating_sub(at) as f64;
+                if late_ms > flows[flow_index].target_ms as f64 {
+                    MissedTarget::add(&mut missed[flow_index], at, count, late_ms);
+                }
             }
-        }
-    };
-    for (place, cell) in cells {
-        let (gate, from, to) = (flows[place].gate, cell.from.max(now) as f64, cell.to.max(now) as f64);
-        queue.pass(from);
-        let work_ms = cell.count() as f64 * gate.cost_ms;
-        let ahead_ms = (carried(queue.free) - from).clamp(0.0, queue.work_ms.max(0.0));
+        };
+    for (flow_index, cell) in cells {
+        let bottleneck = flows[flow_index].bottleneck;
+        let from = cell.from.max(now) as f64;
+        let to = cell.to.max(now) as f64;
+        queue.remove_ended(from);
+        let work_ms = cell.count() as f64 * bottleneck.cost_ms;
+        let ahead_ms = (backlog_end(queue.busy_until) - from).clamp(0.0, queue.work_ms.max(0.0));
         if is_in_order || ahead_ms == 0.0 {
-            flush(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
+            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
             busy_ms = ahead_ms;
         }
         busy_ms += work_ms;
-        queue.free = carried(queue.free).max(to) + work_ms;
-        queue.push(queue.free + gate.run_ms, cell.count(), work_ms, gate.run_ms);
-        open.retain(|(_, earlier)| earlier.to.max(now) as f64 + OVERTAKES_MS >= from);
+        queue.busy_until = backlog_end(queue.busy_until).max(to) + work_ms;
+        queue.push(queue.busy_until + bottleneck.run_ms, cell.count(), work_ms, bottleneck.run_ms);
+        undispatched.retain(|(_, earlier)| earlier.to.max(now) as f64 + OVERTAKES_MS >= from);
         if queue.count as f64 > slots {
             // Other flows wait too if this cell takes their slots. A cell that has missed before is not counted again.
-            for &(other, earlier) in open.iter().filter(|(other, _)| *other != place) {
+            for &(other, earlier) in undispatched.iter().filter(|(other, _)| *other != flow_index) {
                 let count = if missed[other].is_some() { 0 } else { earlier.count() };
                 waited.entry(other).or_insert((earlier.from, count));
             }
-            waited.entry(place).or_insert((cell.from, 0)).1 += cell.count();
-            let wait_ms = (busy_ms.min(most_ms) - slots * gate.cost_ms).max(0.0) + queue.run_ms;
+            waited.entry(flow_index).or_insert((cell.from, 0)).1 += cell.count();
+            let wait_ms = (busy_ms.min(work_max_ms) - slots * bottleneck.cost_ms).max(0.0) + queue.run_ms;
             longest_ms = wait_ms.max(longest_ms);
         }
-        open.push((place, cell));
+        undispatched.push((flow_index, cell));
         if ahead_ms + work_ms < to - from {
             // The queue is empty at some time within this cell.
-            flush(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
+            record_misses(&mut missed, &mut waited, std::mem::take(&mut longest_ms));
             busy_ms = work_ms;
         }
     }
-    flush(&mut missed, &mut waited, longest_ms);
+    record_misses(&mut missed, &mut waited, longest_ms);
     missed
 }
 
 /// The work that may be unfinished.
 #[derive(Default)]
-struct Queue {
-    /// The latest time at which the gate has let all of it pass.
-    free: f64,
+struct UnfinishedWork {
+    /// The latest time at which the bottleneck has let all of it pass.
+    busy_until: f64,
     /// The latest end, the count and the cost of each cell.
     cells: VecDeque<(f64, u64, f64)>,
     count: u64,
@@ -138,26 +163,30 @@ struct Queue {
     run_ms: f64,
 }
 
-impl Queue {
+impl UnfinishedWork {
     fn push(&mut self, end: f64, count: u64, work_ms: f64, run_ms: f64) {
         self.cells.push_back((end, count, work_ms));
-        (self.count, self.work_ms, self.run_ms) = (self.count + count, self.work_ms + work_ms, self.run_ms.max(run_ms));
+        self.count += count;
+        self.work_ms += work_ms;
+        self.run_ms = self.run_ms.max(run_ms);
     }
 
     /// Removes the work that has ended at this time.
-    fn pass(&mut self, time: f64) {
-        while let Some(&(_, count, work_ms)) = self.cells.front().filter(|(end, ..)| carried(*end) <= time) {
-            (self.count, self.work_ms) = (self.count - count, self.work_ms - work_ms);
+    fn remove_ended(&mut self, time: f64) {
+        while let Some(&(_, count, work_ms)) = self.cells.front().filter(|(end, ..)| backlog_end(*end) <= time) {
+            self.count -= count;
+            self.work_ms -= work_ms;
             self.cells.pop_front();
         }
         if self.cells.is_empty() {
-            (self.work_ms, self.run_ms) = (0.0, 0.0);
+            self.work_ms = 0.0;
+            self.run_ms = 0.0;
         }
     }
 }
 
 /// The backlog rule: work that has not passed when later work is due stays ahead of it.
-fn carried(busy_until: f64) -> f64 {
+fn backlog_end(busy_until: f64) -> f64 {
     #[cfg(test)]
     if super::nights::FORGETS_BACKLOG.get() {
         return 0.0;

@@ -3,18 +3,21 @@
 use node::validate::shown_millis;
 use proto::v1::{Finding, FindingKind as Kind};
 
-/// Describes a finding about one topic. `is_sure` is true for a problem.
-pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
+/// Describes a finding about one topic. It is either a problem or a doubt.
+pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
     let Finding { namespace, topic, count, error, .. } = finding;
     let work = format!("{count} trigger{}", if *count == 1 { "" } else { "s" });
     let at = finding.at.map(|at| prost_types::Timestamp { nanos: 0, ..at }.to_string()).unwrap_or_default();
-    let (by, target, limit) =
-        (length(finding.late_by), length(finding.target), (finding.limit * 100.0).round() / 100.0);
-    let late = match (is_sure, finding.late_by) {
+    let late_by = format_duration(finding.late_by);
+    let target = format_duration(finding.target);
+    let limit = (finding.limit * 100.0).round() / 100.0;
+    let late = match (is_problem, finding.late_by) {
         (true, _) => {
-            format!("{work} from {at} will miss the target of {target}, and the last will start at least {by} late")
+            format!(
+                "{work} from {at} will miss the target of {target}, and the last will start at least {late_by} late"
+            )
         }
-        (false, Some(_)) => format!("{work} from {at} may miss the target of {target}, and start up to {by} late"),
+        (false, Some(_)) => format!("{work} from {at} may miss the target of {target}, and start up to {late_by} late"),
         (false, None) => format!("{work} from {at} may miss the target of {target}"),
     };
     let text = match finding.kind() {
@@ -24,9 +27,9 @@ pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
         Kind::ConcurrencyLimit => format!("at the concurrency limit of {limit}, {late}"),
         Kind::SlowExecutors => format!("at the executors' recent speed of {limit} a second, {late}"),
         Kind::UnknownSpeed => format!("the executors have not shown that they are fast enough, so {late}"),
-        Kind::Late => format!("{count} due, the oldest has waited {by}, past its target of {target}"),
+        Kind::Late => format!("{count} due, the oldest has waited {late_by}, past its target of {target}"),
         Kind::Failing => format!("{count} of its latest attempts failed. {error}"),
-        Kind::Blocked if is_sure => format!("{work} blocked, the oldest for {by} past its due time"),
+        Kind::Blocked if is_problem => format!("{work} blocked, the oldest for {late_by} past its due time"),
         Kind::Blocked => format!("{work} blocked, with an unknown start"),
         Kind::DeadLetter => format!("other triggers wait for {count} of its dead letters"),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
@@ -43,8 +46,9 @@ pub(super) fn unavailable(partitions: &[usize]) -> String {
 }
 
 /// Formats a duration. A long one is rounded down to seconds or minutes.
-fn length(length: Option<prost_types::Duration>) -> String {
-    let ms = length.map_or(0, |it| it.seconds as u64 * 1_000 + it.nanos as u64 / 1_000_000);
-    let unit = [(3_600_000, 60_000), (10_000, 1_000)].into_iter().find(|(from, _)| ms >= *from).map_or(1, |it| it.1);
+fn format_duration(duration: Option<prost_types::Duration>) -> String {
+    let ms = duration.map_or(0, |span| span.seconds as u64 * 1_000 + span.nanos as u64 / 1_000_000);
+    let unit =
+        [(3_600_000, 60_000), (10_000, 1_000)].into_iter().find(|(from, _)| ms >= *from).map_or(1, |(_, unit)| unit);
     shown_millis(ms / unit * unit)
 }

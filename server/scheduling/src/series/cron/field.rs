@@ -75,7 +75,8 @@ impl Field {
     pub fn step_warning(&self, item: &str) -> Option<String> {
         let Field { name, period, .. } = self;
         let (range, step) = item.split_once('/')?;
-        let (step, cycle) = (step.parse::<i32>().ok().filter(|step| *step > 1)?, i32::from(self.cycle));
+        let step = step.parse::<i32>().ok().filter(|step| *step > 1)?;
+        let cycle = i32::from(self.cycle);
         let unit = if *self == WEEKDAY { "day" } else { name };
         let is_whole = !range.contains('-') || range == format!("{}-{}", self.min, self.max);
         let effect = if step > cycle {

@@ -51,10 +51,10 @@ impl Cron {
     /// message for the caller.
     pub fn parse(text: &str, dialect: Option<Dialect>) -> Result<Cron, String> {
         let (rule, implied) = pasted::extract(text)?;
-        if let (Some(given), Some(implied)) = (dialect, implied)
-            && given != implied
+        if let (Some(requested), Some(implied)) = (dialect, implied)
+            && requested != implied
         {
-            return Err(format!("{text:?} is a {implied} rule, but cron_dialect is {given}"));
+            return Err(format!("{text:?} is a {implied} rule, but cron_dialect is {requested}"));
         }
         if !rule.is_ascii() {
             return Err(format!("{EXPECTED}, got characters that are not ASCII"));
@@ -107,12 +107,14 @@ impl Cron {
         if self.dialect == Dialect::Unix && self.is_inferred {
             let with_seconds = format!("0 {}", fields.join(" "));
             for other in [Dialect::Spring, Dialect::Quartz] {
-                if let Some(theirs) = other.parse(&with_seconds).ok().filter(|it| !it.has_same_dates(&self.pattern)) {
+                if let Some(other_pattern) =
+                    other.parse(&with_seconds).ok().filter(|pattern| !pattern.has_same_dates(&self.pattern))
+                {
                     warnings.push(format!(
                         "five fields are a UNIX rule, which means {:?}. In {other} they mean {:?}; for that, write \
                          {with_seconds:?} and {SET_DIALECT} to {other}",
                         words::describe(&self.pattern),
-                        words::describe(&theirs),
+                        words::describe(&other_pattern),
                     ));
                 }
             }
@@ -122,15 +124,15 @@ impl Cron {
 
     /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is
     /// stored without a dialect, so that putting a series of that release again changes nothing.
-    pub fn is_released(&self) -> bool {
+    pub fn is_valid_in_0_2(&self) -> bool {
         // Apart from UNIX rules, that release accepts only macros, and they mean the same in SPRING.
-        self.is_bare && unix::is_released(&self.rule)
+        self.is_bare && unix::is_valid_in_0_2(&self.rule)
     }
 }
 
 /// Returns the seconds of EventBridge's `rate(5 minutes)` or of `@every 5m`, or `None` if the text is not a rate.
 pub fn rate(text: &str) -> Option<Result<u32, String>> {
-    pasted::rate(text)
+    pasted::parse_rate(text)
 }
 
 impl Dialect {
@@ -159,13 +161,13 @@ impl fmt::Display for Dialect {
 
 /// Parses a rule that has no dialect.
 fn infer(rule: &str) -> Result<(Dialect, Pattern), String> {
-    let only = |dialect: Dialect| match dialect.parse(rule) {
+    let parse_as = |dialect: Dialect| match dialect.parse(rule) {
         Ok(pattern) => Ok((dialect, pattern)),
         Err(error) => Err(dialect.invalid(rule, &error)),
     };
     match rule.split_whitespace().count() {
-        1 if rule.trim().starts_with('@') => only(Dialect::Unix),
-        5 => only(Dialect::Unix),
+        1 if rule.trim().starts_with('@') => parse_as(Dialect::Unix),
+        5 => parse_as(Dialect::Unix),
         6 => match (spring::parse(rule), quartz::parse(rule)) {
             (Ok(spring), Ok(quartz)) if !spring.has_same_dates(&quartz) => Err(format!(
                 "{rule:?} means {:?} in SPRING, but {:?} in QUARTZ; {SET_DIALECT} to one of them",
@@ -182,7 +184,7 @@ fn infer(rule: &str) -> Result<(Dialect, Pattern), String> {
                 Err(format!("{rule:?} is not a valid rule. In SPRING: {spring}. In QUARTZ: {quartz}"))
             }
         },
-        7 => only(Dialect::Quartz),
+        7 => parse_as(Dialect::Quartz),
         count => Err(format!("{EXPECTED}, got {count}")),
     }
 }

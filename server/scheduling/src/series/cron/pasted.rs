@@ -8,7 +8,7 @@ const RATE_MAX_S: u32 = 366 * 86_400;
 
 /// Returns the fields of a rule, and the dialect that the text around them implies. Bare fields are not changed.
 pub fn extract(text: &str) -> Result<(String, Option<Dialect>), String> {
-    if let Some(seconds) = rate(text) {
+    if let Some(seconds) = parse_rate(text) {
         return Err(format!("{text:?} is an interval; set every to {}s instead (--every in the CLI)", seconds?));
     }
     let text = unquote(text).unwrap_or(text);
@@ -32,7 +32,7 @@ pub fn extract(text: &str) -> Result<(String, Option<Dialect>), String> {
         return Err(format!("{text:?} has a placeholder; expected the value of that property"));
     }
     match arguments(text, "@Scheduled") {
-        Some(arguments) => Ok((scheduled(arguments)?.to_owned(), Some(Dialect::Spring))),
+        Some(arguments) => Ok((annotation_rule(arguments)?.to_owned(), Some(Dialect::Spring))),
         None => Ok((text.to_owned(), None)),
     }
 }
@@ -46,7 +46,7 @@ fn zone_prefix(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the seconds of `rate(5 minutes)` or `@every 1h30m`, or `None` for other text.
-pub fn rate(text: &str) -> Option<Result<u32, String>> {
+pub fn parse_rate(text: &str) -> Option<Result<u32, String>> {
     let bare = unquote(text).unwrap_or(text).trim().to_ascii_lowercase();
     if let Some(interval) = bare.strip_prefix("@every") {
         let whole = input::duration::parse(interval).filter(|interval| interval.subsec_nanos() == 0);
@@ -71,7 +71,7 @@ pub fn rate(text: &str) -> Option<Result<u32, String>> {
 }
 
 /// Returns the rule of `@Scheduled`. Other attributes are rejected, because they would have no effect.
-fn scheduled(arguments: &str) -> Result<&str, String> {
+fn annotation_rule(arguments: &str) -> Result<&str, String> {
     let Some(rule) = attribute(arguments, "cron") else {
         return Err("expected @Scheduled(cron = \"...\"); for a fixed rate, set every (--every in the CLI)".into());
     };

@@ -73,7 +73,8 @@ impl Pattern {
 
 impl MonthDay {
     fn matches(self, date: Date) -> bool {
-        let (day, last) = (i16::from(date.day()), i16::from(date.days_in_month()));
+        let day = i16::from(date.day());
+        let last = i16::from(date.days_in_month());
         let nearest = |target: i16, skips: bool| {
             (1..=last).contains(&target)
                 && match date.weekday().wrapping_add(target - day) {

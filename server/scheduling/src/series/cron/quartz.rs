@@ -18,16 +18,16 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
             return Err(format!("{expected}, got {}", fields.len()));
         }
     };
-    let plain = |field: Field, text| field.list(text, |item| values(&field, item));
-    let any = |text| if text == "?" { "*" } else { text };
+    let parse_list = |field: Field, text| field.list(text, |item| parse_values(&field, item));
+    let question_to_star = |text| if text == "?" { "*" } else { text };
     let pattern = Pattern {
-        seconds: plain(SECOND, seconds)?,
-        minutes: plain(MINUTE, minutes)?,
-        hours: plain(HOUR, hours)?,
-        days: DAY.list(any(days), day)?,
-        months: plain(MONTH, months)?,
-        weekdays: WEEKDAY.list(any(weekdays), weekday)?,
-        years: (years != "*").then(|| plain(YEAR, years)).transpose()?,
+        seconds: parse_list(SECOND, seconds)?,
+        minutes: parse_list(MINUTE, minutes)?,
+        hours: parse_list(HOUR, hours)?,
+        days: DAY.list(question_to_star(days), day)?,
+        months: parse_list(MONTH, months)?,
+        weekdays: WEEKDAY.list(question_to_star(weekdays), weekday)?,
+        years: (years != "*").then(|| parse_list(YEAR, years)).transpose()?,
         is_either: false,
     };
     if (days == "?") == (weekdays == "?") {
@@ -42,7 +42,7 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
 /// Returns a warning if Quartz ignores a part of a valid item.
 pub fn warning(field: &Field, item: &str) -> Option<String> {
     let upper = item.to_ascii_uppercase();
-    let ignored = match names(field, &upper) {
+    let ignored = match parse_names(field, &upper) {
         Some(Ok((_, _, rest))) if rest.contains(['-', '/', '#']) && !rest.starts_with('#') => rest,
         None if matches!(split_step(item), Ok((_, Some(0)))) => &item[item.find(['-', '/'])?..],
         _ => return None,
@@ -51,7 +51,7 @@ pub fn warning(field: &Field, item: &str) -> Option<String> {
 }
 
 /// Parses a leading name or range of names, and also returns the text after it. `None` if there is no name.
-fn names<'a>(field: &Field, item: &'a str) -> Option<Result<(i16, i16, &'a str), String>> {
+fn parse_names<'a>(field: &Field, item: &'a str) -> Option<Result<(i16, i16, &'a str), String>> {
     let name = |text: &'a str| Some((field.named(text.get(..3)?)?, &text[3..]));
     let (start, rest) = name(item)?;
     let Some(rest) = rest.strip_prefix('-') else { return Some(Ok((start, start, rest))) };
@@ -59,9 +59,9 @@ fn names<'a>(field: &Field, item: &'a str) -> Option<Result<(i16, i16, &'a str),
     Some(end.map(|(end, rest)| (start, end, rest)))
 }
 
-fn values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
+fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
     // Quartz ignores the text after a name, even a step.
-    if let Some(names) = names(field, item) {
+    if let Some(names) = parse_names(field, item) {
         return names.map(|(start, end, _)| field.range(start, end, 1));
     }
     let (range, step) = split_step(item)?;
@@ -93,20 +93,20 @@ fn day(item: &str) -> Result<Vec<MonthDay>, String> {
         (Some(offset), true) => vec![MonthDay::NearestBeforeLast(offset)],
         (Some(offset), false) => vec![MonthDay::BeforeLast(offset)],
         (None, true) => vec![MonthDay::Nearest(DAY.number(day)?)],
-        (None, false) => values(&DAY, item)?.into_iter().map(MonthDay::Number).collect(),
+        (None, false) => parse_values(&DAY, item)?.into_iter().map(MonthDay::Number).collect(),
     })
 }
 
 fn weekday(item: &str) -> Result<Vec<WeekDay>, String> {
-    let shift = |weekday: i16| sunday_last(weekday - 1);
+    let to_monday_first = |weekday: i16| sunday_last(weekday - 1);
     if item == "L" {
         // Alone, it is the last day of the week.
-        Ok(vec![WeekDay::Every(shift(7))])
+        Ok(vec![WeekDay::Every(to_monday_first(7))])
     } else if let Some(weekday) = item.strip_suffix('L') {
-        Ok(vec![WeekDay::Last(shift(WEEKDAY.value(weekday)?))])
+        Ok(vec![WeekDay::Last(to_monday_first(WEEKDAY.value(weekday)?))])
     } else if let Some((weekday, nth)) = item.split_once('#') {
-        Ok(vec![WeekDay::Nth { weekday: shift(WEEKDAY.value(weekday)?), nth: number(nth, 1..=5, "a week")? }])
+        Ok(vec![WeekDay::Nth { weekday: to_monday_first(WEEKDAY.value(weekday)?), nth: number(nth, 1..=5, "a week")? }])
     } else {
-        Ok(values(&WEEKDAY, item)?.into_iter().map(shift).map(WeekDay::Every).collect())
+        Ok(parse_values(&WEEKDAY, item)?.into_iter().map(to_monday_first).map(WeekDay::Every).collect())
     }
 }

@@ -13,21 +13,21 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
             _ => Err(format!("expected six fields (second, minute, hour, day, month, weekday), got {}", fields.len())),
         };
     };
-    let plain = |field: Field, text| field.list(text, |item| values(&field, item));
+    let parse_list = |field: Field, text| field.list(text, |item| parse_values(&field, item));
     let [days, weekdays] = [days, weekdays].map(|text| if text == "?" { "*" } else { text });
     Ok(Pattern {
-        seconds: plain(SECOND, seconds)?,
-        minutes: plain(MINUTE, minutes)?,
-        hours: plain(HOUR, hours)?,
+        seconds: parse_list(SECOND, seconds)?,
+        minutes: parse_list(MINUTE, minutes)?,
+        hours: parse_list(HOUR, hours)?,
         days: DAY.list(days, day)?,
-        months: plain(MONTH, months)?,
+        months: parse_list(MONTH, months)?,
         weekdays: WEEKDAY.list(weekdays, |item| weekday(&item.to_ascii_uppercase()))?,
         years: None,
         is_either: false,
     })
 }
 
-fn values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
+fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
     let (range, step) = split_step(item)?;
     if step == Some(0) {
         return Err("expected a step of at least 1".into());
@@ -59,7 +59,7 @@ fn day(item: &str) -> Result<Vec<MonthDay>, String> {
             day => MonthDay::Nearest(day),
         }
     } else {
-        return Ok(values(&DAY, item)?.into_iter().map(MonthDay::Number).collect());
+        return Ok(parse_values(&DAY, item)?.into_iter().map(MonthDay::Number).collect());
     };
     Ok(vec![day])
 }
@@ -71,6 +71,6 @@ fn weekday(item: &str) -> Result<Vec<WeekDay>, String> {
     } else if let Some((weekday, nth)) = item.split_once('#') {
         Ok(vec![WeekDay::Nth { weekday: value(weekday)?, nth: number(nth, 1..=5, "a week")? }])
     } else {
-        Ok(values(&WEEKDAY, item)?.into_iter().map(sunday_last).map(WeekDay::Every).collect())
+        Ok(parse_values(&WEEKDAY, item)?.into_iter().map(sunday_last).map(WeekDay::Every).collect())
     }
 }

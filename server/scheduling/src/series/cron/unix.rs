@@ -14,23 +14,23 @@ const NEAREST: u8 = 1 << 7;
 pub fn parse(rule: &str) -> Result<Pattern, String> {
     let fields: Vec<&str> = rule.split_whitespace().collect();
     let parsed = match fields[..] {
-        [_, _, _, _, _] => released(rule).or_else(|_| {
+        [_, _, _, _, _] => parse_as_0_2(rule).or_else(|_| {
             let kinds = [MINUTE, HOUR, DAY, MONTH, WEEKDAY];
             let fields: Vec<String> = kinds.iter().zip(&fields).map(|(kind, text)| without_wraps(kind, text)).collect();
-            released(&fields.join(" "))
+            parse_as_0_2(&fields.join(" "))
         }),
-        _ => released(rule.trim()),
+        _ => parse_as_0_2(rule.trim()),
     };
-    parsed.map(|parsed| convert(&parsed))
+    parsed.map(|parsed| to_pattern(&parsed))
 }
 
 /// Returns whether release 0.2.0 accepts the rule.
-pub fn is_released(rule: &str) -> bool {
-    released(rule).is_ok()
+pub fn is_valid_in_0_2(rule: &str) -> bool {
+    parse_as_0_2(rule).is_ok()
 }
 
 /// Parses a rule as release 0.2.0 does.
-fn released(rule: &str) -> Result<CronPattern, String> {
+fn parse_as_0_2(rule: &str) -> Result<CronPattern, String> {
     let count = rule.split_whitespace().count();
     if count != 5 && !(count == 1 && rule.starts_with('@')) {
         return Err(format!("expected five fields (minute, hour, day, month, weekday), got {count}"));
@@ -57,7 +57,7 @@ fn without_wraps(field: &Field, text: &str) -> String {
     format!("{plus}{}", items.join(","))
 }
 
-fn convert(parsed: &CronPattern) -> Pattern {
+fn to_pattern(parsed: &CronPattern) -> Pattern {
     let signed = |values: Vec<u16>| values.into_iter().map(u16::cast_signed);
     let days = |flag| signed(parsed.days.get_set_values(flag));
     let weekdays = |flag| signed(parsed.days_of_week.get_set_values(flag)).map(sunday_last);

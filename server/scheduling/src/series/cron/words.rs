@@ -10,19 +10,19 @@ const LISTED_TIMES_MAX: usize = 6;
 
 /// Returns a sentence without its period.
 pub fn describe(pattern: &Pattern) -> String {
-    let mut parts = vec![times(pattern)];
-    parts.extend(days(pattern));
+    let mut parts = vec![describe_times(pattern)];
+    parts.extend(describe_days(pattern));
     if pattern.months.len() < 12 {
         let name = |month| jiff::civil::date(2000, month as i8, 1).strftime("%B").to_string();
-        parts.push(format!("in {}", join(&runs(&pattern.months, name), "and")));
+        parts.push(format!("in {}", join(&name_ranges(&pattern.months, name), "and")));
     }
-    parts.extend(pattern.years.as_ref().map(years));
+    parts.extend(pattern.years.as_ref().map(describe_years));
     let mut sentence = parts.join(", ");
     sentence[..1].make_ascii_uppercase();
     sentence
 }
 
-fn times(pattern: &Pattern) -> String {
+fn describe_times(pattern: &Pattern) -> String {
     let Pattern { seconds, minutes, hours, .. } = pattern;
     let has_seconds = seconds.iter().any(|second| *second != 0);
     if seconds.len() * minutes.len() * hours.len() <= LISTED_TIMES_MAX {
@@ -31,63 +31,71 @@ fn times(pattern: &Pattern) -> String {
         return format!("at {}", join(&times, "and"));
     }
     let is_hourly = hours.len() == 24;
-    let of_hours = if is_hourly { "every hour".to_owned() } else { numbers("hour", hours, "and") };
+    let of_hours = if is_hourly { "every hour".to_owned() } else { describe_numbers("hour", hours, "and") };
     let during_hours = if is_hourly { String::new() } else { format!(" during {of_hours}") };
-    let listed_minutes = format!("{} of {of_hours}", numbers("minute", minutes, "and"));
+    let listed_minutes = format!("{} of {of_hours}", describe_numbers("minute", minutes, "and"));
     if !has_seconds {
-        return every("minute", minutes).map_or(format!("at {listed_minutes}"), |every| every + &during_hours);
+        return describe_interval("minute", minutes)
+            .map_or(format!("at {listed_minutes}"), |every| every + &during_hours);
     }
-    match (every("second", seconds), minutes.len() == 60) {
+    match (describe_interval("second", seconds), minutes.len() == 60) {
         (Some(every), true) => every + &during_hours,
         (Some(every), false) => format!("{every} during {listed_minutes}"),
-        (None, true) => format!("at {} of every minute{during_hours}", numbers("second", seconds, "and")),
-        (None, false) => format!("at {} of {listed_minutes}", numbers("second", seconds, "and")),
+        (None, true) => format!("at {} of every minute{during_hours}", describe_numbers("second", seconds, "and")),
+        (None, false) => format!("at {} of {listed_minutes}", describe_numbers("second", seconds, "and")),
     }
 }
 
 /// Describes seconds or minutes that start at 0, and are evenly spaced around the clock.
-fn every(unit: &str, values: &Values) -> Option<String> {
-    let step = step(values).filter(|step| values.contains(&0) && values.len() as i16 * step == 60)?;
+fn describe_interval(unit: &str, values: &Values) -> Option<String> {
+    let step = common_step(values).filter(|step| values.contains(&0) && values.len() as i16 * step == 60)?;
     Some(if step == 1 { format!("every {unit}") } else { format!("every {step} {unit}s") })
 }
 
 /// Returns the distance between the values, if there are several and it is always the same.
-fn step(values: &Values) -> Option<i16> {
+fn common_step(values: &Values) -> Option<i16> {
     let mut steps = values.iter().zip(values.iter().skip(1)).map(|(value, next)| next - value);
     steps.next().filter(|first| steps.all(|step| step == *first))
 }
 
-fn years(years: &Values) -> String {
-    match (years.first(), years.last(), step(years)) {
+fn describe_years(years: &Values) -> String {
+    match (years.first(), years.last(), common_step(years)) {
         (Some(first), Some(last), Some(step @ 2..)) if years.len() > 3 => {
             format!("every {step} years from {first} to {last}")
         }
-        _ => format!("in {}", join(&runs(years, |year| year.to_string()), "and")),
+        _ => format!("in {}", join(&name_ranges(years, |year| year.to_string()), "and")),
     }
 }
 
 /// Returns `None` if every day matches.
-fn days(pattern: &Pattern) -> Option<String> {
+fn describe_days(pattern: &Pattern) -> Option<String> {
     let has_all_days = (1..=31).all(|day| pattern.days.contains(&MonthDay::Number(day)));
     let has_all_weekdays = (1..=7).all(|weekday| pattern.weekdays.contains(&WeekDay::Every(weekday)));
     Some(match (has_all_days, has_all_weekdays, pattern.is_either) {
         (true, true, _) | (true, _, true) | (_, true, true) => return None,
-        (true, false, false) => format!("on {}", weekdays(pattern, "and")),
-        (false, true, false) => format!("on {}", month_days(pattern, "and")),
-        (false, false, true) => format!("on {} or {}", month_days(pattern, "or"), weekdays(pattern, "or")),
+        (true, false, false) => format!("on {}", describe_weekdays(pattern, "and")),
+        (false, true, false) => format!("on {}", describe_month_days(pattern, "and")),
+        (false, false, true) => {
+            format!("on {} or {}", describe_month_days(pattern, "or"), describe_weekdays(pattern, "or"))
+        }
         (false, false, false) => {
-            format!("on days that are both {} and {}", month_days(pattern, "or"), weekdays(pattern, "or"))
+            format!(
+                "on days that are both {} and {}",
+                describe_month_days(pattern, "or"),
+                describe_weekdays(pattern, "or")
+            )
         }
     })
 }
 
-fn month_days(pattern: &Pattern, conjunction: &str) -> String {
+fn describe_month_days(pattern: &Pattern, conjunction: &str) -> String {
     let before_last = |offset| match offset {
         0 => "the last day of the month".to_owned(),
         1 => "the day before the last day of the month".to_owned(),
         _ => format!("the day {offset} days before the last day of the month"),
     };
-    let (mut plain, mut items) = (Values::new(), Vec::new());
+    let mut plain = Values::new();
+    let mut items = Vec::new();
     for day in &pattern.days {
         match *day {
             MonthDay::Number(day) => plain.extend([day]),
@@ -103,14 +111,15 @@ fn month_days(pattern: &Pattern, conjunction: &str) -> String {
         }
     }
     if !plain.is_empty() {
-        items.insert(0, numbers("day", &plain, conjunction));
+        items.insert(0, describe_numbers("day", &plain, conjunction));
     }
     join(&items, conjunction)
 }
 
-fn weekdays(pattern: &Pattern, conjunction: &str) -> String {
+fn describe_weekdays(pattern: &Pattern, conjunction: &str) -> String {
     let name = |weekday: i16| WEEKDAYS[weekday as usize - 1].to_owned();
-    let (mut plain, mut items) = (Values::new(), Vec::new());
+    let mut plain = Values::new();
+    let mut items = Vec::new();
     for weekday in &pattern.weekdays {
         match *weekday {
             WeekDay::Every(weekday) => plain.extend([weekday]),
@@ -120,17 +129,17 @@ fn weekdays(pattern: &Pattern, conjunction: &str) -> String {
             WeekDay::Last(weekday) => items.push(format!("the last {} of the month", name(weekday))),
         }
     }
-    join(&[runs(&plain, name), items].concat(), conjunction)
+    join(&[name_ranges(&plain, name), items].concat(), conjunction)
 }
 
 /// Returns text such as "hour 9" or "hours 9 to 12 and 18".
-fn numbers(unit: &str, values: &Values, conjunction: &str) -> String {
+fn describe_numbers(unit: &str, values: &Values, conjunction: &str) -> String {
     let plural = if values.len() > 1 { "s" } else { "" };
-    format!("{unit}{plural} {}", join(&runs(values, |value| value.to_string()), conjunction))
+    format!("{unit}{plural} {}", join(&name_ranges(values, |value| value.to_string()), conjunction))
 }
 
 /// Names the values. Three or more in a row become one item.
-fn runs(values: &Values, name: impl Fn(i16) -> String) -> Vec<String> {
+fn name_ranges(values: &Values, name: impl Fn(i16) -> String) -> Vec<String> {
     let values: Vec<i16> = values.iter().copied().collect();
     let items = values.chunk_by(|value, next| value + 1 == *next).flat_map(|run| match *run {
         [first, _, .., last] => vec![format!("{} to {}", name(first), name(last))],

@@ -23,20 +23,21 @@ use scheduler::record::EVERY_NAMESPACE;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{TopicHandler, settings};
+use crate::convert::time_field;
 use crate::executors::process;
 pub(crate) use sampling::run;
 
 /// The time that a node has to respond.
-const WITHIN: Duration = Duration::from_millis(700);
+const NODE_TIMEOUT: Duration = Duration::from_millis(700);
 const ERRORS_SHOWN: usize = 20;
 
 pub(super) fn serve(node: &Node) {
-    node.serve_node::<TopicQuery>(node.partitions().to_vec());
-    node.serve_node::<RecentQuery>(node.partitions().to_vec());
+    node.serve_node::<TopicActivityQuery>(node.partitions().to_vec());
+    node.serve_node::<RecentActivityQuery>(node.partitions().to_vec());
 }
 
 /// The recent work of topics.
-pub(crate) struct Recents {
+pub(crate) struct RecentActivity {
     /// By namespace and topic.
     pub topics: BTreeMap<(String, String), Recent>,
     /// Whether a node did not respond.
@@ -44,14 +45,14 @@ pub(crate) struct Recents {
 }
 
 /// Returns the recent work of the topics in a namespace, or in all for `*`.
-pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> Recents {
-    let query = RecentQuery { namespace: namespace.into(), now_ms: node.present().as_millis() };
-    let (answers, partial) = ask_all(node, query, call).await;
+pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> RecentActivity {
+    let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.present().as_millis() };
+    let (responses, partial) = query_all_nodes(node, query, call).await;
     let mut sums = BTreeMap::<_, Summary>::new();
-    for summary in answers.into_iter().flat_map(|answer| answer.topics) {
+    for summary in responses.into_iter().flat_map(|response| response.topics) {
         sums.entry((summary.namespace.clone(), summary.topic.clone())).or_default().add(summary);
     }
-    Recents { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
+    RecentActivity { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
 }
 
 impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
@@ -61,14 +62,17 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         message: v1::GetTopicActivityRequest,
         call: Call,
     ) -> Result<v1::GetTopicActivityResponse, Error> {
-        settings::check(namespace, &message.name)?;
+        settings::check_topic_name(namespace, &message.name)?;
         let now = self.node.present();
-        let query = TopicQuery { namespace: namespace.into(), topic: message.name.clone(), now_ms: now.as_millis() };
-        let (parts, is_partial) = ask_all(&self.node, query, call).await;
-        let led: usize = parts.iter().map(|part| part.led as usize).sum();
+        let query =
+            TopicActivityQuery { namespace: namespace.into(), topic: message.name.clone(), now_ms: now.as_millis() };
+        let (parts, is_partial) = query_all_nodes(&self.node, query, call).await;
+        let led_partitions: usize = parts.iter().map(|part| part.led_partitions as usize).sum();
         let began_ms = parts.iter().map(|part| part.began_ms).min().unwrap_or(now.as_millis());
         let from_ms = parts.iter().map(|part| part.from_ms).max().unwrap_or(0);
-        let (mut minutes, mut errors, mut executors) = (Vec::new(), BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        let mut minutes = Vec::new();
+        let mut errors = BTreeMap::<_, Vec<_>>::new();
+        let mut executors = BTreeMap::new();
         for part in parts {
             part.executors.into_iter().for_each(|executor| add_executor(&mut executors, executor));
             for mut minute in part.minutes.into_iter().filter(|minute| minute.start_ms >= from_ms) {
@@ -82,28 +86,38 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         let mut errors: Vec<ErrorCount> = errors.into_values().flatten().collect();
         errors.sort_by_key(|error| Reverse((error.count, error.last_ms)));
         Ok(v1::GetTopicActivityResponse {
-            steps: minutes.iter().map(step).filter(|step| step.completed + step.failed + step.waiting > 0).collect(),
+            steps: minutes
+                .iter()
+                .map(minute_to_proto)
+                .filter(|step| step.completed + step.failed + step.waiting > 0)
+                .collect(),
             step: Some(wire::delay(Delay::from_millis(Minute::MS))),
-            since: moment(from_ms.max(began_ms)),
-            as_of: moment(now.as_millis()),
+            since: time_field(from_ms.max(began_ms)),
+            as_of: time_field(now.as_millis()),
             executors: executors.into_values().collect(),
-            errors: errors.into_iter().take(ERRORS_SHOWN).map(|error| group(&message.name, error)).collect(),
-            partial: is_partial || led < self.node.partitions().len(),
+            errors: errors.into_iter().take(ERRORS_SHOWN).map(|error| error_to_proto(&message.name, error)).collect(),
+            partial: is_partial || led_partitions < self.node.partitions().len(),
         })
     }
 }
 
-fn moment(ms: u64) -> Option<prost_types::Timestamp> {
-    Some(wire::moment(Timestamp::from_millis(ms)))
-}
-
-fn step(minute: &Minute) -> v1::ActivityStep {
+fn minute_to_proto(minute: &Minute) -> v1::ActivityStep {
     let waiting = minute.waiting.iter().copied().max().unwrap_or(0);
-    v1::ActivityStep { start: moment(minute.start_ms), completed: minute.completed, failed: minute.failed, waiting }
+    v1::ActivityStep { start: time_field(minute.start_ms), completed: minute.completed, failed: minute.failed, waiting }
 }
 
-fn group(topic: &str, ErrorCount { error, count, first_ms, last_ms, example_id }: ErrorCount) -> v1::ErrorGroup {
-    v1::ErrorGroup { topic: topic.into(), error, count, first: moment(first_ms), last: moment(last_ms), example_id }
+fn error_to_proto(
+    topic: &str,
+    ErrorCount { error, count, first_ms, last_ms, example_id }: ErrorCount,
+) -> v1::ErrorGroup {
+    v1::ErrorGroup {
+        topic: topic.into(),
+        error,
+        count,
+        first: time_field(first_ms),
+        last: time_field(last_ms),
+        example_id,
+    }
 }
 
 fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::TopicExecutor) {
@@ -117,21 +131,22 @@ fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::T
 }
 
 /// Returns the responses of all nodes, and whether one is missing.
-async fn ask_all<Q: NodeQuery + Clone>(node: &Node, query: Q, call: Call) -> (Vec<Q::Response>, bool) {
-    let (members, unreachable) = (node.raft().members(), node.unreachable());
-    let mut asked = Vec::new();
+async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: Call) -> (Vec<Q::Response>, bool) {
+    let members = node.raft().members();
+    let unreachable = node.unreachable();
+    let mut queries = Vec::new();
     for member in members.iter().filter(|member| !unreachable.contains(&member.node)) {
-        let answer = node.at_node(member.node, &node.partitions()[0], query.clone());
-        asked.push(tokio::time::timeout(WITHIN.min(call.left() / 2), answer));
+        let response = node.at_node(member.node, &node.partitions()[0], query.clone());
+        queries.push(tokio::time::timeout(NODE_TIMEOUT.min(call.left() / 2), response));
     }
-    let answers: Vec<_> = join_all(asked).await.into_iter().flatten().flatten().collect();
-    let is_partial = answers.len() < members.len();
-    (answers, is_partial)
+    let responses: Vec<_> = join_all(queries).await.into_iter().flatten().flatten().collect();
+    let is_partial = responses.len() < members.len();
+    (responses, is_partial)
 }
 
-/// Asks a node for its minutes of one topic, and for the executors of the partitions that it leads.
+/// Asks a node for its counts per minute of one topic, and for the executors of the partitions that it leads.
 #[derive(Clone, prost::Message)]
-struct TopicQuery {
+struct TopicActivityQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -141,7 +156,7 @@ struct TopicQuery {
 }
 
 #[derive(prost::Message)]
-struct TopicPart {
+struct NodeTopicActivity {
     #[prost(message, repeated, tag = "1")]
     minutes: Vec<Minute>,
     /// The node has dropped the minutes before this time.
@@ -155,36 +170,42 @@ struct TopicPart {
     executors: Vec<v1::TopicExecutor>,
     /// The number of partitions whose dispatcher has responded.
     #[prost(uint32, tag = "5")]
-    led: u32,
+    led_partitions: u32,
 }
 
-impl NodeQuery for TopicQuery {
+impl NodeQuery for TopicActivityQuery {
     const NAME: &'static str = "topics.activity";
-    type Response = TopicPart;
+    type Response = NodeTopicActivity;
     type State = Vec<Partition>;
 
-    async fn run(self, partitions: Arc<Vec<Partition>>, first: Partition) -> Result<TopicPart, Error> {
+    async fn run(
+        self,
+        partitions: Arc<Vec<Partition>>,
+        first_partition: Partition,
+    ) -> Result<NodeTopicActivity, Error> {
         let executors: Vec<_> = partitions.iter().map(|partition| self.executors(partition)).collect();
-        let ((), executors) = tokio::join!(sampling::collect(&partitions), join_all(executors));
-        let history = first.activity();
+        let ((), executors) = tokio::join!(sampling::collect_activity(&partitions), join_all(executors));
+        let history = first_partition.activity();
         let (from, minutes) = history.minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
-        Ok(TopicPart {
+        Ok(NodeTopicActivity {
             minutes,
             from_ms: from.as_millis(),
             began_ms: history.began().as_millis(),
-            led: executors.iter().flatten().count() as u32,
+            led_partitions: executors.iter().flatten().count() as u32,
             executors: executors.into_iter().flatten().flatten().collect(),
         })
     }
 }
 
-impl TopicQuery {
+impl TopicActivityQuery {
     /// Returns `None` unless this node leads the partition.
     async fn executors(&self, partition: &Partition) -> Option<Vec<v1::TopicExecutor>> {
-        let (namespace, topic) = (self.namespace.clone(), self.topic.clone());
-        let holders = sampling::ask(partition, |reply| ActivityRequest::Holders { namespace, topic, reply });
-        let (holders, standing) = tokio::join!(holders, backlog::standing(partition));
-        let (holders, sessions) = (holders?, standing?.status.sessions);
+        let namespace = self.namespace.clone();
+        let topic = self.topic.clone();
+        let holders = sampling::ask_dispatcher(partition, |reply| ActivityRequest::Holders { namespace, topic, reply });
+        let (holders, dispatch_state) = tokio::join!(holders, backlog::standing(partition));
+        let holders = holders?;
+        let sessions = dispatch_state?.status.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed.iter().any(|name| **name == self.topic);
@@ -203,7 +224,7 @@ impl TopicQuery {
 
 /// Asks a node for its summaries of the topics in a namespace, or in all for `*`.
 #[derive(Clone, prost::Message)]
-struct RecentQuery {
+struct RecentActivityQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     /// Only nodes of release 0.4.0 read it.
@@ -212,19 +233,19 @@ struct RecentQuery {
 }
 
 #[derive(prost::Message)]
-struct Summaries {
+struct TopicSummaries {
     #[prost(message, repeated, tag = "1")]
     topics: Vec<Summary>,
 }
 
-impl NodeQuery for RecentQuery {
+impl NodeQuery for RecentActivityQuery {
     const NAME: &'static str = "topics.recent";
-    type Response = Summaries;
+    type Response = TopicSummaries;
     type State = Vec<Partition>;
 
-    async fn run(self, partitions: Arc<Vec<Partition>>, first: Partition) -> Result<Summaries, Error> {
-        sampling::collect(&partitions).await;
+    async fn run(self, partitions: Arc<Vec<Partition>>, first_partition: Partition) -> Result<TopicSummaries, Error> {
+        sampling::collect_activity(&partitions).await;
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&self.namespace.as_str());
-        Ok(Summaries { topics: first.activity().summaries(is_wanted) })
+        Ok(TopicSummaries { topics: first_partition.activity().summaries(is_wanted) })
     }
 }

@@ -1,4 +1,5 @@
-//! Fills this node's history of topics: collects the dispatchers' minutes, and samples the triggers that wait.
+//! Fills this node's history of topics: collects the dispatchers' counts per minute, and samples the triggers that
+//! wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,69 +16,71 @@ use scheduler::time::{Delay, Timestamp};
 use tokio::sync::oneshot;
 
 /// The time that a dispatcher has to respond.
-const WITHIN: Duration = Duration::from_millis(400);
+const DISPATCHER_TIMEOUT: Duration = Duration::from_millis(400);
 /// Samples are taken this long after a round time, so that work which is dispatched at once does not count.
-const OFFSET_MS: u64 = 1_000;
+const SAMPLE_DELAY_MS: u64 = 1_000;
 
 /// Runs for as long as the node serves. All nodes take their samples at the same times.
 pub(crate) async fn run(node: Node) {
     // For each partition, the topics in which triggers may wait although none became due since the last sample.
     let mut watched = vec![BTreeSet::new(); node.partitions().len()];
-    let mut slot = node.present().as_millis() / SAMPLE_MS;
+    let mut sample_number = node.present().as_millis() / SAMPLE_MS;
     loop {
-        let next = Timestamp::from_millis((slot + 1) * SAMPLE_MS + OFFSET_MS);
-        let wait_ms = next.since(node.present()).as_millis().clamp(1, SAMPLE_MS + OFFSET_MS);
+        let next = Timestamp::from_millis((sample_number + 1) * SAMPLE_MS + SAMPLE_DELAY_MS);
+        let wait_ms = next.since(node.present()).as_millis().clamp(1, SAMPLE_MS + SAMPLE_DELAY_MS);
         node.clock().sleep_until(node.clock().wall().after(Delay::from_millis(wait_ms))).await;
         let now = node.present();
         if now < next {
             continue;
         }
-        slot = now.as_millis() / SAMPLE_MS;
+        sample_number = now.as_millis() / SAMPLE_MS;
         let samples = node.partitions().iter().zip(&mut watched);
-        let samples: Vec<_> = samples.map(|(partition, watched)| sample(partition, watched, now)).collect();
-        tokio::join!(collect(node.partitions()), join_all(samples));
+        let samples: Vec<_> = samples.map(|(partition, watched)| sample_waiting(partition, watched, now)).collect();
+        tokio::join!(collect_activity(node.partitions()), join_all(samples));
         node.partitions()[0].activity().trim(now);
     }
 }
 
 /// Moves the minutes of this node's dispatchers into the history.
-pub(super) async fn collect(partitions: &[Partition]) {
+pub(super) async fn collect_activity(partitions: &[Partition]) {
     let mut collecting = Vec::new();
     for partition in partitions {
         collecting.push(async {
-            partition.activity().record(ask(partition, ActivityRequest::TakeActivity).await.unwrap_or_default());
+            partition
+                .activity()
+                .record(ask_dispatcher(partition, ActivityRequest::TakeActivity).await.unwrap_or_default());
         });
     }
     join_all(collecting).await;
 }
 
 /// Returns `None` if this node does not lead the partition, or its dispatcher does not respond.
-pub(super) async fn ask<T>(
+pub(super) async fn ask_dispatcher<T>(
     partition: &Partition,
     request: impl FnOnce(oneshot::Sender<T>) -> ActivityRequest,
 ) -> Option<T> {
     let dispatcher = partition.dispatcher()?;
-    let answer = dispatcher.ask(partition.number(), |reply| Event::Activity(request(reply)));
-    tokio::time::timeout(WITHIN, answer).await.ok().flatten()
+    let response = dispatcher.ask(partition.number(), |reply| Event::Activity(request(reply)));
+    tokio::time::timeout(DISPATCHER_TIMEOUT, response).await.ok().flatten()
 }
 
 /// Records the waiting triggers of a partition that this node leads. Idle topics cost no read.
-async fn sample(partition: &Partition, watched: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
-    let held = ask(partition, ActivityRequest::TakeDueTopics).await?;
-    watched.extend(held.keys());
+async fn sample_waiting(partition: &Partition, watched: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
+    let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
+    watched.extend(in_flight.keys());
     let replica = partition.led_here().filter(|_| !watched.is_empty())?;
-    let pending = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
-    let (pending, topics, snapshot) = tokio::time::timeout(WITHIN, pending).await.ok()?.ok()?;
+    let not_due = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+    let (not_due, topics, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
     let count = |rows: &dyn Read| {
         let mut due = BTreeMap::<TopicId, u64>::new();
         for lane in watched.iter().flat_map(|topic| Class::DELIVERED.map(|class| LaneId::new(*topic, class))) {
             let (live, _) = read::lane_counts(rows, lane)?;
-            *due.entry(lane.topic()).or_default() += live.saturating_sub(pending.get(&lane).copied().unwrap_or(0));
+            *due.entry(lane.topic()).or_default() += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
         }
         Ok(due)
     };
     for (id, due) in replica.read_snapshot(&snapshot, count).ok()? {
-        match (due.saturating_sub(held.get(&id).copied().unwrap_or(0)), topics.get(id.0 as usize)) {
+        match (due.saturating_sub(in_flight.get(&id).copied().unwrap_or(0)), topics.get(id.0 as usize)) {
             _ if due == 0 => _ = watched.remove(&id),
             (0, _) | (_, None) => {}
             (waiting, Some(topic)) => partition.activity().record_waiting(&topic.namespace, &topic.name, now, waiting),

@@ -79,9 +79,9 @@ fn schedule(world: &mut World, topic: &str, class: Class, dues: impl Iterator<It
 fn plan_work(world: &mut World, topic: &str, random: &mut Random) -> usize {
     let start = EVENING + random.pick(&[1_500, 10 * MINUTE, 10 * MINUTE, 130 * MINUTE]);
     let (size, gap_ms) = (random.pick(&[1, 4, 15, 30, 50]), random.pick(&[1_000, 3_000, 10_000, MINUTE]));
-    let (step_ms, is_mixed, mut count) = (random.pick(&[0, 0, 0, 7, 300]), random.below(5) == 0, 0);
+    let (step_ms, has_several_lanes, mut count) = (random.pick(&[0, 0, 0, 7, 300]), random.below(5) == 0, 0);
     for wave in 0..random.pick(&[0, 1, 3, 6, 10]) {
-        let class = if is_mixed { random.pick(&[Class::High, Class::Low]) } else { Class::Normal };
+        let class = if has_several_lanes { random.pick(&[Class::High, Class::Low]) } else { Class::Normal };
         let dues = (0..size).map(|number| start + wave * gap_ms + number * step_ms);
         count += schedule(world, topic, class, dues, &wave.to_string());
     }

@@ -28,8 +28,8 @@ use scheduler::time::{Now, Timestamp, Uptime};
 
 use crate::series::{Calendar, coming, plan};
 use crate::verdict::AHEAD_MS;
-use crate::verdict::load::{self, Evidence, Night};
-use crate::verdict::part::{self, Part, PartQuery};
+use crate::verdict::load::{self, ClusterEvidence, ClusterLoad};
+use crate::verdict::part::{self, EvidenceQuery, PartitionEvidence};
 
 pub const NAMESPACE: &str = "shop";
 pub const DEFAULT_TARGET: Duration = Duration::from_secs(300);
@@ -131,7 +131,7 @@ impl Partition {
         replies
     }
 
-    fn evidence(&self, now: u64) -> Part {
+    fn evidence(&self, now: u64) -> PartitionEvidence {
         let standing = Standing {
             status: self.driver.dispatcher.status(clock(now)),
             polled: Vec::new(),
@@ -142,10 +142,10 @@ impl Partition {
             renewals: 0,
             wake: None,
         };
-        let query = PartQuery { namespace: "*".into() };
-        let dues = part::Dues::of(self.dues.wheel(), now);
+        let query = EvidenceQuery { namespace: "*".into() };
+        let dues = part::WheelCounts::of(self.dues.wheel(), now);
         let topics = query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &standing, now).unwrap();
-        Part { topics: topics.into_values().collect(), is_new: false }
+        PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false }
     }
 
     fn next_entry(&self) -> Option<u64> {
@@ -211,12 +211,12 @@ impl World {
     }
 
     /// Gathers the evidence as a node does.
-    pub fn night(&self) -> Night {
+    pub fn night(&self) -> ClusterLoad {
         let now = self.now;
         let parts = self.partitions.iter().map(|partition| Some(partition.evidence(now))).collect();
         let summaries = self.history.summaries(|_| true).into_iter();
         let recent = summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent())).collect();
-        load::night(Evidence { now, parts, recent, is_partial: false }, DEFAULT_TARGET, |namespace, series| {
+        load::combine(ClusterEvidence { now, parts, recent, is_partial: false }, DEFAULT_TARGET, |namespace, series| {
             coming::dates(&self.partitions[0].store, &self.zones, (namespace, series), (now, now + AHEAD_MS))
         })
     }
