@@ -37,7 +37,7 @@ pub struct Builder {
     settings: Settings,
     concurrency: Option<usize>,
     max_in_flight: Option<u32>,
-    pools: Vec<Pool>,
+    pools: Vec<PoolConfig>,
     never_alone: BTreeSet<String>,
     renews_to_max_run_time: bool,
     drain_timeout: Option<Duration>,
@@ -45,7 +45,7 @@ pub struct Builder {
 }
 
 /// See [`Builder::pool`].
-struct Pool {
+struct PoolConfig {
     topics: BTreeSet<String>,
     concurrency: usize,
     /// The original size of a pool of built-in topics, which a later [`Builder::concurrency`] can reduce.
@@ -76,12 +76,14 @@ impl Builder {
     }
 
     /// Returns the value of [`Builder::concurrency`], if it was set.
-    pub(crate) fn chosen_concurrency(&self) -> Option<usize> {
+    pub(crate) fn explicit_concurrency(&self) -> Option<usize> {
         self.concurrency
     }
 
-    /// Lets the jobs of these topics run beside others even if the server asks to run them alone. Use it if no payload
-    /// can crash the handler: after two crashes in a burst, thousands of jobs would otherwise run one at a time.
+    /// Exempts these topics from running alone.
+    ///
+    /// The server asks to run a job alone if that job may have crashed its executor. After two crashes during a burst,
+    /// thousands of jobs would run one at a time. Use this for handlers that no payload can crash.
     pub(crate) fn never_alone(mut self, topics: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.never_alone.extend(topics.into_iter().map(Into::into));
         self
@@ -132,7 +134,7 @@ impl Builder {
     pub fn pool(mut self, topics: impl IntoIterator<Item = impl Into<String>>, concurrency: usize) -> Self {
         let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect();
         self.pools.iter_mut().for_each(|pool| pool.topics.retain(|topic| !topics.contains(topic)));
-        self.pools.push(Pool { topics, concurrency, built_in_size: None });
+        self.pools.push(PoolConfig { topics, concurrency, built_in_size: None });
         self
     }
 
@@ -198,19 +200,19 @@ impl Builder {
 
     /// Validates the settings and creates the executor. It does not connect until [`Executor::run`] is called.
     pub fn build(mut self) -> Result<Executor, Error> {
-        let refuse = |field, message: String| Err(Error { field, message });
+        let invalid = |field, message: String| Err(Error { field, message });
         if self.handlers.is_empty() {
-            return refuse("handler", "at least one topic needs a handler".to_owned());
+            return invalid("handler", "at least one topic needs a handler".to_owned());
         }
         if self.handlers.len() > TOPICS_MAX {
-            let given = self.handlers.len();
-            return refuse("handler", format!("{given} topics, at most {TOPICS_MAX}"));
+            let topic_count = self.handlers.len();
+            return invalid("handler", format!("{topic_count} topics, at most {TOPICS_MAX}"));
         }
         if self.settings.name.is_empty() {
             self.settings.name = format!("executor-{}", uuid::Uuid::now_v7().simple());
         }
         if self.settings.name.chars().count() > NAME_CHARS_MAX {
-            return refuse("name", format!("longer than {NAME_CHARS_MAX} characters"));
+            return invalid("name", format!("longer than {NAME_CHARS_MAX} characters"));
         }
         let mut topics: Vec<String> = self.handlers.keys().cloned().collect();
         topics.sort();
@@ -230,34 +232,34 @@ impl Builder {
     /// Returns the settings of each engine: one for the topics in no pool, if there are any, and one for each pool.
     fn settings_of_pools(&self, topics: &[String]) -> Result<Vec<Settings>, Error> {
         let concurrency = self.concurrency.unwrap_or(self.settings.concurrency);
-        let max_in_flight = in_flight_for("concurrency", concurrency)?;
+        let max_in_flight = default_max_in_flight("concurrency", concurrency)?;
         let max_in_flight = self.max_in_flight.unwrap_or(max_in_flight);
         if !(1..=IN_FLIGHT_MAX).contains(&max_in_flight) {
             return Err(out_of_range("max_in_flight", max_in_flight));
         }
         let unpooled = topics.iter().filter(|topic| !self.pools.iter().any(|pool| pool.topics.contains(*topic)));
         let topics = unpooled.cloned().collect();
-        let mut all = vec![Settings { topics, concurrency, max_in_flight, ..self.settings.clone() }];
-        for Pool { topics, concurrency, .. } in &self.pools {
-            let Some(first) = topics.first() else { continue };
+        let mut engine_settings = vec![Settings { topics, concurrency, max_in_flight, ..self.settings.clone() }];
+        for PoolConfig { topics, concurrency, .. } in &self.pools {
+            let Some(first_topic) = topics.first() else { continue };
             if let Some(topic) = topics.iter().find(|topic| !self.handlers.contains_key(*topic)) {
                 return Err(Error { field: "pool", message: format!("topic {topic} has no handler") });
             }
-            all.push(Settings {
-                name: pool_name(&self.settings.name, first),
+            engine_settings.push(Settings {
+                name: pool_name(&self.settings.name, first_topic),
                 topics: topics.iter().cloned().collect(),
                 concurrency: *concurrency,
-                max_in_flight: in_flight_for("pool", *concurrency)?,
+                max_in_flight: default_max_in_flight("pool", *concurrency)?,
                 ..self.settings.clone()
             });
         }
-        all.retain(|settings| !settings.topics.is_empty());
-        Ok(all)
+        engine_settings.retain(|settings| !settings.topics.is_empty());
+        Ok(engine_settings)
     }
 }
 
 /// Validates a concurrency, and returns the default limit of deliveries for it.
-fn in_flight_for(field: &'static str, concurrency: usize) -> Result<u32, Error> {
+fn default_max_in_flight(field: &'static str, concurrency: usize) -> Result<u32, Error> {
     match u32::try_from(concurrency) {
         Ok(handlers @ 1..=IN_FLIGHT_MAX) => Ok((handlers * 4).min(IN_FLIGHT_MAX)),
         _ => Err(out_of_range(field, concurrency)),
@@ -268,8 +270,10 @@ fn out_of_range(field: &'static str, value: impl Display) -> Error {
     Error { field, message: format!("{value} is not in the range 1 to {IN_FLIGHT_MAX}") }
 }
 
-/// Returns the name under which a pool connects. It must be unique, because a stream replaces the older one of its
-/// name, and stable, because it determines the shards. So a hash takes the place of an end that does not fit.
+/// Returns the name under which a pool connects, `EXECUTOR/TOPIC`.
+///
+/// The name must be unique, because a stream replaces an older stream with the same name. It must also be stable,
+/// because it determines the shards. So a name that is too long is truncated, and ends with a hash of the whole.
 fn pool_name(executor: &str, topic: &str) -> String {
     let name = format!("{executor}/{topic}");
     if name.chars().count() <= NAME_CHARS_MAX {
@@ -277,6 +281,6 @@ fn pool_name(executor: &str, topic: &str) -> String {
     }
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
     let hash = digest.as_ref()[..8].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte));
-    let end = format!("~{hash:016x}");
-    name.chars().take(NAME_CHARS_MAX - end.len()).chain(end.chars()).collect()
+    let suffix = format!("~{hash:016x}");
+    name.chars().take(NAME_CHARS_MAX - suffix.len()).chain(suffix.chars()).collect()
 }

@@ -12,10 +12,10 @@ use proto::v1::{ChildCounts, Dependency, FencingToken, Progress, delivery_outcom
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::outcome::{DataError, Delay, OUTPUT_BYTES_MAX, Outcome, Qualifiers, SNOOZE_MIN};
+use crate::outcome::{DataError, DelayKind, OUTPUT_BYTES_MAX, Outcome, ReportExtras, SNOOZE_MIN};
 
 /// The delay of a throttled job if the other system names none.
-const THROTTLED_DEFAULT: Duration = Duration::from_secs(1);
+const THROTTLE_DELAY_DEFAULT: Duration = Duration::from_secs(1);
 
 /// A fired trigger that is passed to a handler under a lease. It is cheap to clone.
 ///
@@ -23,17 +23,18 @@ const THROTTLED_DEFAULT: Duration = Duration::from_secs(1);
 /// [`crate::Handler`].
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    facts: Arc<proto::v1::Delivery>,
+    proto: Arc<proto::v1::Delivery>,
     deadline: Instant,
-    /// The wrapper keeps this public type unwind safe.
-    qualifiers: Arc<AssertUnwindSafe<Mutex<Qualifiers>>>,
+    /// The additions to the handler's report, such as its output. `AssertUnwindSafe` keeps this public type unwind
+    /// safe.
+    extras: Arc<AssertUnwindSafe<Mutex<ReportExtras>>>,
     /// Dropped with the last clone.
-    guard: Option<Arc<dyn Guard>>,
+    job_handle: Option<Arc<dyn JobHandle>>,
     seller_name: Arc<str>,
 }
 
-/// A value whose drop shows the executor that a handler has ended.
-pub(crate) trait Guard: Debug + Send + Sync + RefUnwindSafe {
+/// A handler's connection to the executor that runs it. Dropping it shows the executor that the handler has ended.
+pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
     /// Returns whether the executor is shutting down.
     fn is_draining(&self) -> bool {
         false
@@ -49,8 +50,8 @@ pub(crate) trait Guard: Debug + Send + Sync + RefUnwindSafe {
 }
 
 impl Delivery {
-    pub(crate) fn new(facts: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
-        Delivery { facts, deadline, qualifiers: Arc::default(), guard: None, seller_name: Arc::default() }
+    pub(crate) fn new(proto: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
+        Delivery { proto, deadline, extras: Arc::default(), job_handle: None, seller_name: Arc::default() }
     }
 
     pub(crate) fn with_seller_name(self, seller_name: Arc<str>) -> Self {
@@ -62,9 +63,9 @@ impl Delivery {
         &self.seller_name
     }
 
-    /// Keeps `guard` alive until the delivery and all its clones are dropped.
-    pub(crate) fn with_guard(self, guard: Arc<dyn Guard>) -> Self {
-        Delivery { guard: Some(guard), ..self }
+    /// Keeps `job_handle` alive until the delivery and all its clones are dropped.
+    pub(crate) fn with_job_handle(self, job_handle: Arc<dyn JobHandle>) -> Self {
+        Delivery { job_handle: Some(job_handle), ..self }
     }
 
     /// Returns an outcome that postpones the work by `after` (1 ms to 24 h) without using an attempt. The handler must
@@ -81,7 +82,7 @@ impl Delivery {
     /// ```
     #[must_use = "the handler must return this outcome"]
     pub fn snooze(&self, after: Duration, reason: impl Display) -> Outcome {
-        self.delayed(Delay::Snooze, after, reason.to_string())
+        self.delayed_retry(DelayKind::Snooze, after, reason.to_string())
     }
 
     /// Returns a failure that is retried after `after` or after the backoff of the retry policy, whichever is longer.
@@ -90,7 +91,7 @@ impl Delivery {
     /// Servers before release 0.4.0 wait for exactly `after`.
     #[must_use = "the handler must return this outcome"]
     pub fn retry_at_least(&self, after: Duration, error: impl Display) -> Outcome {
-        self.delayed(Delay::AtLeast, after, error.to_string())
+        self.delayed_retry(DelayKind::AtLeast, after, error.to_string())
     }
 
     /// Returns an outcome for work that another system has rejected because of its rate limit. It uses no attempt, and
@@ -100,25 +101,25 @@ impl Delivery {
     /// Servers before release 0.4.0 treat it as [`Delivery::snooze`].
     #[must_use = "the handler must return this outcome"]
     pub fn throttled(&self, after: Option<Duration>, reason: impl Display) -> Outcome {
-        self.delayed(Delay::Throttled, after.unwrap_or(THROTTLED_DEFAULT), reason.to_string())
+        self.delayed_retry(DelayKind::Throttled, after.unwrap_or(THROTTLE_DELAY_DEFAULT), reason.to_string())
     }
 
     /// Returns whether [`Delivery::snooze`] or [`Delivery::throttled`] was called on this delivery or on a clone of it.
     pub fn is_snoozed(&self) -> bool {
-        self.qualifiers.lock().is_snoozed()
+        self.extras.lock().is_snoozed()
     }
 
     /// Declares that neither this delivery nor an earlier one had any effect, so that the next one need not check: see
     /// [`Delivery::has_no_earlier_effect`]. Call it just before returning a retry or a snooze. It is ignored if the
     /// handler panics or is dropped.
     pub fn mark_no_effect(&self) {
-        self.qualifiers.lock().no_effect = true;
+        self.extras.lock().no_effect = true;
     }
 
     /// Returns `true` if no earlier delivery of the trigger can have had an effect: this is the first one, or the
     /// earlier ones were released before they started or called [`Delivery::mark_no_effect`]. `false` implies nothing.
     pub fn has_no_earlier_effect(&self) -> bool {
-        self.facts.first || self.facts.no_earlier_effect
+        self.proto.first || self.proto.no_earlier_effect
     }
 
     /// Sets the trigger's output, which is stored if the handler then succeeds. It replaces an earlier one. Fails if it
@@ -135,7 +136,7 @@ impl Delivery {
         if output.len() > OUTPUT_BYTES_MAX {
             return Err(DataError::OutputTooLarge);
         }
-        self.qualifiers.lock().output = output;
+        self.extras.lock().output = output;
         Ok(())
     }
 
@@ -144,14 +145,14 @@ impl Delivery {
     ///
     /// The call does no I/O, so it may be made for every item. The executor sends the newest value every 200 ms.
     pub fn progress(&self, done: u64, total: u64, message: impl Into<String>) {
-        if let Some(guard) = &self.guard {
-            guard.progress(Progress { done, total, message: message.into() });
+        if let Some(job_handle) = &self.job_handle {
+            job_handle.progress(Progress { done, total, message: message.into() });
         }
     }
 
     /// Returns the results of the trigger's dependencies, in the order of its request.
     pub fn dependencies(&self) -> &[Dependency] {
-        &self.facts.dependencies
+        &self.proto.dependencies
     }
 
     /// Returns the output of a dependency, which is empty if it set none or did not complete. Fails if the trigger has
@@ -166,24 +167,24 @@ impl Delivery {
 
     /// Returns the final counts of the trigger's children, or `None` if it is not a parent.
     pub fn child_counts(&self) -> Option<ChildCounts> {
-        self.facts.child_counts
+        self.proto.child_counts
     }
 
     /// Returns the report that the executor sends if the handler returns `outcome`. Use it to test handlers.
     pub fn report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
-        self.qualifiers.lock().report(outcome)
+        self.extras.lock().report(outcome)
     }
 
     /// Returns the outcome of work that the executor's shutdown has interrupted, or `None` if there is no shutdown.
     pub(crate) fn interrupted(&self, reason: &str) -> Option<Outcome> {
-        let is_draining = self.guard.as_ref().is_some_and(|guard| guard.is_draining());
-        is_draining.then(|| self.delayed(Delay::Interrupted, SNOOZE_MIN, reason.to_owned()))
+        let is_draining = self.job_handle.as_ref().is_some_and(|job_handle| job_handle.is_draining());
+        is_draining.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
     }
 
     /// Makes the executor signal an interruption by its shutdown, instead of dropping the handler. The handler must
     /// then return soon. Returns `None` if no executor runs the handler.
     pub(crate) fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
-        self.guard.as_ref()?.take_over_interruption()
+        self.job_handle.as_ref()?.take_over_interruption()
     }
 
     /// Returns a success with this output, or a permanent failure if it is too large.
@@ -191,79 +192,79 @@ impl Delivery {
         self.set_output(output).map_or_else(Outcome::fail, |()| Outcome::Success)
     }
 
-    fn delayed(&self, delay: Delay, after: Duration, error: String) -> Outcome {
-        self.qualifiers.lock().delayed(delay, after, error)
+    fn delayed_retry(&self, delay: DelayKind, after: Duration, error: String) -> Outcome {
+        self.extras.lock().delayed_retry(delay, after, error)
     }
 
     /// Creates a delivery from its protocol message, with a lease that starts now. Use it to test handlers.
-    pub fn from_proto(facts: proto::v1::Delivery) -> Self {
-        let lease = facts.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default();
+    pub fn from_proto(proto: proto::v1::Delivery) -> Self {
+        let lease = proto.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default();
         // A lease so long that it overflows the clock ends now.
         let now = Instant::now();
-        Delivery::new(Arc::new(facts), now.checked_add(lease).unwrap_or(now))
+        Delivery::new(Arc::new(proto), now.checked_add(lease).unwrap_or(now))
     }
 
     /// Returns the namespace (tenant) of the trigger.
     pub fn namespace(&self) -> &str {
-        &self.facts.namespace
+        &self.proto.namespace
     }
 
     /// Returns the id of the trigger, which is unique within its namespace.
     pub fn id(&self) -> &str {
-        &self.facts.id
+        &self.proto.id
     }
 
     /// Returns the topic of the trigger, which selects the handler.
     pub fn topic(&self) -> &str {
-        &self.facts.topic
+        &self.proto.topic
     }
 
     /// Returns the payload that the trigger was scheduled with.
     pub fn payload(&self) -> &Bytes {
-        &self.facts.payload
+        &self.proto.payload
     }
 
     /// Returns the labels of the trigger.
     pub fn labels(&self) -> &BTreeMap<String, String> {
-        &self.facts.labels
+        &self.proto.labels
     }
 
     /// Returns the shard key, which determined the executor that got this delivery.
     pub fn shard_key(&self) -> &str {
-        &self.facts.shard_key
+        &self.proto.shard_key
     }
 
     /// Returns the time at which the trigger was due, to the millisecond.
     pub fn due(&self) -> SystemTime {
-        moment(self.facts.due)
+        time_or_epoch(self.proto.due)
     }
 
     /// Returns the due time of the request, if [`Delivery::due`] is later: the time was in the past, or links have
     /// delayed the trigger. Servers before 0.5.0 do not send it.
     pub fn requested_due(&self) -> Option<SystemTime> {
-        self.facts.requested_due.and_then(|due| due.try_into().ok())
+        self.proto.requested_due.and_then(|due| due.try_into().ok())
     }
 
     /// Returns the replicated time at which the trigger fired. It is never before the due time.
     pub fn fired(&self) -> SystemTime {
-        moment(self.facts.fired)
+        time_or_epoch(self.proto.fired)
     }
 
     /// Returns the time at which the trigger's id was first scheduled. Retries, requeues, REPLACE and RESTART keep it.
     /// Servers before 0.3.0 do not send it.
     pub fn created(&self) -> Option<SystemTime> {
-        self.facts.created.and_then(|created| created.try_into().ok())
+        self.proto.created.and_then(|created| created.try_into().ok())
     }
 
     /// Returns the version of the trigger. Together with the id, it identifies this piece of work.
     pub fn generation(&self) -> u64 {
-        self.facts.generation
+        self.proto.generation
     }
 
     /// Returns the number of this attempt, starting at 1. Snoozes and interruptions use no attempt, so only
     /// [`Delivery::is_first`] shows that nothing ran before.
     pub fn attempt(&self) -> u32 {
-        self.facts.attempt
+        self.proto.attempt
     }
 
     /// Returns `true` if this is certainly the first delivery of the trigger.
@@ -271,31 +272,31 @@ impl Delivery {
     /// `false` does not prove an earlier delivery: a new leader redelivers the triggers that the previous leader may
     /// have delivered, with the same attempt number.
     pub fn is_first(&self) -> bool {
-        self.facts.first
+        self.proto.first
     }
 
     /// Returns the W3C trace context of the call that scheduled the trigger. That call may be months old, so start a
     /// new trace and link it to this one.
     pub fn traceparent(&self) -> Option<&str> {
-        Some(self.facts.traceparent.as_str()).filter(|text| !text.is_empty())
+        Some(self.proto.traceparent.as_str()).filter(|text| !text.is_empty())
     }
 
     /// Returns the partition that stores the trigger.
     pub fn partition(&self) -> u32 {
-        self.facts.partition
+        self.proto.partition
     }
 
     /// Returns a token that increases with every delivery. Compare the epoch first, then the term, then the counter. A
     /// downstream system can block stale attempts by rejecting any token that is lower than the highest it has seen.
     pub fn fencing_token(&self) -> FencingToken {
-        self.facts.token.unwrap_or_default()
+        self.proto.token.unwrap_or_default()
     }
 
     /// Returns a key for downstream systems. It is the same for every attempt, also after a requeue, and different for
     /// any other work.
     pub fn idempotency_key(&self) -> String {
-        if !self.facts.idempotency_key.is_empty() {
-            return self.facts.idempotency_key.clone();
+        if !self.proto.idempotency_key.is_empty() {
+            return self.proto.idempotency_key.clone();
         }
         // Servers before release 0.3.0 send none.
         format!("{}/{}/{}", self.namespace(), self.id(), self.generation())
@@ -303,7 +304,7 @@ impl Delivery {
 
     /// Returns the length of the lease. The handler gets all of it, from its own start.
     pub fn lease(&self) -> Duration {
-        self.facts.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default()
+        self.proto.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default()
     }
 
     /// Returns the time at which the handler is dropped.
@@ -318,10 +319,11 @@ impl Delivery {
 
     /// Returns the protocol message of this delivery.
     pub fn as_proto(&self) -> &proto::v1::Delivery {
-        &self.facts
+        &self.proto
     }
 }
 
-fn moment(timestamp: Option<prost_types::Timestamp>) -> SystemTime {
+/// Converts a timestamp of the protocol. A missing or invalid one becomes the Unix epoch.
+pub(crate) fn time_or_epoch(timestamp: Option<prost_types::Timestamp>) -> SystemTime {
     timestamp.and_then(|timestamp| timestamp.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH)
 }

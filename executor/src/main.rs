@@ -54,20 +54,22 @@ struct Args {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<ExitCode> {
-    match work(Args::parse()).await {
-        Err(error) if is_usage(&error) => Args::command().error(clap::error::ErrorKind::InvalidValue, error).exit(),
+    match run_executor(Args::parse()).await {
+        Err(error) if is_usage_error(&error) => {
+            Args::command().error(clap::error::ErrorKind::InvalidValue, error).exit()
+        }
         result => result,
     }
 }
 
-/// Returns whether an argument is wrong. The service is not restarted then, so this excludes the arguments that may
-/// name a file or a port, which can become available later.
-fn is_usage(error: &anyhow::Error) -> bool {
+/// Returns whether an error is caused by a wrong argument. A service is not restarted after such an error. So errors
+/// about files and ports do not count, because these can become available later.
+fn is_usage_error(error: &anyhow::Error) -> bool {
     let is_permanent = |error: &executor::Error| !["gift", "header", "metrics", "sign_key_file"].contains(&error.field);
     error.is::<client::Error>() || error.downcast_ref::<executor::Error>().is_some_and(is_permanent)
 }
 
-async fn work(args: Args) -> anyhow::Result<ExitCode> {
+async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
     let run = &args.worker.run;
     if run.exec.is_none() && run.http.is_none() && run.gift.is_none() {
         let kind = clap::error::ErrorKind::MissingRequiredArgument;
@@ -101,14 +103,14 @@ async fn work(args: Args) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::from(2));
     };
     let reloader = Reloader::new(args.worker, &mut builder)?;
-    let troubled = Arc::new(AtomicBool::new(false));
-    let now = troubled.clone();
-    let builder = builder.observe_trouble(move |trouble| now.store(trouble.is_some(), Ordering::Relaxed));
+    let has_trouble = Arc::new(AtomicBool::new(false));
+    let trouble_flag = has_trouble.clone();
+    let builder = builder.observe_trouble(move |trouble| trouble_flag.store(trouble.is_some(), Ordering::Relaxed));
     let executor = builder.build()?;
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
     let summary = reloader.run(executor, std::future::pending()).await;
     tracing::info!(?summary, "executor ends");
     // The exit code reports work that is left for redelivery, and an executor that never connected.
-    let idle = summary.partitions == 0 && troubled.load(Ordering::Relaxed);
-    Ok(if summary.left == 0 && !idle { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let never_connected = summary.partitions == 0 && has_trouble.load(Ordering::Relaxed);
+    Ok(if summary.left == 0 && !never_connected { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

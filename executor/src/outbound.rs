@@ -38,14 +38,14 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
         Roots::Empty => config.with_root_certificates(RootCertStore::empty()),
         Roots::System => config.with_platform_verifier().map_err(|error| error.to_string())?,
         Roots::File(path) => {
-            let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+            let file_error = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
             let mut store = RootCertStore::empty();
-            for certificate in CertificateDer::pem_file_iter(&path).map_err(|error| wrong(&error))? {
-                let certificate = certificate.map_err(|error| wrong(&error))?;
-                store.add(certificate).map_err(|error| wrong(&error))?;
+            for certificate in CertificateDer::pem_file_iter(&path).map_err(|error| file_error(&error))? {
+                let certificate = certificate.map_err(|error| file_error(&error))?;
+                store.add(certificate).map_err(|error| file_error(&error))?;
             }
             if store.is_empty() {
-                return Err(wrong(&"a PEM file with at least one certificate expected"));
+                return Err(file_error(&"a PEM file with at least one certificate expected"));
             }
             config.with_root_certificates(store)
         }
@@ -62,18 +62,18 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
 /// delay, as zero or a date in the past does.
 pub(crate) fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
-    let wait = delay_seconds(text).or_else(|| httpdate::parse_http_date(text).ok()?.duration_since(now).ok())?;
+    let wait = parse_seconds(text).or_else(|| httpdate::parse_http_date(text).ok()?.duration_since(now).ok())?;
     (!wait.is_zero()).then(|| wait.min(RETRY_AFTER_MAX))
 }
 
 /// Parses a number of seconds, which may have a fraction. A number outside the range of a `Duration` is clamped.
-pub(crate) fn delay_seconds(text: &str) -> Option<Duration> {
+pub(crate) fn parse_seconds(text: &str) -> Option<Duration> {
     let seconds = text.trim().parse::<f64>().ok().filter(|seconds| !seconds.is_nan())?;
     Some(if seconds > 0.0 { Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX) } else { Duration::ZERO })
 }
 
 /// Describes an error by its innermost cause. The outer errors contain the URL, which may contain a secret.
-pub(crate) fn cause_of(error: &reqwest::Error) -> String {
+pub(crate) fn innermost_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {
         cause = inner;
@@ -94,7 +94,8 @@ pub(crate) fn rfc3339(time: SystemTime) -> String {
     }
 }
 
-fn is_local(url: &Url) -> bool {
+/// Returns whether the host is a loopback address or `localhost`.
+pub(crate) fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }

@@ -1,4 +1,8 @@
 //! The result of a handler, and its conversion to a report.
+//!
+//! A *report* is the protocol's form of an outcome. It has more kinds of retry than the released enum `Outcome`, which
+//! cannot grow. So a method such as `Delivery::snooze` returns a plain retry, and records its real kind in
+//! `ReportExtras`. When the handler returns, the retry is recognized by its delay and its text.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -15,13 +19,13 @@ pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// The shortest snooze that the server accepts.
 pub(crate) const SNOOZE_MIN: Duration = Duration::from_millis(1);
 /// The reason in the report of work that a shutdown has interrupted.
-pub(crate) const INTERRUPTED: &str = "interrupted by the shutdown of its executor";
+pub(crate) const INTERRUPTED_REASON: &str = "interrupted by the shutdown of its executor";
 /// The largest result. A larger one could push its message over the server's size limit, which ends the stream.
 const RESULT_BYTES_MAX: usize = 24 << 10;
 /// The largest output that the server accepts.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 64 << 10;
-/// The number of retries of one delivery whose qualifiers are kept.
-const REMEMBERED_MAX: usize = 16;
+/// The number of retries of one delivery whose kinds are remembered.
+const REMEMBERED_RETRIES_MAX: usize = 16;
 
 /// The result of a handler. [`crate::Delivery::snooze`], [`crate::Delivery::throttled`] and
 /// [`crate::Delivery::retry_at_least`] create further kinds of retry.
@@ -67,9 +71,9 @@ impl Outcome {
         }
     }
 
-    /// Returns the report of an outcome that has no qualifiers.
+    /// Returns the report of an outcome that has no extras.
     pub(crate) fn into_proto(self) -> delivery_outcome::Outcome {
-        Qualifiers::default().report(self)
+        ReportExtras::default().report(self)
     }
 }
 
@@ -90,7 +94,8 @@ pub enum DataError {
 
 /// The meaning of a retry's delay, if it does not simply replace the backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delay {
+pub(crate) enum DelayKind {
+    /// The retry waits for the delay or the backoff, whichever is longer. Only this kind uses an attempt.
     AtLeast,
     Snooze,
     Throttled,
@@ -99,54 +104,56 @@ pub(crate) enum Delay {
 
 /// The parts of a handler's report that [`Outcome`] cannot express, because it is released and exhaustive.
 #[derive(Debug, Default)]
-pub(crate) struct Qualifiers {
+pub(crate) struct ReportExtras {
     pub no_effect: bool,
     pub output: Bytes,
     /// The latest retries that the handler has created. It may return any of them, or none.
-    retries: VecDeque<(Delay, Duration, String)>,
+    retries: VecDeque<RememberedRetry>,
 }
 
-impl Qualifiers {
+#[derive(Debug)]
+struct RememberedRetry {
+    kind: DelayKind,
+    after: Duration,
+    error: String,
+}
+
+impl ReportExtras {
     /// Creates a retry, and remembers the meaning of its delay.
-    pub fn delayed(&mut self, delay: Delay, after: Duration, error: String) -> Outcome {
-        self.retries.truncate(REMEMBERED_MAX - 1);
-        self.retries.push_front((delay, after, error.clone()));
+    pub fn delayed_retry(&mut self, kind: DelayKind, after: Duration, error: String) -> Outcome {
+        self.retries.truncate(REMEMBERED_RETRIES_MAX - 1);
+        self.retries.push_front(RememberedRetry { kind, after, error: error.clone() });
         Outcome::Retry { error, after: Some(after) }
     }
 
     pub fn is_snoozed(&self) -> bool {
-        self.retries.iter().any(|(delay, ..)| *delay != Delay::AtLeast)
+        self.retries.iter().any(|retry| retry.kind != DelayKind::AtLeast)
     }
 
     /// Returns the report of an outcome.
     pub fn report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
         use delivery_outcome::Outcome as Report;
         let no_effect = self.no_effect;
-        within_limits(match outcome {
+        clamp_to_server_limits(match outcome {
             Outcome::Success => Report::Success(Success { result: None, output: self.output.clone() }),
             Outcome::Result(result) => Report::Success(Success { result: Some(result), output: self.output.clone() }),
             Outcome::Fail { error } => Report::Fail(Failure { error, ..Failure::default() }),
             Outcome::Retry { error, after } => {
                 // A wrapper around the handler may have added to the text.
-                let created = self.retries.iter().find(|(_, with, text)| Some(*with) == after && error.contains(text));
+                let remembered =
+                    self.retries.iter().find(|retry| Some(retry.after) == after && error.contains(&retry.error));
                 let after = after.and_then(|after| after.min(RETRY_AFTER_MAX).try_into().ok());
-                match created.map(|(delay, ..)| *delay) {
-                    Some(Delay::Snooze) => {
-                        Report::Snooze(Snooze { after, reason: error, no_effect, ..Snooze::default() })
-                    }
-                    Some(Delay::Throttled) => {
-                        Report::Snooze(Snooze { after, reason: error, no_effect, cause: SnoozeCause::Throttled.into() })
-                    }
-                    Some(Delay::Interrupted) => Report::Snooze(Snooze {
-                        after,
-                        reason: error,
-                        no_effect,
-                        cause: SnoozeCause::Interrupted.into(),
-                    }),
-                    Some(Delay::AtLeast) => {
-                        Report::Retry(Failure { error, retry_after: after, no_effect, at_least: true })
-                    }
-                    None => Report::Retry(Failure { error, retry_after: after, no_effect, at_least: false }),
+                let kind = remembered.map(|retry| retry.kind);
+                let cause = match kind {
+                    Some(DelayKind::Snooze) => Some(SnoozeCause::Unspecified),
+                    Some(DelayKind::Throttled) => Some(SnoozeCause::Throttled),
+                    Some(DelayKind::Interrupted) => Some(SnoozeCause::Interrupted),
+                    Some(DelayKind::AtLeast) | None => None,
+                };
+                let at_least = kind == Some(DelayKind::AtLeast);
+                match cause {
+                    Some(cause) => Report::Snooze(Snooze { after, reason: error, no_effect, cause: cause.into() }),
+                    None => Report::Retry(Failure { error, retry_after: after, no_effect, at_least }),
                 }
             }
         })
@@ -156,14 +163,20 @@ impl Qualifiers {
 /// Returns the report of a snooze.
 pub(crate) fn snooze(after: Duration, reason: String, cause: SnoozeCause) -> delivery_outcome::Outcome {
     let after = after.min(RETRY_AFTER_MAX).try_into().ok();
-    within_limits(delivery_outcome::Outcome::Snooze(Snooze { after, reason, cause: cause.into(), no_effect: false }))
+    clamp_to_server_limits(delivery_outcome::Outcome::Snooze(Snooze {
+        after,
+        reason,
+        cause: cause.into(),
+        no_effect: false,
+    }))
 }
 
-/// Changes a report so that the server accepts it, and the message that it shares with other reports.
-pub(crate) fn within_limits(report: delivery_outcome::Outcome) -> delivery_outcome::Outcome {
+/// Cuts a report's texts and delays to the server's limits, and turns an oversized success into a failure. The server
+/// could otherwise reject the whole message, which also carries other reports.
+pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> delivery_outcome::Outcome {
     use delivery_outcome::Outcome as Report;
     let failure = |failure: Failure| Failure {
-        error: cut(failure.error, ERROR_CHARS_MAX),
+        error: truncate_chars(failure.error, ERROR_CHARS_MAX),
         retry_after: failure.retry_after.and_then(|after| clamp(after, Duration::ZERO)),
         ..failure
     };
@@ -180,7 +193,7 @@ pub(crate) fn within_limits(report: delivery_outcome::Outcome) -> delivery_outco
         Report::Fail(fail) => Report::Fail(failure(fail)),
         Report::Snooze(snooze) => {
             let after = clamp(snooze.after.unwrap_or_default(), SNOOZE_MIN);
-            Report::Snooze(Snooze { after, reason: cut(snooze.reason, ERROR_CHARS_MAX), ..snooze })
+            Report::Snooze(Snooze { after, reason: truncate_chars(snooze.reason, ERROR_CHARS_MAX), ..snooze })
         }
     }
 }
@@ -190,7 +203,7 @@ fn clamp(delay: prost_types::Duration, min: Duration) -> Option<prost_types::Dur
     Duration::try_from(delay).unwrap_or_default().clamp(min, RETRY_AFTER_MAX).try_into().ok()
 }
 
-pub(crate) fn cut(text: String, chars_max: usize) -> String {
+pub(crate) fn truncate_chars(text: String, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {
         Some((end, _)) => text[..end].to_owned(),
         None => text,
@@ -281,7 +294,7 @@ mod tests {
         let result = prost_types::Any { type_url: String::new(), value: vec![0; 1 << 20] };
         assert_eq!(described(Outcome::Result(result).into_proto()), "retry None at_least=false no_effect=false");
         let after = Some(prost_types::Duration { seconds: -5, nanos: 0 });
-        let report = within_limits(delivery_outcome::Outcome::Snooze(Snooze { after, ..Snooze::default() }));
+        let report = clamp_to_server_limits(delivery_outcome::Outcome::Snooze(Snooze { after, ..Snooze::default() }));
         assert_eq!(described(report), "snooze Some(1) Unspecified no_effect=false");
     }
 }

@@ -18,22 +18,22 @@ use crate::{Delivery, Executor, Handler, Outcome, Summary};
 /// A SIGHUP listener that replaces the handlers of [`RunOptions`]. Running jobs finish with the handlers that started
 /// them.
 pub struct Reloader {
-    handlers: Arc<Handlers>,
+    handlers: Arc<ReloadableHandlers>,
     hangup: Signal,
     had_terminal: bool,
 }
 
-struct Handlers {
+struct ReloadableHandlers {
     options: WorkerOptions,
     client: Client,
     /// The handler of `gift.send` takes its limits from this.
     concurrency: Option<usize>,
-    slots: BTreeMap<String, Slot>,
+    slots: BTreeMap<String, HandlerSlot>,
 }
 
 /// The current handler of a topic.
 #[derive(Clone)]
-struct Slot(Arc<RwLock<Arc<dyn Handler>>>);
+struct HandlerSlot(Arc<RwLock<Arc<dyn Handler>>>);
 
 impl Reloader {
     /// Like [`Reloader::new`], for the flags of [`RunOptions`] alone.
@@ -46,17 +46,17 @@ impl Reloader {
     pub fn new(mut options: WorkerOptions, builder: &mut Builder) -> io::Result<Reloader> {
         let mut slots = BTreeMap::new();
         for (topic, handler) in builder.handlers_mut() {
-            let slot = Slot(Arc::new(RwLock::new(handler.clone())));
+            let slot = HandlerSlot(Arc::new(RwLock::new(handler.clone())));
             *handler = Arc::new(slot.clone());
             slots.insert(topic.clone(), slot);
         }
         // The metrics port is open already.
         options.run.metrics = None;
         Ok(Reloader {
-            handlers: Arc::new(Handlers {
+            handlers: Arc::new(ReloadableHandlers {
                 options,
                 client: builder.client(),
-                concurrency: builder.chosen_concurrency(),
+                concurrency: builder.explicit_concurrency(),
                 slots,
             }),
             hangup: signal(SignalKind::hangup())?,
@@ -70,18 +70,19 @@ impl Reloader {
     /// A second signal stops the running jobs and reports them, as [`Builder::drain_timeout`] does. A third one ends
     /// the process at once, with exit code 130.
     pub async fn run(self, executor: Executor, stop: impl Future<Output = ()>) -> Summary {
-        let (first, second) = (Notify::new(), Notify::new());
+        let first_signal = Notify::new();
+        let second_signal = Notify::new();
         let mut signals = StopSignals::install();
         let count_signals = async {
-            for stage in [&first, &second] {
+            for received in [&first_signal, &second_signal] {
                 signals.next().await;
-                stage.notify_one();
+                received.notify_one();
             }
             signals.exit_at_next().await
         };
         let shutdown = async {
             tokio::select! {
-                () = first.notified() => {}
+                () = first_signal.notified() => {}
                 () = self.until_terminal_closes() => {}
                 () = stop => {}
             }
@@ -90,7 +91,7 @@ impl Reloader {
             // Signals come first, so that no handler starts after one.
             biased;
             never = count_signals => never,
-            summary = executor.run_with_interrupt(shutdown, second.notified()) => summary,
+            summary = executor.run_with_interrupt(shutdown, second_signal.notified()) => summary,
         }
     }
 
@@ -119,7 +120,7 @@ impl Reloader {
     }
 }
 
-impl Handlers {
+impl ReloadableHandlers {
     /// Replaces all handlers, or none.
     fn reload(&self) -> Result<(), Error> {
         let mut builder = Executor::builder(self.client.clone());
@@ -129,18 +130,18 @@ impl Handlers {
         let Some(mut builder) = self.options.with_handlers(builder)? else {
             return Ok(());
         };
-        let fresh: BTreeMap<_, _> = builder.handlers_mut().drain().collect();
-        if !fresh.keys().eq(self.slots.keys()) {
+        let new_handlers: BTreeMap<_, _> = builder.handlers_mut().drain().collect();
+        if !new_handlers.keys().eq(self.slots.keys()) {
             return Err(Error { field: "gift", message: "the topics have changed, which needs a restart".into() });
         }
-        for (slot, handler) in self.slots.values().zip(fresh.into_values()) {
+        for (slot, handler) in self.slots.values().zip(new_handlers.into_values()) {
             *slot.0.write() = handler;
         }
         Ok(())
     }
 }
 
-impl Handler for Slot {
+impl Handler for HandlerSlot {
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome> {
         let handler = self.0.read().clone();
         handler.handle(delivery)

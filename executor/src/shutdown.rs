@@ -9,21 +9,21 @@ const WAIT_MIN: Duration = Duration::from_secs(30);
 /// Without a timeout, the minimum time that a shutdown waits for results after the last handler has ended.
 const LAST_REPORT_WAIT: Duration = Duration::from_secs(5);
 
-/// The same with a timeout. It outlasts an election.
+/// With a timeout, the minimum time that a shutdown waits after the last handler has ended. It outlasts an election.
 const LAST_REPORT_WAIT_WITH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The deadlines of a shutdown that has begun: when to interrupt the handlers, and when to stop waiting for results.
 #[derive(Debug)]
-pub(crate) struct Deadline {
-    began: Instant,
+pub(crate) struct ShutdownDeadlines {
+    began_at: Instant,
     timeout: Option<Duration>,
     has_interrupted: bool,
     idle_since: Option<Instant>,
 }
 
-impl Deadline {
+impl ShutdownDeadlines {
     pub fn new(now: Instant, timeout: Option<Duration>) -> Self {
-        Deadline { began: now, timeout, has_interrupted: false, idle_since: None }
+        ShutdownDeadlines { began_at: now, timeout, has_interrupted: false, idle_since: None }
     }
 
     /// Makes the timeout end now, if it has not ended yet.
@@ -33,7 +33,7 @@ impl Deadline {
 
     /// Returns the time at which to interrupt the handlers, unless that has been done.
     pub fn interrupt_at(&self) -> Option<Instant> {
-        self.began.checked_add(self.timeout.filter(|_| !self.has_interrupted)?)
+        self.began_at.checked_add(self.timeout.filter(|_| !self.has_interrupted)?)
     }
 
     /// Returns `true` once, when the handlers must be interrupted.
@@ -44,12 +44,12 @@ impl Deadline {
     }
 
     /// Returns the time at which to give up. There is none while handlers run: the engine limits the wait for them.
-    pub fn give_up_at(&mut self, now: Instant, handlers_run: bool) -> Option<Instant> {
-        self.idle_since = (!handlers_run).then(|| self.idle_since.unwrap_or(now));
-        let (total, last) = match self.timeout {
+    pub fn give_up_at(&mut self, now: Instant, has_running_handlers: bool) -> Option<Instant> {
+        self.idle_since = (!has_running_handlers).then(|| self.idle_since.unwrap_or(now));
+        let (total_wait, last_report_wait) = match self.timeout {
             Some(timeout) => (timeout, LAST_REPORT_WAIT_WITH_TIMEOUT),
             None => (WAIT_MIN, LAST_REPORT_WAIT),
         };
-        Some((self.idle_since? + last).max(self.began.checked_add(total)?))
+        Some((self.idle_since? + last_report_wait).max(self.began_at.checked_add(total_wait)?))
     }
 }

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::messengers::{ALERT, Messenger, Messengers};
+use super::messengers::{ALERT_KIND, Messenger, Messengers};
 use super::report;
 use crate::delivery::Delivery;
 use crate::handler::Handler;
@@ -37,7 +37,7 @@ struct ChannelMessage {
 impl SendAlert {
     /// Creates the handler, or returns `None` if the operators' channel has no provider.
     pub fn new(messengers: &Messengers) -> Option<Self> {
-        messengers.for_operators(ALERT).cloned().map(SendAlert)
+        messengers.for_operators(ALERT_KIND).cloned().map(SendAlert)
     }
 
     async fn send(self, delivery: Delivery) -> Outcome {
@@ -61,8 +61,9 @@ impl SendToChannel {
         if !(1..=TEXT_CHARS_MAX).contains(&length) {
             return Outcome::fail(format!("payload.text: expected 1 to {TEXT_CHARS_MAX} characters, not {length}"));
         }
-        let (channels, given) = (self.0.named(), input::text::line(&channel).to_lowercase());
-        let Some((name, messenger)) = channels.get_key_value(given.trim_start_matches('#')) else {
+        let channels = self.0.named_channels();
+        let requested_name = input::text::line(&channel).to_lowercase();
+        let Some((name, messenger)) = channels.get_key_value(requested_name.trim_start_matches('#')) else {
             // Another executor may have the channel, or this one after a reload. The name is not repeated, because a
             // caller may have put a webhook's URL there.
             let names = channels.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
@@ -74,10 +75,11 @@ impl SendToChannel {
     }
 }
 
+/// Posts a text to Slack. `channel` describes the destination, for error messages.
 async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: String) -> Outcome {
     let message = Message {
         to: Address::operators(),
-        // The messages of services are posted without it.
+        // Only alerts show the title. The messages of `notify.slack` are posted without it.
         title: "Bosingak alert".to_owned(),
         body,
         link: None,
@@ -87,7 +89,7 @@ async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: S
     };
     match messenger.send(&message, &|| ()).await {
         SendOutcome::Accepted { .. } => Outcome::Success,
-        SendOutcome::Later { after, error } => report::wait(delivery, after, error),
+        SendOutcome::Later { after, error } => report::retry_or_throttle(delivery, after, error),
         SendOutcome::Unknown { error } => Outcome::retry(error),
         SendOutcome::Rejected { code, message } => {
             let detail = if message == code { String::new() } else { format!(": {message}") };

@@ -7,31 +7,33 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// If no permit has changed hands for this long, their holders count as hung.
+/// If no permit has been acquired for this long, the calls that hold the permits count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(1);
 
 /// A limit on concurrent calls. Clones share it.
 #[derive(Clone)]
 pub(super) struct Bulkhead {
     permits: Arc<Semaphore>,
-    entered: Arc<Mutex<Instant>>,
+    last_acquired_at: Arc<Mutex<Instant>>,
 }
 
 impl Bulkhead {
     pub(super) fn new(calls_max: usize) -> Self {
-        Bulkhead { permits: Arc::new(Semaphore::new(calls_max)), entered: Arc::new(Mutex::new(Instant::now())) }
+        Bulkhead {
+            permits: Arc::new(Semaphore::new(calls_max)),
+            last_acquired_at: Arc::new(Mutex::new(Instant::now())),
+        }
     }
 
     /// Returns a permit, or `None` if none becomes free within a second. It does not wait at all behind hung calls,
     /// because a waiting handler occupies the pool too.
     pub(super) async fn enter(&self) -> Option<OwnedSemaphorePermit> {
-        let entered = || self.entered.lock();
-        let deadline = *entered() + HUNG_AFTER;
+        let deadline = *self.last_acquired_at.lock() + HUNG_AFTER;
         let permit = match self.permits.clone().try_acquire_owned() {
             Ok(permit) => permit,
             Err(_) => tokio::time::timeout_at(deadline, self.permits.clone().acquire_owned()).await.ok()?.ok()?,
         };
-        *entered() = Instant::now();
+        *self.last_acquired_at.lock() = Instant::now();
         Some(permit)
     }
 }

@@ -92,7 +92,7 @@ impl Error {
     }
 
     /// Converts the error of an adapter, so that it names the key in the given section of the file.
-    fn of(section: &str, error: providers::Error) -> Self {
+    fn from_adapter(section: &str, error: providers::Error) -> Self {
         let field = match error.field {
             "timeout" => "timeout_ms",
             "content_timeout" => "content_timeout_ms",
@@ -222,58 +222,58 @@ impl Config {
             }
             services.settle = Duration::from_millis(ms);
         }
-        self.payments(&mut services)?;
-        self.messengers(&mut services)?;
-        self.templates(&mut services)?;
-        let topics = self.topics(&services)?;
+        self.add_payments(&mut services)?;
+        self.add_messengers(&mut services)?;
+        self.add_templates(&mut services)?;
+        let topics = self.select_topics(&services)?;
         Ok((services, topics))
     }
 
-    fn payments(&self, services: &mut Services) -> Result<(), Error> {
+    fn add_payments(&self, services: &mut Services) -> Result<(), Error> {
         let Some(section) = &self.toss else { return Ok(()) };
-        let mut config = toss::Config::new(self.file(&section.secret_key_file));
-        self.endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
-        let toss = Toss::new(&config).map_err(|error| Error::of("toss", error))?;
-        let rate = rate("toss", section.rate_per_s)?;
+        let mut config = toss::Config::new(self.resolve_path(&section.secret_key_file));
+        self.configure_endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
+        let toss = Toss::new(&config).map_err(|error| Error::from_adapter("toss", error))?;
+        let rate = check_rate("toss", section.rate_per_s)?;
         services.payments = std::mem::take(&mut services.payments).with(toss, rate);
         Ok(())
     }
 
-    fn messengers(&self, services: &mut Services) -> Result<(), Error> {
+    fn add_messengers(&self, services: &mut Services) -> Result<(), Error> {
         let mut messengers = std::mem::take(&mut services.messengers);
         if let Some(section) = &self.solapi {
-            let secret = self.file(&section.api_secret_file);
-            let mut config = solapi::Config::new(&section.api_key, secret, &section.sender);
-            self.endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
+            let secret_file = self.resolve_path(&section.api_secret_file);
+            let mut config = solapi::Config::new(&section.api_key, secret_file, &section.sender);
+            self.configure_endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
             let timeout = config.endpoint.timeout;
             if self.settle_ms.is_none() {
                 services.settle = timeout + solapi::LISTING_DELAY;
             } else if services.settle < timeout {
                 tracing::warn!("settle_ms is less than solapi.timeout_ms: a slow call can send a gift twice");
             }
-            let rate = rate("solapi", section.rate_per_s)?;
-            let wrong = |error| Error::of("solapi", error);
+            let rate = check_rate("solapi", section.rate_per_s)?;
+            let solapi_error = |error| Error::from_adapter("solapi", error);
             let defaults = solapi::Limits::default();
             let limits = solapi::Limits::new(
                 section.send_calls_per_5s.unwrap_or(defaults.send_calls_per_5s),
                 section.read_calls_per_5s.unwrap_or(defaults.read_calls_per_5s),
             );
-            let account = Solapi::with_limits(config, limits).map_err(wrong)?;
+            let account = Solapi::with_limits(config, limits).map_err(solapi_error)?;
             messengers = match &section.kakao_pf_id {
-                Some(pf_id) => messengers.with(account.kakao(pf_id).map_err(wrong)?, rate),
-                None => messengers.with_lookup(account.kakao_lookup()),
+                Some(pf_id) => messengers.with(account.kakao(pf_id).map_err(solapi_error)?, rate),
+                None => messengers.with_lookup_only(account.kakao_lookup()),
             };
             messengers = messengers.with(account.sms(), rate);
         }
         if let Some(section) = &self.fcm {
-            let mut config = fcm::Config::new(self.file(&section.service_account_file));
-            self.endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
-            let fcm = Fcm::new(config).map_err(|error| Error::of("fcm", error))?;
-            messengers = messengers.with(fcm, rate("fcm", section.rate_per_s)?);
+            let mut config = fcm::Config::new(self.resolve_path(&section.service_account_file));
+            self.configure_endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
+            let fcm = Fcm::new(config).map_err(|error| Error::from_adapter("fcm", error))?;
+            messengers = messengers.with(fcm, check_rate("fcm", section.rate_per_s)?);
         }
         if let Some(section) = &self.smtp {
-            let smtp = Smtp::new(self.smtp(section)).map_err(|error| Error::of("smtp", error))?;
-            messengers = messengers.with(smtp, rate("smtp", section.rate_per_s)?);
+            let smtp = Smtp::new(self.smtp_config(section)).map_err(|error| Error::from_adapter("smtp", error))?;
+            messengers = messengers.with(smtp, check_rate("smtp", section.rate_per_s)?);
         }
         if let Some(section) = &self.slack {
             messengers = section.add_to(messengers, &self.directory)?;
@@ -282,7 +282,7 @@ impl Config {
         Ok(())
     }
 
-    fn smtp(&self, section: &SmtpSection) -> smtp::Config {
+    fn smtp_config(&self, section: &SmtpSection) -> smtp::Config {
         let mut config = smtp::Config::new(&section.host, &section.sender);
         let (tls, port) = match section.tls {
             None | Some(Tls::Implicit) => (smtp::Tls::Implicit, 465),
@@ -292,7 +292,7 @@ impl Config {
         config.tls = tls;
         config.port = section.port.unwrap_or(port);
         config.user.clone_from(&section.user);
-        config.password_file = section.password_file.as_ref().map(|file| self.file(file));
+        config.password_file = section.password_file.as_ref().map(|file| self.resolve_path(file));
         if let Some(ms) = section.timeout_ms {
             config.timeout = Duration::from_millis(ms);
         }
@@ -305,15 +305,15 @@ impl Config {
         config
     }
 
-    fn templates(&self, services: &mut Services) -> Result<(), Error> {
+    fn add_templates(&self, services: &mut Services) -> Result<(), Error> {
         for (name, languages) in &self.templates {
             let Some(subject) = Subject::ALL.into_iter().find(|subject| subject.name() == name) else {
                 let names = Subject::ALL.map(Subject::name).join(", ");
                 return Err(Error::new(format!("templates.{name}"), format!("one of {names} expected")));
             };
-            for (tag, section) in languages {
-                let key = format!("templates.{name}.{tag}");
-                let language = match tag.as_str() {
+            for (language_tag, section) in languages {
+                let key = format!("templates.{name}.{language_tag}");
+                let language = match language_tag.as_str() {
                     "ko" => Language::Korean,
                     "en" => Language::English,
                     _ => return Err(Error::new(key, "ko or en expected")),
@@ -327,7 +327,7 @@ impl Config {
         Ok(())
     }
 
-    fn topics(&self, services: &Services) -> Result<Vec<String>, Error> {
+    fn select_topics(&self, services: &Services) -> Result<Vec<String>, Error> {
         let Some(topics) = &self.topics else {
             let mut topics: Vec<String> = Vec::new();
             if !services.payments.is_empty() {
@@ -343,16 +343,16 @@ impl Config {
             return Ok(topics);
         };
         for topic in topics {
-            let needs = if PAYMENT_TOPICS.contains(&topic.as_str()) {
+            let missing_provider = if PAYMENT_TOPICS.contains(&topic.as_str()) {
                 services.payments.is_empty().then_some("a payment provider, [toss]")
             } else if MESSAGE_TOPICS.contains(&topic.as_str()) {
                 services.messengers.is_empty().then_some("a message provider: [solapi], [fcm], [smtp] or [slack]")
             } else {
-                let known = [&PAYMENT_TOPICS[..], &MESSAGE_TOPICS[..]].concat().join(", ");
-                return Err(Error::new("topics", format!("some of {known} expected, not {topic:?}")));
+                let known_topics = [&PAYMENT_TOPICS[..], &MESSAGE_TOPICS[..]].concat().join(", ");
+                return Err(Error::new("topics", format!("some of {known_topics} expected, not {topic:?}")));
             };
-            if let Some(needs) = needs {
-                return Err(Error::new("topics", format!("{topic} needs {needs}")));
+            if let Some(missing_provider) = missing_provider {
+                return Err(Error::new("topics", format!("{topic} needs {missing_provider}")));
             }
         }
         match topics.is_empty() {
@@ -361,11 +361,11 @@ impl Config {
         }
     }
 
-    fn file(&self, path: &Path) -> PathBuf {
+    fn resolve_path(&self, path: &Path) -> PathBuf {
         self.directory.join(path)
     }
 
-    fn endpoint(
+    fn configure_endpoint(
         &self,
         endpoint: &mut EndpointConfig,
         base_url: &Option<String>,
@@ -378,11 +378,11 @@ impl Config {
         if let Some(ms) = timeout_ms {
             endpoint.timeout = Duration::from_millis(ms);
         }
-        endpoint.ca_file = ca_file.as_ref().map(|file| self.file(file));
+        endpoint.ca_file = ca_file.as_ref().map(|file| self.resolve_path(file));
     }
 }
 
-fn rate(section: &str, per_s: Option<u32>) -> Result<Option<u32>, Error> {
+fn check_rate(section: &str, per_s: Option<u32>) -> Result<Option<u32>, Error> {
     match per_s {
         Some(rate) if !(1..=RATE_MAX).contains(&rate) => {
             Err(Error::new(format!("{section}.rate_per_s"), format!("expected 1 to {RATE_MAX}, not {rate}")))

@@ -1,6 +1,6 @@
-//! Lets a handler that sends a message end without doubt when a shutdown interrupts it.
+//! Stops a message handler during a shutdown at a point where it knows whether its message was sent.
 //!
-//! The executor drops other handlers, and the next delivery cannot know how far they got. An e-mail cannot be looked
+//! A shutdown normally drops handlers, and the next delivery cannot know how far they got. An e-mail cannot be looked
 //! up, so its gift would need manual review, and its notification would be sent twice.
 
 use std::future::pending;
@@ -9,35 +9,35 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::delivery::Delivery;
-use crate::outcome::{INTERRUPTED, Outcome};
+use crate::outcome::{INTERRUPTED_REASON, Outcome};
 
 /// How long an interrupted handler waits for the response to a call that is in flight.
 const RESPONSE_WAIT: Duration = Duration::from_secs(2);
 
-/// The progress of one handler, as far as an interruption needs it. Clones share it.
+/// A record of whether a handler can be stopped safely now. Clones share it.
 #[derive(Clone)]
-pub(super) struct Stage(watch::Sender<State>);
+pub(super) struct InterruptGuard(watch::Sender<CallState>);
 
-enum State {
+enum CallState {
     /// The handler can stop now. It then reports this outcome, or else that it was interrupted.
-    Waiting(Option<Outcome>),
+    Stoppable(Option<Outcome>),
     /// A call is in flight, whose effect only its response shows.
     Calling,
 }
 
-impl Stage {
+impl InterruptGuard {
     pub(super) fn new() -> Self {
-        Stage(watch::Sender::new(State::Waiting(None)))
+        InterruptGuard(watch::Sender::new(CallState::Stoppable(None)))
     }
 
     /// Records that the handler can stop from now on, and what it then reports.
-    pub(super) fn set_waiting(&self, outcome: Option<Outcome>) {
-        self.0.send_replace(State::Waiting(outcome));
+    pub(super) fn allow_stop(&self, outcome: Option<Outcome>) {
+        self.0.send_replace(CallState::Stoppable(outcome));
     }
 
     /// Records that a call with an effect begins.
-    pub(super) fn set_calling(&self) {
-        self.0.send_replace(State::Calling);
+    pub(super) fn begin_call(&self) {
+        self.0.send_replace(CallState::Calling);
     }
 
     /// Runs a handler's work. After an interruption, it drops the work as soon as no call is in flight, and at the
@@ -51,7 +51,9 @@ impl Stage {
             let Some(mut interruption) = delivery.take_over_interruption() else { return pending().await };
             let _ = interruption.wait_for(|is_interrupted| *is_interrupted).await;
             let mut states = self.0.subscribe();
-            let _ = tokio::time::timeout(RESPONSE_WAIT, states.wait_for(|it| matches!(it, State::Waiting(_)))).await;
+            let _ =
+                tokio::time::timeout(RESPONSE_WAIT, states.wait_for(|state| matches!(state, CallState::Stoppable(_))))
+                    .await;
         };
         tokio::select! {
             // The interruption comes first, so that waiting work begins no call after it.
@@ -59,10 +61,10 @@ impl Stage {
             () = stop => {}
             result = work => return result,
         }
-        match self.0.send_replace(State::Calling) {
-            State::Waiting(Some(outcome)) => Ok(outcome),
-            State::Waiting(None) | State::Calling => {
-                Ok(delivery.interrupted(INTERRUPTED).unwrap_or_else(|| Outcome::retry(INTERRUPTED)))
+        match self.0.send_replace(CallState::Calling) {
+            CallState::Stoppable(Some(outcome)) => Ok(outcome),
+            CallState::Stoppable(None) | CallState::Calling => {
+                Ok(delivery.interrupted(INTERRUPTED_REASON).unwrap_or_else(|| Outcome::retry(INTERRUPTED_REASON)))
             }
         }
     }

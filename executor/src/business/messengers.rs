@@ -1,4 +1,6 @@
 //! The configured message providers, by channel.
+//!
+//! *Named channels* are further Slack channels beside the operators' default one, from `slack.channels`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,21 +16,21 @@ use crate::providers::address::Address;
 use crate::providers::message::{
     self, DeliveryStatus, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome,
 };
-use crate::providers::pace::Pace;
+use crate::providers::pace::RateLimiter;
 use crate::providers::slack::Slack;
 
 /// A provider counts as working for this long after it has processed a message.
-const WORKED_WITHIN: Duration = Duration::from_secs(60);
+const HEALTHY_AFTER_SUCCESS: Duration = Duration::from_secs(60);
 /// The safety margin before a provider forgets an idempotency key. A call takes time, and clocks differ.
-const REMEMBERED_MARGIN: Duration = Duration::from_secs(180);
+const KEY_EXPIRY_MARGIN: Duration = Duration::from_secs(180);
 /// A rate limit reduces a provider's concurrency to the messages of two seconds, but not below this.
 const CONCURRENCY_MIN: usize = 16;
 /// The limit of named channels for operators.
-pub(super) const NAMED_MAX: usize = 30;
+pub(super) const NAMED_CHANNELS_MAX: usize = 30;
 /// The kind of the server's alerts.
-pub(super) const ALERT: &str = "alert";
+pub(super) const ALERT_KIND: &str = "alert";
 /// The kinds of notification that can go to a named channel: alerts, and the names of the subjects for operators.
-pub(super) const ROUTED: [&str; 3] = [ALERT, "attention", "terminal_locked"];
+pub(super) const ROUTABLE_KINDS: [&str; 3] = [ALERT_KIND, "attention", "terminal_locked"];
 
 /// A set of message providers, with at most one for each channel. Clones share the providers.
 #[derive(Clone, Default)]
@@ -36,7 +38,7 @@ pub struct Messengers {
     by_channel: Arc<BTreeMap<Channel, Messenger>>,
     /// The further channels for operators, by name.
     named: Arc<BTreeMap<String, Messenger>>,
-    /// The channel for each of [`ROUTED`]. Empty without named channels.
+    /// The channel for each of [`ROUTABLE_KINDS`]. Empty without named channels.
     routes: Arc<BTreeMap<&'static str, Messenger>>,
 }
 
@@ -47,10 +49,10 @@ pub(super) struct Messenger {
     /// False if this executor can only search for the messages that others have sent.
     can_send: bool,
     concurrency: usize,
-    pace: Pace,
-    worked: Arc<Mutex<Option<Instant>>>,
-    /// Set if other channels use the same handlers.
-    waiting: Option<Arc<WaitingList>>,
+    rate_limiter: RateLimiter,
+    last_success_at: Arc<Mutex<Option<Instant>>>,
+    /// A limit on the handlers that this Slack channel may occupy, if it shares them with other channels.
+    waiting_list: Option<Arc<WaitingList>>,
     /// The provider for messages that this one rejects because of its account.
     fallback: Option<Arc<Messenger>>,
 }
@@ -69,7 +71,7 @@ impl Messengers {
     }
 
     /// Adds a provider that is only searched, for a channel on which other executors may send.
-    pub(super) fn with_lookup(self, provider: impl MessageProvider) -> Self {
+    pub(super) fn with_lookup_only(self, provider: impl MessageProvider) -> Self {
         self.add(provider, None, false)
     }
 
@@ -85,22 +87,24 @@ impl Messengers {
         self
     }
 
-    /// Sets the named channels for operators. `routes` names the channel for some of [`ROUTED`]. The other kinds go to
-    /// the operators' channel, which must have been added.
+    /// Sets the named channels for operators. `routes` names the channel for some of [`ROUTABLE_KINDS`]. The other
+    /// kinds go to the operators' channel, which must have been added.
     ///
     /// A trigger reaches only one channel, so that its retry cannot repeat a message in another.
-    pub(super) fn with_named(
+    pub(super) fn with_named_channels(
         self,
         webhooks: &BTreeMap<String, Slack>,
         routes: &BTreeMap<String, String>,
         rate_per_s: u32,
     ) -> Self {
-        let list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
-        let messenger =
-            |slack: &Slack| Messenger { waiting: list(), ..Messenger::new(slack.plain(), Some(rate_per_s), true) };
+        let new_waiting_list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
+        let messenger = |slack: &Slack| Messenger {
+            waiting_list: new_waiting_list(),
+            ..Messenger::new(slack.body_only(), Some(rate_per_s), true)
+        };
         let named: BTreeMap<_, _> = webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
         let route = |kind: &'static str| {
-            let operators = self.on(Channel::Operator)?.clone();
+            let operators = self.for_sending(Channel::Operator)?.clone();
             let messenger = match routes.get(kind) {
                 Some(name) => Messenger {
                     provider: Arc::new(webhooks.get(name)?.clone()),
@@ -110,20 +114,23 @@ impl Messengers {
                 None => operators,
             };
             // No kind waits behind the backlog of another. Alerts have their handlers to themselves.
-            Some((kind, Messenger { waiting: if kind == ALERT { None } else { list() }, ..messenger }))
+            Some((
+                kind,
+                Messenger { waiting_list: if kind == ALERT_KIND { None } else { new_waiting_list() }, ..messenger },
+            ))
         };
-        let routes = Arc::new(ROUTED.into_iter().filter_map(route).collect());
+        let routes = Arc::new(ROUTABLE_KINDS.into_iter().filter_map(route).collect());
         Messengers { named: Arc::new(named), routes, ..self }
     }
 
     /// Returns the named channels for operators.
-    pub(super) fn named(&self) -> &BTreeMap<String, Messenger> {
+    pub(super) fn named_channels(&self) -> &BTreeMap<String, Messenger> {
         &self.named
     }
 
     /// Returns the provider for this kind of notification to operators.
     pub(super) fn for_operators(&self, kind: &str) -> Option<&Messenger> {
-        self.routes.get(kind).or(self.on(Channel::Operator))
+        self.routes.get(kind).or(self.for_sending(Channel::Operator))
     }
 
     /// Returns whether the set has no provider.
@@ -132,27 +139,36 @@ impl Messengers {
     }
 
     /// Returns the provider that sends on this channel.
-    pub(super) fn on(&self, channel: Channel) -> Option<&Messenger> {
-        self.lookup_on(channel).filter(|messenger| messenger.can_send)
+    pub(super) fn for_sending(&self, channel: Channel) -> Option<&Messenger> {
+        self.for_lookup(channel).filter(|messenger| messenger.can_send)
     }
 
     /// Returns the provider to ask about a message on this channel. It may be unable to send.
-    pub(super) fn lookup_on(&self, channel: Channel) -> Option<&Messenger> {
+    pub(super) fn for_lookup(&self, channel: Channel) -> Option<&Messenger> {
         self.by_channel.get(&channel)
     }
 
     /// Returns how many messages keep the providers of these channels busy, or `None` if they have none.
     pub(super) fn concurrency(&self, channels: &[Channel]) -> Option<usize> {
-        channels.iter().filter_map(|channel| self.on(*channel)).map(|messenger| messenger.concurrency).max()
+        channels.iter().filter_map(|channel| self.for_sending(*channel)).map(|messenger| messenger.concurrency).max()
     }
 }
 
 impl Messenger {
     fn new(provider: impl MessageProvider, rate_per_s: Option<u32>, can_send: bool) -> Self {
-        let paced = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
-        let concurrency = provider.concurrency().min(paced.unwrap_or(usize::MAX)).max(1);
-        let (provider, pace) = (Arc::new(provider), Pace::new(rate_per_s));
-        Messenger { provider, can_send, concurrency, pace, worked: Arc::default(), waiting: None, fallback: None }
+        let limit_from_rate = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
+        let concurrency = provider.concurrency().min(limit_from_rate.unwrap_or(usize::MAX)).max(1);
+        let provider = Arc::new(provider);
+        let rate_limiter = RateLimiter::new(rate_per_s);
+        Messenger {
+            provider,
+            can_send,
+            concurrency,
+            rate_limiter,
+            last_success_at: Arc::default(),
+            waiting_list: None,
+            fallback: None,
+        }
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -160,12 +176,12 @@ impl Messenger {
     }
 
     /// Returns whether the provider still deduplicates a key that was first used at this time.
-    pub(super) fn remembers(&self, first_used: SystemTime) -> bool {
+    pub(super) fn still_deduplicates(&self, first_used: SystemTime) -> bool {
         match self.provider.idempotency() {
             Idempotency::Honoured { within } => {
                 // If the local clock is behind the cluster's, the age counts as zero.
                 let age = SystemTime::now().duration_since(first_used).unwrap_or_default();
-                age + REMEMBERED_MARGIN < within
+                age + KEY_EXPIRY_MARGIN < within
             }
             Idempotency::None => false,
         }
@@ -173,8 +189,8 @@ impl Messenger {
 
     /// Sends a message. `on_handover` is explained at [`MessageProvider::send_with_handover`].
     pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
-        let _place = match self.waiting.as_deref().map(WaitingList::enter).transpose() {
-            Ok(place) => place,
+        let _permit = match self.waiting_list.as_deref().map(WaitingList::enter).transpose() {
+            Ok(permit) => permit,
             Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
         };
         self.wait_for_rate_limit().await;
@@ -190,56 +206,58 @@ impl Messenger {
 
     /// Waits until `rate_per_s` allows one more message.
     pub(super) async fn wait_for_rate_limit(&self) {
-        self.pace.turn().await;
+        self.rate_limiter.acquire().await;
     }
 
     /// Sends a message that has already waited for the rate limit.
     pub(super) async fn send_now(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
-        self.record(self.provider.send_with_handover(message, on_handover).await)
+        self.record_outcome(self.provider.send_with_handover(message, on_handover).await)
     }
 
     /// Like [`Self::send_now`], but returns `None` and sends nothing if the call cannot start by `deadline`.
     pub(super) async fn send_before(&self, message: &Message, deadline: Instant) -> Option<SendOutcome> {
         let outcome = self.provider.send_before(message, deadline).await?;
         metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
-        Some(self.record(outcome))
+        Some(self.record_outcome(outcome))
     }
 
-    fn record(&self, outcome: SendOutcome) -> SendOutcome {
+    fn record_outcome(&self, outcome: SendOutcome) -> SendOutcome {
         if matches!(outcome, SendOutcome::Accepted { .. }) {
             metrics::sends(self.provider.channel().as_str(), "accepted").increment(1);
         }
-        let works = match &outcome {
+        let is_healthy = match &outcome {
             SendOutcome::Accepted { .. } | SendOutcome::Unregistered => true,
             SendOutcome::Rejected { code, .. } => !self.is_about_account(code),
             SendOutcome::Later { .. } | SendOutcome::Unknown { .. } => false,
         };
-        if works {
-            *self.worked.lock() = Some(Instant::now());
+        if is_healthy {
+            *self.last_success_at.lock() = Some(Instant::now());
         }
         outcome
     }
 
     pub(super) async fn query(&self, key: &str, to: &Address, not_before: SystemTime) -> FindOutcome {
-        self.pace.turn().await;
+        self.rate_limiter.acquire().await;
         self.provider.query(key, to, not_before).await
     }
 
-    /// Searches for a message that may still be in flight. It is not found only if it is not listed after `pause`.
-    pub(super) async fn query_settled(
+    /// Searches for a message that may still be in flight. Providers list messages with a delay, so the result is
+    /// `NotFound` only if the message is still missing after `pause`.
+    pub(super) async fn query_with_listing_delay(
         &self,
         key: &str,
         to: &Address,
         not_before: SystemTime,
         pause: Duration,
     ) -> FindOutcome {
-        let (keys, as_of) = ([key.to_owned()], Instant::now() + pause);
+        let keys = [key.to_owned()];
+        let as_of = Instant::now() + pause;
         self.search(Search { as_of, listing_delay: pause, ..Search::new(&keys, to, not_before) }).await
     }
 
     pub(super) async fn search(&self, search: Search<'_>) -> FindOutcome {
-        self.pace.turn().await;
+        self.rate_limiter.acquire().await;
         self.provider.search(search).await
     }
 
@@ -268,8 +286,8 @@ impl Messenger {
     /// A provider with an HTTP API rejects temporarily only when it is down or overloaded. A mail relay also does so
     /// for a single mailbox that is full or uses greylisting, while it keeps accepting other messages.
     pub(super) fn is_outage(&self) -> bool {
-        let worked = *self.worked.lock();
-        let works = worked.is_some_and(|at| at.elapsed() < WORKED_WITHIN);
-        self.provider.channel() != message::Channel::Email || !works
+        let last_success_at = *self.last_success_at.lock();
+        let is_healthy = last_success_at.is_some_and(|at| at.elapsed() < HEALTHY_AFTER_SUCCESS);
+        self.provider.channel() != message::Channel::Email || !is_healthy
     }
 }

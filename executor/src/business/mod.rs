@@ -68,13 +68,13 @@ pub const MESSAGE_TOPICS: [&str; 7] =
 
 /// The longest run time of a handler. It may call a provider four times, each with its own timeout, and wait between
 /// the calls. The slowest provider is a mail relay, with up to 15 minutes.
-const LONGEST: Duration = Duration::from_secs(1_200);
+const HANDLER_RUN_TIME_MAX: Duration = Duration::from_secs(1_200);
 /// The handlers of `notify.push`. Each may hold a socket, and a process can often open only 1,024 files.
 const PUSH_HANDLERS: usize = 256;
 /// The handlers of each topic of the operators' channel, which takes one message a second.
 const OPERATOR_HANDLERS: usize = 4;
 /// The handlers of a topic that named channels share. They suffice even if all channels hang.
-const NAMED_HANDLERS: usize = (messengers::NAMED_MAX + 2) * waiting_list::PLACES;
+const NAMED_CHANNEL_HANDLERS: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
 /// The handlers of a topic whose channel has no provider. Its notifications go to their next channel.
 const OTHER_HANDLERS: usize = 64;
 
@@ -116,21 +116,39 @@ impl Services {
     /// [`Builder::concurrency`] was called before, each topic runs that many jobs at once instead, and in `gift.send`
     /// each provider does. A later call only lowers the limit of each topic.
     pub fn register<T: AsRef<str>>(&self, builder: Builder, topics: impl IntoIterator<Item = T>) -> Builder {
-        let concurrency = builder.chosen_concurrency();
+        let concurrency = builder.explicit_concurrency();
         let topics: Vec<T> = topics.into_iter().collect();
-        // No payload of the server crashes a worker. After two crashes, thousands of gifts would wait for each other.
-        let built_in = |topic: &&str| PAYMENT_TOPICS.contains(topic) || MESSAGE_TOPICS.contains(topic);
-        let never_alone = topics.iter().map(AsRef::as_ref).filter(built_in).chain(["payment.refund-part"]);
-        let builder = builder.extend_leases(LONGEST).never_alone(never_alone);
-        topics.iter().fold(builder, |builder, topic| self.add(builder, topic.as_ref(), concurrency))
+        // The server asks to run a job alone if it may have crashed an executor. The server's own payloads cannot do
+        // that, and after two crashes thousands of gifts would otherwise run one at a time.
+        let is_built_in = |topic: &&str| PAYMENT_TOPICS.contains(topic) || MESSAGE_TOPICS.contains(topic);
+        let never_alone = topics.iter().map(AsRef::as_ref).filter(is_built_in).chain(["payment.refund-part"]);
+        let builder = builder.extend_leases(HANDLER_RUN_TIME_MAX).never_alone(never_alone);
+        topics.iter().fold(builder, |builder, topic| self.add_topic(builder, topic.as_ref(), concurrency))
     }
 
-    fn add(&self, builder: Builder, topic: &str, concurrency: Option<usize>) -> Builder {
+    /// Adds the topics that come with `notify.operator`: the server's alerts, and the messages to named channels.
+    fn add_slack_topics(&self, mut builder: Builder, concurrency: Option<usize>) -> Builder {
+        if let Some(alerts) = SendAlert::new(&self.messengers) {
+            builder = builder
+                .handler("operator.alert", alerts)
+                .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS));
+        }
+        if self.messengers.named_channels().is_empty() {
+            return builder;
+        }
+        builder
+            .handler("notify.slack", SendToChannel(self.messengers.clone()))
+            .pool(["notify.slack"], NAMED_CHANNEL_HANDLERS)
+            .never_alone(["notify.slack"])
+    }
+
+    /// Adds the handler and the pool of one topic.
+    fn add_topic(&self, builder: Builder, topic: &str, concurrency: Option<usize>) -> Builder {
         let Services { client, payments, messengers, templates, operators, settle } = self.clone();
-        let has_named_channels = topic == "notify.operator" && !messengers.named().is_empty();
-        let size = match has_named_channels {
+        let has_named_channels = topic == "notify.operator" && !messengers.named_channels().is_empty();
+        let pool_size = match has_named_channels {
             // The waiting lists limit the calls. With fewer handlers, one channel could occupy them all.
-            true => NAMED_HANDLERS,
+            true => NAMED_CHANNEL_HANDLERS,
             false => concurrency.unwrap_or_else(|| self.default_concurrency(topic)),
         };
         let builder = match topic {
@@ -140,32 +158,21 @@ impl Services {
                 return builder
                     .handler(topic, RefundPayment::new(payments.clone()))
                     .handler("payment.refund-part", RefundPart::new(payments))
-                    .built_in_pool(&[topic, "payment.refund-part"], size);
+                    .built_in_pool(&[topic, "payment.refund-part"], pool_size);
             }
             "gift.send" => {
                 let send = SendGift::new(client, messengers, templates, settle).with_concurrency(concurrency);
-                return builder.built_in_pool(&[topic], send.handlers()).handler(topic, send);
+                return builder.built_in_pool(&[topic], send.pool_size()).handler(topic, send);
             }
             "gift.find" => builder.handler(topic, FindGift::new(client, messengers, settle)),
             topic if MESSAGE_TOPICS.contains(&topic) => {
-                let builder = match SendAlert::new(&messengers).filter(|_| topic == "notify.operator") {
-                    Some(alerts) => builder
-                        .handler("operator.alert", alerts)
-                        .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS)),
-                    None => builder,
-                };
-                let builder = match has_named_channels {
-                    true => builder
-                        .handler("notify.slack", SendToChannel(messengers.clone()))
-                        .pool(["notify.slack"], size)
-                        .never_alone(["notify.slack"]),
-                    false => builder,
-                };
+                let builder =
+                    if topic == "notify.operator" { self.add_slack_topics(builder, concurrency) } else { builder };
                 builder.handler(topic, Notify::new(client, messengers, templates, operators, settle))
             }
             _ => return builder,
         };
-        if has_named_channels { builder.pool([topic], size) } else { builder.built_in_pool(&[topic], size) }
+        if has_named_channels { builder.pool([topic], pool_size) } else { builder.built_in_pool(&[topic], pool_size) }
     }
 
     fn default_concurrency(&self, topic: &str) -> usize {

@@ -15,16 +15,16 @@ use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome, THROTTLED};
+use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome, THROTTLED_PREFIX};
 
 use super::bulkhead::Bulkhead;
-use super::interruption::Stage;
+use super::interruption::InterruptGuard;
 use super::messengers::{Messenger, Messengers};
 use super::recipient;
 use super::report::{self, Report};
-use super::texts::{self, Facts, Subject, Templates};
-use failures::Failures;
-use terms::Terms;
+use super::texts::{self, Subject, Templates, TextValues};
+use failures::ChannelFailures;
+use terms::TermStarts;
 
 /// The number of notifications of one topic that may fall back to one channel at a time. The rest of the topic's pool
 /// stays free, even if that channel's provider hangs.
@@ -52,93 +52,95 @@ pub struct Notify {
     client: Client,
     messengers: Messengers,
     templates: Templates,
-    operators: Language,
-    settle: Duration,
-    fallbacks: Arc<BTreeMap<Channel, Bulkhead>>,
-    terms: Arc<Terms>,
+    operator_language: Language,
+    listing_delay: Duration,
+    fallback_limits: Arc<BTreeMap<Channel, Bulkhead>>,
+    term_starts: Arc<TermStarts>,
 }
 
-/// A channel that can carry a notification.
-struct Route<'a> {
+/// A notification as the message for one channel, with that channel's provider.
+struct ChannelMessage<'a> {
     channel: Channel,
     provider: &'a Messenger,
     message: Message,
 }
 
 /// The result of trying one channel.
-enum Step {
+enum ChannelResult {
     /// The provider accepted the message, or may have. The text is its id for the message, or empty.
     Sent(Channel, String),
-    Next,
+    TryNext,
     /// No further channel may be tried in this delivery.
     Stop,
 }
 
 impl Notify {
-    /// Creates the handler for these providers. `operators` is the language of notifications to operators. `settle` is
-    /// explained at [`Services::settle`](super::Services::settle).
+    /// Creates the handler for these providers. `listing_delay` is explained at
+    /// [`Services::settle`](super::Services::settle).
     pub fn new(
         client: Client,
         messengers: Messengers,
         templates: Templates,
-        operators: Language,
-        settle: Duration,
+        operator_language: Language,
+        listing_delay: Duration,
     ) -> Self {
-        let fallbacks = [Channel::Kakao, Channel::Sms, Channel::Email].map(|one| (one, Bulkhead::new(FALLBACKS_MAX)));
+        let fallback_limits =
+            [Channel::Kakao, Channel::Sms, Channel::Email].map(|channel| (channel, Bulkhead::new(FALLBACKS_MAX)));
         Notify {
             client,
             messengers,
             templates,
-            operators,
-            settle,
-            fallbacks: Arc::new(fallbacks.into()),
-            terms: Arc::default(),
+            operator_language,
+            listing_delay,
+            fallback_limits: Arc::new(fallback_limits.into()),
+            term_starts: Arc::default(),
         }
     }
 
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let stage = Stage::new();
-        stage.run(&delivery, self.work(&delivery, &stage)).await
+        let interrupt_guard = InterruptGuard::new();
+        interrupt_guard.run(&delivery, self.deliver(&delivery, &interrupt_guard)).await
     }
 
-    async fn work(&self, delivery: &Delivery, stage: &Stage) -> Result<Outcome, Outcome> {
-        let notice: Notice = report::work(delivery)?;
-        let (subject, link) = self.prepare(delivery, &notice).await.inspect_err(|_| {
+    async fn deliver(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
+        let notice: Notice = report::decode_payload(delivery)?;
+        let (subject, link) = self.subject_and_link(delivery, &notice).await.inspect_err(|_| {
             if delivery.has_no_earlier_effect() {
                 delivery.mark_no_effect();
             }
         })?;
         if subject.has_link() && link.is_empty() && !notice.withdrawn {
             // The gift has ended or has another holder, so the notification is obsolete.
-            return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.report());
+            return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.to_outcome());
         }
-        let (mut routes, mut failures) = (Vec::new(), Failures::new(delivery.has_no_earlier_effect()));
+        let mut candidates = Vec::new();
+        let mut failures = ChannelFailures::new(delivery.has_no_earlier_effect());
         for channel in notice.channels() {
-            match self.route(delivery, &notice, subject, channel, &link) {
-                Ok(route) => routes.push(route),
-                Err(why) => failures.rejected(channel, why),
+            match self.message_for_channel(delivery, &notice, subject, channel, &link) {
+                Ok(candidate) => candidates.push(candidate),
+                Err(reason) => failures.record_rejection(channel, reason),
             }
         }
-        let lacks_provider = notice.channels().any(|channel| self.messengers.on(channel).is_none());
-        if routes.is_empty() && lacks_provider && delivery.attempt() < report::ATTEMPTS_WITHOUT_PROVIDER {
+        let lacks_provider = notice.channels().any(|channel| self.messengers.for_sending(channel).is_none());
+        if candidates.is_empty() && lacks_provider && delivery.attempt() < report::ATTEMPTS_WITHOUT_PROVIDER {
             if delivery.has_no_earlier_effect() {
                 delivery.mark_no_effect();
             }
             return Ok(Outcome::retry("this executor has no provider for its channels"));
         }
-        Ok(match self.try_in_order(delivery, stage, &routes, &mut failures).await {
+        Ok(match self.try_in_order(delivery, interrupt_guard, &candidates, &mut failures).await {
             // A notification about a locked terminal has no gift on which to record it.
-            Step::Sent(..) if notice.gift.is_empty() => Outcome::Success,
-            Step::Sent(channel, provider_id) => {
-                Told { gift: notice.gift, channel: channel.into(), provider_id, moot: false }.report()
+            ChannelResult::Sent(..) if notice.gift.is_empty() => Outcome::Success,
+            ChannelResult::Sent(channel, provider_id) => {
+                Told { gift: notice.gift, channel: channel.into(), provider_id, moot: false }.to_outcome()
             }
-            Step::Next | Step::Stop => failures.outcome(delivery),
+            ChannelResult::TryNext | ChannelResult::Stop => failures.into_outcome(delivery),
         })
     }
 
     /// Returns the subject of a notification, and its link if it has one.
-    async fn prepare(&self, delivery: &Delivery, notice: &Notice) -> Result<(Subject, String), Outcome> {
-        let Some(subject) = Subject::of(notice.news()) else {
+    async fn subject_and_link(&self, delivery: &Delivery, notice: &Notice) -> Result<(Subject, String), Outcome> {
+        let Some(subject) = Subject::from_news(notice.news()) else {
             // An executor of a newer version may know this kind of notification.
             return Err(Outcome::retry(format!(
                 "news: expected a kind of notification that this executor knows, not {}",
@@ -148,189 +150,212 @@ impl Notify {
         if !subject.has_link() || notice.withdrawn {
             return Ok((subject, String::new()));
         }
-        let (namespace, gift_id) = (delivery.namespace().to_owned(), notice.gift.clone());
+        let namespace = delivery.namespace().to_owned();
+        let gift_id = notice.gift.clone();
         let request = GetLinkRequest { namespace, gift_id, holder: notice.holder };
-        Ok((subject, self.client.get_link(request).await.map_err(|error| report::refused(delivery, &error))?.link))
+        Ok((
+            subject,
+            self.client.get_link(request).await.map_err(|error| report::cluster_call_failed(delivery, &error))?.link,
+        ))
     }
 
     /// Builds the message for a channel, or returns the reason why the channel cannot carry it.
-    fn route(
+    fn message_for_channel(
         &self,
         delivery: &Delivery,
         notice: &Notice,
         subject: Subject,
         channel: Channel,
         link: &str,
-    ) -> Result<Route<'_>, &'static str> {
+    ) -> Result<ChannelMessage<'_>, &'static str> {
         let provider = match channel {
             Channel::Operator => self.messengers.for_operators(subject.name()),
-            _ => self.messengers.on(channel),
+            _ => self.messengers.for_sending(channel),
         };
         let provider = provider.ok_or("NOT_CONFIGURED")?;
         let reader = notice.to.clone().unwrap_or_default();
         let to = recipient::address(&reader, channel).ok_or("NO_ADDRESS")?;
-        let language = if channel == Channel::Operator { self.operators } else { recipient::language(&reader) };
-        let facts = Facts::of_notice(notice, language);
+        let language = if channel == Channel::Operator { self.operator_language } else { recipient::language(&reader) };
+        let values = TextValues::from_notice(notice, language);
         let template = match channel {
-            Channel::Kakao => Some(self.templates.fill(subject, language, &facts).ok_or("NO_TEMPLATE")?),
+            Channel::Kakao => Some(self.templates.fill(subject, language, &values).ok_or("NO_TEMPLATE")?),
             _ => None,
         };
-        let words = if notice.withdrawn {
-            texts::withdrawal(&facts, language, channel)
+        let text = if notice.withdrawn {
+            texts::withdrawal(&values, language, channel)
         } else {
-            texts::words(subject, &facts, language, channel)
+            texts::render(subject, &values, language, channel)
         };
-        let words = words.with_seller(delivery.seller_name(), channel);
+        let text = text.with_seller(delivery.seller_name(), channel);
         let has_link = !link.is_empty();
         let message = Message {
             to,
-            title: words.title,
-            body: words.body,
-            link: has_link.then(|| Link { label: words.label.to_owned(), url: link.to_owned() }),
+            title: text.title,
+            body: text.body,
+            link: has_link.then(|| Link { label: text.label.to_owned(), url: link.to_owned() }),
             template,
             // The key is the same for every attempt at this notification.
             idempotency_key: format!("{}/{}", delivery.idempotency_key(), channel.as_str_name()),
             language,
         };
-        Ok(Route { channel, provider, message })
+        Ok(ChannelMessage { channel, provider, message })
     }
 
     async fn try_in_order(
         &self,
         delivery: &Delivery,
-        stage: &Stage,
-        routes: &[Route<'_>],
-        failures: &mut Failures,
-    ) -> Step {
-        let listed_at = self.terms.observe(delivery) + self.settle;
+        interrupt_guard: &InterruptGuard,
+        candidates: &[ChannelMessage<'_>],
+        failures: &mut ChannelFailures,
+    ) -> ChannelResult {
+        let listed_by = self.term_starts.earlier_sends_ended_by(delivery) + self.listing_delay;
         let mut must_search = !delivery.has_no_earlier_effect();
-        // A provider that deduplicates is not searched, so its key protects only as long as the channel stays the same.
-        let relies_on_keys = routes.iter().any(|route| route.provider.remembers(delivery.fired()));
-        for (index, route) in routes.iter().enumerate() {
-            stage.set_waiting(None);
-            let _place = match self.fallbacks.get(&route.channel).filter(|_| index > 0) {
+        // A provider that deduplicates by key is not searched for earlier messages. The key prevents a duplicate only
+        // on that channel, so a temporary failure must not lead to the next channel.
+        let relies_on_keys = candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
+        for (index, candidate) in candidates.iter().enumerate() {
+            interrupt_guard.allow_stop(None);
+            let _permit = match self.fallback_limits.get(&candidate.channel).filter(|_| index > 0) {
                 Some(bulkhead) => {
-                    let Some(place) = bulkhead.enter().await else {
-                        failures.throttled(route.channel, None, "too many notifications are falling back to it");
-                        return Step::Stop;
+                    let Some(permit) = bulkhead.enter().await else {
+                        failures.record_throttle(
+                            candidate.channel,
+                            None,
+                            "too many notifications are falling back to it",
+                        );
+                        return ChannelResult::Stop;
                     };
-                    Some(place)
+                    Some(permit)
                 }
                 None => None,
             };
-            if route.is_at_most_once() && std::mem::take(&mut must_search) {
-                match self.search(delivery, routes, listed_at, failures).await {
-                    Step::Next => {}
-                    step => return step,
+            if candidate.is_at_most_once() && std::mem::take(&mut must_search) {
+                match self.search_earlier_sends(delivery, candidates, listed_by, failures).await {
+                    ChannelResult::TryNext => {}
+                    result => return result,
                 }
             }
-            if failures.is_rejected(route.channel) {
+            if failures.is_rejected(candidate.channel) {
                 continue;
             }
-            match self.send(delivery, stage, route, relies_on_keys, failures).await {
-                Step::Next => {}
-                step => return step,
+            match self.send(delivery, interrupt_guard, candidate, relies_on_keys, failures).await {
+                ChannelResult::TryNext => {}
+                result => return result,
             }
         }
-        Step::Next
+        ChannelResult::TryNext
     }
 
-    /// Searches the at-most-once channels for a message of an earlier delivery, which would be listed by `as_of`.
-    async fn search(&self, delivery: &Delivery, routes: &[Route<'_>], as_of: Instant, failures: &mut Failures) -> Step {
-        let searched: Vec<&Route<'_>> = routes
+    /// Searches the at-most-once channels for a message that an earlier delivery has sent. `as_of` is the time by which
+    /// the providers must have listed such a message.
+    async fn search_earlier_sends(
+        &self,
+        delivery: &Delivery,
+        candidates: &[ChannelMessage<'_>],
+        as_of: Instant,
+        failures: &mut ChannelFailures,
+    ) -> ChannelResult {
+        let searched: Vec<&ChannelMessage<'_>> = candidates
             .iter()
-            .filter(|route| route.is_at_most_once() && !route.provider.remembers(delivery.fired()))
+            .filter(|candidate| candidate.is_at_most_once() && !candidate.provider.still_deduplicates(delivery.fired()))
             .collect();
         let mut searches = Vec::new();
-        for Route { provider, message, .. } in &searched {
+        for ChannelMessage { provider, message, .. } in &searched {
             let search = Search::new(std::slice::from_ref(&message.idempotency_key), &message.to, delivery.due());
-            searches.push(provider.search(Search { as_of, listing_delay: self.settle, ..search }));
+            searches.push(provider.search(Search { as_of, listing_delay: self.listing_delay, ..search }));
         }
         let results = join_all(searches).await;
-        if results.len() == routes.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {
+        if results.len() == candidates.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {
             failures.found_no_earlier_effect();
         }
-        let mut step = Step::Next;
-        for (route, found) in searched.into_iter().zip(results) {
+        let mut result = ChannelResult::TryNext;
+        for (candidate, found) in searched.into_iter().zip(results) {
             match found {
-                FindOutcome::Found { delivered: Some(false), .. } => failures.not_delivered(route.channel),
-                FindOutcome::Found { provider_id, .. } => return Step::Sent(route.channel, provider_id),
-                FindOutcome::CannotTell { reason } if route.provider.supports_lookup() => {
-                    match reason.starts_with(THROTTLED) {
-                        true => failures.throttled(route.channel, None, &reason),
-                        false => failures.unknown(route.channel, None, &reason),
+                FindOutcome::Found { delivered: Some(false), .. } => failures.record_not_delivered(candidate.channel),
+                FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
+                FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
+                    match reason.starts_with(THROTTLED_PREFIX) {
+                        true => failures.record_throttle(candidate.channel, None, &reason),
+                        false => failures.record_unknown(candidate.channel, None, &reason),
                     }
-                    step = Step::Stop;
+                    result = ChannelResult::Stop;
                 }
-                // Most redeliveries follow a temporary failure, so an e-mail would otherwise never arrive.
+                // An e-mail cannot be looked up. It counts as not sent, because most redeliveries follow a temporary
+                // failure, and it would otherwise never arrive.
                 FindOutcome::NotFound | FindOutcome::CannotTell { .. } => {}
             }
         }
-        step
+        result
     }
 
     async fn send(
         &self,
         delivery: &Delivery,
-        stage: &Stage,
-        route: &Route<'_>,
+        interrupt_guard: &InterruptGuard,
+        candidate: &ChannelMessage<'_>,
         relies_on_keys: bool,
-        failures: &mut Failures,
-    ) -> Step {
-        let (channel, provider) = (route.channel, route.provider);
-        let outcome = provider.send(&route.message, &|| stage.set_calling()).await;
+        failures: &mut ChannelFailures,
+    ) -> ChannelResult {
+        let channel = candidate.channel;
+        let provider = candidate.provider;
+        let outcome = provider.send(&candidate.message, &|| interrupt_guard.begin_call()).await;
         let is_throttled = outcome.is_throttled();
         match outcome {
-            SendOutcome::Accepted { provider_id } => return Step::Sent(channel, provider_id),
+            SendOutcome::Accepted { provider_id } => return ChannelResult::Sent(channel, provider_id),
             SendOutcome::Rejected { code, message } if provider.is_about_account(&code) => {
                 let after = Some(provider.account_retry_after(&code)).filter(|after| !after.is_zero());
-                failures.later(channel, after, &format!("{code} {message}"));
+                failures.record_temporary(channel, after, &format!("{code} {message}"));
             }
-            SendOutcome::Rejected { code, message } => failures.rejected(channel, &format!("{code} {message}")),
-            SendOutcome::Unregistered => failures.rejected(channel, "UNREGISTERED"),
+            SendOutcome::Rejected { code, message } => failures.record_rejection(channel, &format!("{code} {message}")),
+            SendOutcome::Unregistered => failures.record_rejection(channel, "UNREGISTERED"),
             SendOutcome::Later { after, error } if is_throttled => {
-                failures.throttled(channel, after, &error);
-                return Step::Stop;
+                failures.record_throttle(channel, after, &error);
+                return ChannelResult::Stop;
             }
             SendOutcome::Later { after, error } => {
-                failures.later(channel, after, &error);
-                if route.is_at_most_once() && relies_on_keys {
-                    return Step::Stop;
+                failures.record_temporary(channel, after, &error);
+                if candidate.is_at_most_once() && relies_on_keys {
+                    return ChannelResult::Stop;
                 }
             }
-            SendOutcome::Unknown { error } if !route.is_at_most_once() => failures.unknown(channel, None, &error),
-            SendOutcome::Unknown { error } if provider.remembers(delivery.fired()) => {
-                failures.unknown(channel, None, &error);
-                return Step::Stop;
+            SendOutcome::Unknown { error } if !candidate.is_at_most_once() => {
+                failures.record_unknown(channel, None, &error)
             }
-            SendOutcome::Unknown { error } => return self.after_no_response(delivery, route, &error, failures).await,
+            SendOutcome::Unknown { error } if provider.still_deduplicates(delivery.fired()) => {
+                failures.record_unknown(channel, None, &error);
+                return ChannelResult::Stop;
+            }
+            SendOutcome::Unknown { error } => {
+                return self.after_no_response(delivery, candidate, &error, failures).await;
+            }
         }
-        Step::Next
+        ChannelResult::TryNext
     }
 
     async fn after_no_response(
         &self,
         delivery: &Delivery,
-        route: &Route<'_>,
+        candidate: &ChannelMessage<'_>,
         error: &str,
-        failures: &mut Failures,
-    ) -> Step {
-        let Route { channel, provider, message } = route;
+        failures: &mut ChannelFailures,
+    ) -> ChannelResult {
+        let ChannelMessage { channel, provider, message } = candidate;
         match provider.query(&message.idempotency_key, &message.to, delivery.due()).await {
             FindOutcome::Found { delivered: Some(false), .. } => {
-                failures.not_delivered(*channel);
-                Step::Next
+                failures.record_not_delivered(*channel);
+                ChannelResult::TryNext
             }
-            FindOutcome::Found { provider_id, .. } => Step::Sent(*channel, provider_id),
+            FindOutcome::Found { provider_id, .. } => ChannelResult::Sent(*channel, provider_id),
             FindOutcome::CannotTell { reason } if !provider.supports_lookup() => {
-                let (id, provider) = (delivery.id(), provider.name());
+                let id = delivery.id();
+                let provider = provider.name();
                 tracing::warn!(id, provider, error, reason, "a notification has an unknown outcome and counts as sent");
-                Step::Sent(*channel, String::new())
+                ChannelResult::Sent(*channel, String::new())
             }
             // The message may not be listed yet. The next delivery searches again before it sends.
             FindOutcome::NotFound | FindOutcome::CannotTell { .. } => {
-                failures.unknown(*channel, Some(self.settle), error);
-                Step::Stop
+                failures.record_unknown(*channel, Some(self.listing_delay), error);
+                ChannelResult::Stop
             }
         }
     }
@@ -338,7 +363,7 @@ impl Notify {
 
 report::impl_handler!(Notify::notify);
 
-impl Route<'_> {
+impl ChannelMessage<'_> {
     fn is_at_most_once(&self) -> bool {
         !matches!(self.channel, Channel::Push | Channel::Operator)
     }

@@ -10,7 +10,7 @@ use crate::outcome::Outcome;
 
 /// The id prefixes of the businesses' triggers. `bosingak.series.` and `bosingak.debounce.` are missing on purpose:
 /// the server generates those ids, but a caller chooses the topic and the payload.
-const PREFIXES: [&str; 4] = ["bosingak.gift.{", "bosingak.order.{", "bosingak.sale.{", "bosingak.shop.{"];
+const BUSINESS_ID_PREFIXES: [&str; 4] = ["bosingak.gift.{", "bosingak.order.{", "bosingak.sale.{", "bosingak.shop.{"];
 
 const SNOOZE_MIN: Duration = Duration::from_secs(1);
 /// A trigger can be snoozed 1,000 times, which then lasts three days.
@@ -18,8 +18,8 @@ const SNOOZE_MAX: Duration = Duration::from_secs(300);
 
 /// Accepts a trigger that the server created for a business. Snoozes any other trigger, so that it keeps its attempts
 /// and goes to the topic's next executor, which may be the one that it is meant for.
-pub(super) fn check(delivery: &Delivery) -> Result<(), Outcome> {
-    if PREFIXES.iter().any(|prefix| delivery.id().starts_with(prefix)) {
+pub(super) fn require_business_trigger(delivery: &Delivery) -> Result<(), Outcome> {
+    if BUSINESS_ID_PREFIXES.iter().any(|prefix| delivery.id().starts_with(prefix)) {
         return Ok(());
     }
     let topic = delivery.topic();

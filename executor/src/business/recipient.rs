@@ -7,7 +7,7 @@ use crate::providers::address::Address;
 use crate::providers::message::Language;
 
 /// The default time zone.
-const HOME: &str = "Asia/Seoul";
+const DEFAULT_ZONE: &str = "Asia/Seoul";
 
 /// Returns a person's address on a channel. An invalid address counts as none, because a retry cannot fix it.
 pub(super) fn address(party: &Party, channel: Channel) -> Option<Address> {
@@ -29,8 +29,8 @@ pub(super) fn language(party: &Party) -> Language {
 
 /// Returns the party's time zone, or Korea's if it is missing or unknown.
 pub(super) fn zone(party: &Party) -> TimeZone {
-    let name = if party.time_zone.is_empty() { HOME } else { &party.time_zone };
-    input::time::zone(name).or_else(|| input::time::zone(HOME)).unwrap_or(TimeZone::UTC)
+    let name = if party.time_zone.is_empty() { DEFAULT_ZONE } else { &party.time_zone };
+    input::time::zone(name).or_else(|| input::time::zone(DEFAULT_ZONE)).unwrap_or(TimeZone::UTC)
 }
 
 #[cfg(test)]
@@ -64,7 +64,7 @@ mod tests {
         };
         assert_eq!(zone(&of("America/New_York", "")).iana_name(), Some("America/New_York"));
         for name in ["", "Mars/Olympus"] {
-            assert_eq!(zone(&of(name, "")).iana_name(), Some(HOME), "{name:?}");
+            assert_eq!(zone(&of(name, "")).iana_name(), Some(DEFAULT_ZONE), "{name:?}");
         }
         assert_eq!(language(&of("", "en")), Language::English);
         assert_eq!(language(&of("", "fr")), Language::Korean);

@@ -10,12 +10,12 @@ use tonic::Code;
 use super::origin;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 
 /// The number of characters of an error that are reported. The server stores no more.
 const ERROR_CHARS_MAX: usize = 256;
-/// The attempt in which an executor without the right provider stops leaving work to others. Retries rotate among the
-/// executors, and the attempts before this one take half a minute.
+/// An executor that lacks the right provider retries a job before this attempt, so that another executor can take it.
+/// Retries rotate among the executors, and these take half a minute.
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER: u32 = 6;
 
 /// The limit of [`backoff_estimate`].
@@ -27,7 +27,7 @@ pub(super) trait Report: Message + Sized {
     const NAME: &'static str;
 
     /// Returns the outcome that carries this message.
-    fn report(&self) -> Outcome {
+    fn to_outcome(&self) -> Outcome {
         let type_url = format!("type.googleapis.com/{}", Self::NAME);
         Outcome::Result(Any { type_url, value: self.encode_to_vec() })
     }
@@ -50,8 +50,8 @@ reports! {
 }
 
 /// Returns the payload of a trigger that the server created. A payload that cannot be decoded fails permanently.
-pub(super) fn work<M: Message + Default>(delivery: &Delivery) -> Result<M, Outcome> {
-    origin::check(delivery)?;
+pub(super) fn decode_payload<M: Message + Default>(delivery: &Delivery) -> Result<M, Outcome> {
+    origin::require_business_trigger(delivery)?;
     M::decode(delivery.payload().clone()).map_err(|error| {
         let name = std::any::type_name::<M>().rsplit("::").next().unwrap_or("message");
         Outcome::fail(format!("payload: expected an encoded {name}: {error}"))
@@ -59,29 +59,32 @@ pub(super) fn work<M: Message + Default>(delivery: &Delivery) -> Result<M, Outco
 }
 
 /// Returns the outcome for a failed call to the cluster.
-pub(super) fn refused(delivery: &Delivery, error: &Error) -> Outcome {
+pub(super) fn cluster_call_failed(delivery: &Delivery, error: &Error) -> Outcome {
     match error.refusal().map(|refusal| refusal.code) {
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
         // node of another version or one without the gift settings.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
-        Some(Code::ResourceExhausted) => wait(delivery, error.retry_after(), format!("{THROTTLED}{error}")),
-        _ => wait(delivery, error.retry_after(), error.to_string()),
+        Some(Code::ResourceExhausted) => {
+            retry_or_throttle(delivery, error.retry_after(), format!("{THROTTLED_PREFIX}{error}"))
+        }
+        _ => retry_or_throttle(delivery, error.retry_after(), error.to_string()),
     }
 }
 
-/// Returns the outcome for a temporary failure. The delay that the other system asks for can only lengthen the backoff,
-/// and an error that starts with [`THROTTLED`] uses no attempt.
-pub(super) fn wait(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
+/// Returns the outcome for a temporary failure: a retry, or a throttle if the error starts with [`THROTTLED_PREFIX`].
+/// Only the retry uses an attempt. `after` is the delay that the other system asks for, and can only lengthen the
+/// backoff.
+pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(backoff_estimate(delivery));
     match after {
-        _ if error.starts_with(THROTTLED) => delivery.throttled(Some(delay), error),
+        _ if error.starts_with(THROTTLED_PREFIX) => delivery.throttled(Some(delay), error),
         Some(_) => delivery.retry_at_least(delay, error),
         None => Outcome::retry(error),
     }
 }
 
 /// Returns the outcome for work that waits until a provider works again. Like a throttle, that uses no attempt.
-pub(super) fn wait_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
+pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
     delivery.throttled(Some(after.unwrap_or_default().max(backoff_estimate(delivery))), error)
 }
 
@@ -92,11 +95,8 @@ pub(super) fn backoff_estimate(delivery: &Delivery) -> Duration {
 }
 
 /// Shortens an error to the length that the server stores.
-pub(super) fn cut(text: String) -> String {
-    match text.char_indices().nth(ERROR_CHARS_MAX) {
-        Some((end, _)) => text[..end].to_owned(),
-        None => text,
-    }
+pub(super) fn truncate_error(text: String) -> String {
+    crate::outcome::truncate_chars(text, ERROR_CHARS_MAX)
 }
 
 /// Implements `Handler` with an async method that returns `Result<Outcome, Outcome>`, so that `?` can end it early.
@@ -139,7 +139,7 @@ mod tests {
             assert!(pool.get_message_by_name(name).is_some(), "{name}");
         }
         let sent = Sent { gift: "g".into(), round: 1, channel: Channel::Sms.into(), provider_id: "p".into() };
-        let Outcome::Result(any) = sent.report() else { panic!("a result") };
+        let Outcome::Result(any) = sent.to_outcome() else { panic!("a result") };
         assert_eq!(any.type_url, "type.googleapis.com/bosingak.gift.v1.Sent");
         assert_eq!(Sent::decode(any.value.as_slice()), Ok(sent));
     }
@@ -158,23 +158,26 @@ mod tests {
             (80, Some(1), "throttled: HTTP 429", ("throttled", 600)),
         ] {
             let delivery = Delivery::from_proto(proto::v1::Delivery { attempt, ..Default::default() });
-            let sent = match delivery.report(wait(&delivery, after_s.map(Duration::from_secs), error.into())) {
-                Sent::Retry(retry) => (if retry.at_least { "at least" } else { "backoff" }, seconds(retry.retry_after)),
-                Sent::Snooze(snooze) if snooze.cause() == SnoozeCause::Throttled => {
-                    ("throttled", seconds(snooze.after))
-                }
-                other => panic!("{other:?}"),
-            };
+            let sent =
+                match delivery.report(retry_or_throttle(&delivery, after_s.map(Duration::from_secs), error.into())) {
+                    Sent::Retry(retry) => {
+                        (if retry.at_least { "at least" } else { "backoff" }, seconds(retry.retry_after))
+                    }
+                    Sent::Snooze(snooze) if snooze.cause() == SnoozeCause::Throttled => {
+                        ("throttled", seconds(snooze.after))
+                    }
+                    other => panic!("{other:?}"),
+                };
             assert_eq!(sent, expected, "attempt {attempt}: {error}");
         }
     }
 
     #[test]
     fn an_unreadable_payload_fails_permanently() {
-        let Err(Outcome::Fail { error }) = work::<SendWork>(&delivery(b"\xff")) else { panic!("a failure") };
+        let Err(Outcome::Fail { error }) = decode_payload::<SendWork>(&delivery(b"\xff")) else { panic!("a failure") };
         assert!(error.starts_with("payload: expected an encoded SendWork"), "{error}");
         assert_eq!(
-            work::<SendWork>(&delivery(b"\x0a\x01g\x10\x02")),
+            decode_payload::<SendWork>(&delivery(b"\x0a\x01g\x10\x02")),
             Ok(SendWork { gift: "g".into(), round: 2, ..SendWork::default() })
         );
     }

@@ -7,30 +7,35 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// The number of handlers that the messages of one list may occupy.
-pub(super) const PLACES: usize = 4;
+pub(super) const HANDLERS_PER_LIST: usize = 4;
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
-/// Admits a few messages at a time, and gives each other message a later time of its own.
+/// A limit that admits a few messages at a time, and postpones the others.
 ///
-/// Unlike a bulkhead it never waits, so a backlog leaves the executor at once. The times are spaced at the channel's
-/// rate, so a backlog does not return all together.
+/// It never waits, so a backlog occupies no handlers. Each postponed message is due one `interval` after the previous
+/// one, so the backlog returns at the channel's rate.
 pub(super) struct WaitingList {
-    places: Semaphore,
+    permits: Semaphore,
     interval: Duration,
-    last: Mutex<Instant>,
+    last_assigned_time: Mutex<Instant>,
 }
 
 impl WaitingList {
     pub(super) fn new(interval: Duration) -> Self {
-        WaitingList { places: Semaphore::new(PLACES), interval, last: Mutex::new(Instant::now()) }
+        WaitingList {
+            permits: Semaphore::new(HANDLERS_PER_LIST),
+            interval,
+            last_assigned_time: Mutex::new(Instant::now()),
+        }
     }
 
-    /// Returns a place, or the delay after which the message should return.
+    /// Returns a permit to send now, or the delay by which to postpone the message.
     pub(super) fn enter(&self) -> Result<SemaphorePermit<'_>, Duration> {
-        self.places.try_acquire().map_err(|_| {
-            let (now, mut last) = (Instant::now(), self.last.lock());
-            let delay = (last.saturating_duration_since(now) + self.interval).min(DELAY_MAX);
-            *last = now + delay;
+        self.permits.try_acquire().map_err(|_| {
+            let now = Instant::now();
+            let mut last_assigned_time = self.last_assigned_time.lock();
+            let delay = (last_assigned_time.saturating_duration_since(now) + self.interval).min(DELAY_MAX);
+            *last_assigned_time = now + delay;
             delay
         })
     }
@@ -43,13 +48,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_backlog_returns_at_the_rate_of_the_channel() {
         let list = WaitingList::new(Duration::from_secs(1));
-        let mut places: Vec<_> = (0..PLACES).map(|_| list.enter().expect("a place")).collect();
+        let mut permits: Vec<_> = (0..HANDLERS_PER_LIST).map(|_| list.enter().expect("a place")).collect();
         let delay_s = || list.enter().expect_err("no place").as_secs();
         assert_eq!([delay_s(), delay_s(), delay_s()], [1, 2, 3]);
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(delay_s(), 2);
         assert_eq!((0..5_000).map(|_| delay_s()).max(), Some(DELAY_MAX.as_secs()));
-        places.pop();
+        permits.pop();
         assert!(list.enter().is_ok());
     }
 }

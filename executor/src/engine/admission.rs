@@ -1,11 +1,14 @@
 //! Decides which deliveries start, which are released, and how many more to ask for.
+//!
+//! To *release* a delivery is to return it to the server unstarted. An *offer* must be claimed from the server before
+//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor.
 
 use std::time::Duration;
 
 use proto::v1::Delivery;
 
-use super::prefetch::WAIT_MAX;
-use super::stopping::interruption;
+use super::prefetch::HANDLER_WAIT_MAX;
+use super::stopping::interruption_report;
 use super::works::Work;
 use super::{Action, Engine, WorkId};
 
@@ -31,74 +34,84 @@ impl Engine {
         if self.interrupted {
             self.alone_starts_at = None;
             for Work { delivery, .. } in self.works.take_unstarted(|_| true) {
-                let report = interruption();
-                self.record_report(&delivery, &report);
+                let report = interruption_report();
+                self.record_incident_of_report(&delivery, &report);
                 self.partitions.entry(delivery.partition).or_default().report(delivery, report);
             }
             return;
         }
-        for work in self.works.claimed() {
+        for work in self.works.granted_claims() {
             self.start(now, work, actions);
         }
         self.works.drain_for_overdue_suspect(now);
-        // A partition without a leader must not keep handlers from the others.
-        let connected = self.partitions.values().filter(|partition| partition.link.up().is_some());
+        // The report of an offer occupies its handler until the result arrives. A partition without a leader sends no
+        // results, and would block the other partitions, so only connected ones count.
+        let connected = self.partitions.values().filter(|partition| partition.link.open_stream().is_some());
         let occupied: usize = connected.map(|partition| partition.outbox.occupied_handlers()).sum();
-        let handlers = self.settings.concurrency.saturating_sub(occupied);
-        while let Some(work) = self.works.next_to_start(handlers, &self.stopping) {
-            if self.works.assign(work) {
+        let usable_handlers = self.settings.concurrency.saturating_sub(occupied);
+        while let Some(work) = self.works.next_to_start(usable_handlers, &self.stopping) {
+            if self.works.assign_handler(work) {
                 self.start(now, work, actions);
             }
         }
-        if self.works.has_alone() || self.release_at().is_some_and(|at| at <= now) {
+        if self.works.is_reserved_for_one_job() || self.next_release_at().is_some_and(|at| at <= now) {
             self.release_waiting();
         }
+        self.start_job_that_runs_alone(now, actions);
+    }
+
+    /// Starts the job that must run alone, once all other handlers have ended and their reports have results.
+    fn start_job_that_runs_alone(&mut self, now: Duration, actions: &mut Vec<Action>) {
         let ready = self.works.ready_to_run_alone().filter(|_| self.stopping.is_empty());
         self.alone_starts_at = ready.map(|_| self.alone_starts_at.unwrap_or(now.saturating_add(RESULTS_WAIT_MAX)));
         // If the job crashes the process, every report that is not durable costs another job an attempt.
         if let Some(work) = ready
-            && (self.partitions.values().all(|p| p.outbox.is_empty()) || self.alone_starts_at <= Some(now))
+            && (self.partitions.values().all(|partition| partition.outbox.is_empty())
+                || self.alone_starts_at <= Some(now))
         {
             self.alone_starts_at = None;
-            if self.works.assign(work) {
+            if self.works.assign_handler(work) {
                 self.start(now, work, actions);
             }
         }
     }
 
     /// Returns the time at which the oldest waiting work is released.
-    pub(super) fn release_at(&self) -> Option<Duration> {
+    pub(super) fn next_release_at(&self) -> Option<Duration> {
         if !self.partitions.values().any(|partition| partition.accepts_release) {
             return None;
         }
         let mut waiting = self.works.waiting();
         let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].accepts_release)?;
-        Some(oldest.lease.received().saturating_add(WAIT_MAX))
+        Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
 
     /// Decides how much of the credit of finished work goes back to the servers, and how much busy streams borrow.
     pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.partitions.values_mut().for_each(|p| p.window.expire_loan(now, p.accepts_release));
-        if self.draining || self.works.has_alone() {
+        self.partitions.values_mut().for_each(|partition| partition.window.expire_loan(now, partition.accepts_release));
+        if self.draining || self.works.is_reserved_for_one_job() {
             return self.prefetch.suspend();
         }
-        for (number, partition) in self.partitions.iter_mut().filter(|(_, p)| p.accepts_release && p.takes_credit()) {
-            let suspects = self.works.suspects().filter(|partition| partition == number).count();
+        for (partition_id, partition) in
+            self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit())
+        {
+            let suspects = self.works.suspects().filter(|partition| partition == partition_id).count();
             partition.window.set_suspects(suspects as u32, self.settings.max_in_flight);
         }
-        let mut room = usize::MAX;
+        let mut loan_budget = usize::MAX;
         if self.prefetch.is_throttled() {
-            let held = self.load();
-            let open = self.partitions.iter_mut().filter(|(_, p)| p.accepts_release && p.takes_credit());
-            let mut windows: Vec<_> = open.map(|(number, partition)| (*number, &mut partition.window)).collect();
-            room = self.prefetch.share_out(now, held, &self.settings, &mut windows);
+            let held = self.handler_demand();
+            let open = self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit());
+            let mut windows: Vec<_> =
+                open.map(|(partition_id, partition)| (*partition_id, &mut partition.window)).collect();
+            loan_budget = self.prefetch.distribute_credit(now, held, &self.settings, &mut windows);
         }
-        for partition in self.partitions.values_mut().filter(|partition| partition.takes_credit()) {
+        for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
             if !self.prefetch.is_throttled() || !partition.accepts_release {
-                partition.window.grant(now, partition.window.withheld());
+                partition.window.grant(now, partition.window.withheld_credit());
             }
         }
-        self.lend(now, room, actions);
+        self.lend(now, loan_budget, actions);
     }
 
     fn start(&mut self, now: Duration, work: WorkId, actions: &mut Vec<Action>) {
@@ -111,14 +124,14 @@ impl Engine {
     /// now, and a new leader would count them as started.
     pub(super) fn release_offers(&mut self, partition: u32) {
         let is_offer = |id| self.works.get(id).is_some_and(|work| work.delivery.offer && !work.is_running());
-        if self.works.of_partition(partition).into_iter().any(is_offer) {
+        if self.works.ids_in_partition(partition).into_iter().any(is_offer) {
             self.release_unstarted(|delivery| delivery.partition == partition);
         }
     }
 
-    fn release_unstarted(&mut self, test: impl Fn(&Delivery) -> bool) {
+    fn release_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
-        for work in self.works.take_unstarted(|work| can_release(work) && test(&work.delivery)) {
+        for work in self.works.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
             self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
         }
     }

@@ -33,24 +33,26 @@ impl Engine {
         self.incidents.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    pub(super) fn record(&mut self, delivery: &Arc<Delivery>, incident: impl FnOnce() -> Incident) {
+    pub(super) fn record_incident(&mut self, delivery: &Arc<Delivery>, incident: impl FnOnce() -> Incident) {
         if let Some(incidents) = &mut self.incidents {
             incidents.push((delivery.clone(), incident()));
         }
     }
 
-    pub(super) fn record_report(&mut self, delivery: &Arc<Delivery>, report: &delivery_outcome::Outcome) {
+    pub(super) fn record_incident_of_report(&mut self, delivery: &Arc<Delivery>, report: &delivery_outcome::Outcome) {
         use delivery_outcome::Outcome as Report;
         match report {
             Report::Success(_) | Report::Release(_) => {}
             Report::Retry(failure) | Report::Fail(failure) => {
                 let is_permanent = matches!(report, Report::Fail(_));
-                self.record(delivery, || Incident::Failed { error: failure.error.clone(), is_permanent });
+                self.record_incident(delivery, || Incident::Failed { error: failure.error.clone(), is_permanent });
             }
             Report::Snooze(snooze) if snooze.cause() == SnoozeCause::Interrupted => {
-                self.record(delivery, || Incident::Interrupted);
+                self.record_incident(delivery, || Incident::Interrupted);
             }
-            Report::Snooze(snooze) => self.record(delivery, || Incident::Postponed { reason: snooze.reason.clone() }),
+            Report::Snooze(snooze) => {
+                self.record_incident(delivery, || Incident::Postponed { reason: snooze.reason.clone() })
+            }
         }
     }
 }

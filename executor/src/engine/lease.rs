@@ -4,6 +4,13 @@
 //! the difference. It is requested only when half of the lease has passed, so a fast handler causes no message. The
 //! exception is a topic with a maximum run time, which the server has to count from the handler's start. New
 //! progress also causes an extension, which carries it. No extension gives the handler more time than it is allowed.
+//!
+//! ```text
+//! received    started       extension                 handler is dropped
+//!    |-----------|--------------|-----------------------------|-margin-|
+//!    |<------------------- first lease ------------------->|
+//!                |<----------------- allowed run time ---------------->|
+//! ```
 
 use std::time::Duration;
 
@@ -17,25 +24,26 @@ const LEASE_DEFAULT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct Lease {
     length: Duration,
+    /// How long before the end of its time a handler is dropped, so that its report arrives in time.
     margin: Duration,
     /// The time that the handler gets, and the setting that determines it.
-    allowed: Duration,
-    limit: Limit,
+    allowed_run_time: Duration,
+    limit_source: TimeLimitSource,
     has_max_run_time: bool,
-    received: Duration,
+    received_at: Duration,
     /// The earliest time from which the server may be counting the lease.
-    renewed: Duration,
-    started: Option<Duration>,
+    renewed_at: Duration,
+    started_at: Option<Duration>,
     /// The server still counts the maximum run time from before the handler's start.
     start_unreported: bool,
     progress_unsent: bool,
-    /// The next extension claims the offer. The handler starts when that is granted.
+    /// The delivery is an offer, which may start only with the server's consent. The next extension asks for that.
     is_claiming: bool,
-    pending: Option<Extension>,
+    pending_extension: Option<Extension>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Limit {
+enum TimeLimitSource {
     Lease { renews_to_max_run_time: bool },
     Extension,
     MaxRunTime,
@@ -44,7 +52,7 @@ enum Limit {
 /// An extension that the server has not answered yet.
 #[derive(Clone, Copy, Debug)]
 struct Extension {
-    requested: Duration,
+    requested_at: Duration,
     reports_start: bool,
     claims: bool,
 }
@@ -57,48 +65,48 @@ pub(super) fn length(delivery: &Delivery) -> Duration {
 impl Lease {
     pub fn new(now: Duration, delivery: &Delivery, settings: &Settings, renews_to_max_run_time: bool) -> Self {
         let length = length(delivery);
-        let max_run_time = delivery.max_run_time.and_then(|limit| Duration::try_from(limit).ok());
-        let max_run_time = max_run_time.filter(|limit| !limit.is_zero());
-        let extended = settings.extend_up_to.or(max_run_time.filter(|_| renews_to_max_run_time));
-        let wanted = length.max(extended.unwrap_or_default());
-        let (allowed, limit) = match max_run_time {
-            Some(max_run_time) if max_run_time <= wanted => (max_run_time, Limit::MaxRunTime),
-            _ if settings.extend_up_to.is_some() => (wanted, Limit::Extension),
-            _ => (length, Limit::Lease { renews_to_max_run_time }),
+        let max_run_time = delivery.max_run_time.and_then(|time| Duration::try_from(time).ok());
+        let max_run_time = max_run_time.filter(|time| !time.is_zero());
+        let extend_up_to = settings.extend_up_to.or(max_run_time.filter(|_| renews_to_max_run_time));
+        let wanted_run_time = length.max(extend_up_to.unwrap_or_default());
+        let (allowed_run_time, limit_source) = match max_run_time {
+            Some(max_run_time) if max_run_time <= wanted_run_time => (max_run_time, TimeLimitSource::MaxRunTime),
+            _ if settings.extend_up_to.is_some() => (wanted_run_time, TimeLimitSource::Extension),
+            _ => (length, TimeLimitSource::Lease { renews_to_max_run_time }),
         };
         Lease {
             length,
             margin: settings.lease_margin.min(length / 4),
-            allowed,
-            limit,
+            allowed_run_time,
+            limit_source,
             has_max_run_time: max_run_time.is_some(),
-            received: now,
-            renewed: now,
-            started: None,
+            received_at: now,
+            renewed_at: now,
+            started_at: None,
             start_unreported: false,
             progress_unsent: false,
             is_claiming: false,
-            pending: None,
+            pending_extension: None,
         }
     }
 
-    pub fn received(&self) -> Duration {
-        self.received
+    pub fn received_at(&self) -> Duration {
+        self.received_at
     }
 
-    pub fn started(&self) -> Option<Duration> {
-        self.started
+    pub fn started_at(&self) -> Option<Duration> {
+        self.started_at
     }
 
     /// Records the start of the handler, and returns its deadline.
     pub fn start(&mut self, now: Duration) -> Duration {
         // The margin absorbs a very short wait.
-        if now.saturating_sub(self.received) <= self.margin / 10 {
-            self.renewed = now;
+        if now.saturating_sub(self.received_at) <= self.margin / 10 {
+            self.renewed_at = now;
         } else {
             self.start_unreported = self.has_max_run_time;
         }
-        self.started = Some(now);
+        self.started_at = Some(now);
         self.needed_until().saturating_sub(self.margin)
     }
 
@@ -111,31 +119,33 @@ impl Lease {
     }
 
     /// Makes an extension due at once, or after the response to the pending one.
-    pub fn progressed(&mut self) {
+    pub fn on_progress(&mut self) {
         self.progress_unsent = true;
     }
 
     /// Records a request for an extension, and returns its `not_started` flag.
+    ///
+    /// With that flag, the server counts the maximum run time anew.
     pub fn request_extension(&mut self, now: Duration) -> bool {
-        self.pending =
-            Some(Extension { requested: now, reports_start: self.start_unreported, claims: self.is_claiming });
+        self.pending_extension =
+            Some(Extension { requested_at: now, reports_start: self.start_unreported, claims: self.is_claiming });
         self.progress_unsent = false;
-        self.started.is_none() && !self.is_claiming || self.start_unreported
+        self.started_at.is_none() && !self.is_claiming || self.start_unreported
     }
 
     /// Records that the server has granted the pending extension.
-    pub fn extended(&mut self) {
-        if let Some(Extension { requested, reports_start, claims }) = self.pending.take() {
+    pub fn on_extended(&mut self) {
+        if let Some(Extension { requested_at, reports_start, claims }) = self.pending_extension.take() {
             // The server counts from some time between the request and the response.
-            self.renewed = self.renewed.max(requested);
+            self.renewed_at = self.renewed_at.max(requested_at);
             self.start_unreported &= !reports_start;
             self.is_claiming &= !claims;
         }
     }
 
     /// Forgets the pending extension: the stream that carried it is gone.
-    pub fn adopted(&mut self) {
-        self.pending = None;
+    pub fn on_adopted(&mut self) {
+        self.pending_extension = None;
     }
 
     /// Returns the time by which the work must have ended.
@@ -145,11 +155,11 @@ impl Lease {
 
     /// Returns the time of the next extension, or of the expiry if that comes first.
     pub fn next_timer(&self) -> Duration {
-        let extend_at = match self.started {
-            _ if self.pending.is_some() => Duration::MAX,
-            _ if self.is_claiming => self.received,
-            Some(started) if self.start_unreported || self.progress_unsent => started,
-            _ if self.needed_until() > self.granted_until() => self.renewed.saturating_add(self.length / 2),
+        let extend_at = match self.started_at {
+            _ if self.pending_extension.is_some() => Duration::MAX,
+            _ if self.is_claiming => self.received_at,
+            Some(started_at) if self.start_unreported || self.progress_unsent => started_at,
+            _ if self.needed_until() > self.granted_until() => self.renewed_at.saturating_add(self.length / 2),
             _ => Duration::MAX,
         };
         extend_at.min(self.expires_at())
@@ -157,30 +167,31 @@ impl Lease {
 
     /// Returns the error text for work that has expired.
     pub fn expiry_error(&self) -> String {
-        let (lease, allowed) = (self.length.as_secs_f64(), self.allowed.as_secs_f64());
-        if self.started.is_none() {
+        let lease = self.length.as_secs_f64();
+        let allowed_s = self.allowed_run_time.as_secs_f64();
+        if self.started_at.is_none() {
             return format!("no handler was free within its lease of {lease} s");
         }
         if self.needed_until() > self.granted_until() {
             return format!("its lease of {lease} s could not be extended in time");
         }
         let option = "--extend-leases (extend_leases in Rust)";
-        match self.limit {
-            Limit::MaxRunTime => format!("not done within the topic's maximum run time of {allowed} s"),
-            Limit::Extension => format!("not done within {allowed} s; to allow more, raise {option}"),
-            Limit::Lease { renews_to_max_run_time } => {
-                let or = if renews_to_max_run_time { " or set the topic's maximum run time" } else { "" };
-                format!("not done within its lease of {lease} s; to allow more, use {option}{or}")
+        match self.limit_source {
+            TimeLimitSource::MaxRunTime => format!("not done within the topic's maximum run time of {allowed_s} s"),
+            TimeLimitSource::Extension => format!("not done within {allowed_s} s; to allow more, raise {option}"),
+            TimeLimitSource::Lease { renews_to_max_run_time } => {
+                let alternative = if renews_to_max_run_time { " or set the topic's maximum run time" } else { "" };
+                format!("not done within its lease of {lease} s; to allow more, use {option}{alternative}")
             }
         }
     }
 
     fn granted_until(&self) -> Duration {
-        self.renewed.saturating_add(self.length)
+        self.renewed_at.saturating_add(self.length)
     }
 
-    /// Waiting work needs its lease for as long as it waits.
+    /// Returns the time until which the work needs its lease. There is no limit while it waits for a handler.
     fn needed_until(&self) -> Duration {
-        self.started.map_or(Duration::MAX, |started| started.saturating_add(self.allowed))
+        self.started_at.map_or(Duration::MAX, |started_at| started_at.saturating_add(self.allowed_run_time))
     }
 }

@@ -13,6 +13,28 @@
 //! | `stopping` | the handlers that were aborted but may still run, and the interruption of a drain |
 //! | `partition`, `outbox` | the messages and reports to send to a partition |
 //! | `incidents` | the jobs that did not succeed, for the log |
+//!
+//! # Terms
+//!
+//! The executor has one stream to the leader of each partition:
+//!
+//! ```text
+//! executor                                     leader
+//!    | -- hello: topics, leases still held -->   |
+//!    | <-- welcome: the leases it adopts -----   |
+//!    | <-- deliveries ------------------------   |
+//!    | -- reports, credit, lease extensions ->   |
+//!    | <-- one result for each report --------   |
+//! ```
+//!
+//! - *Work* is a delivery that the engine holds, from its arrival until it has an outcome.
+//! - A *report* sends that outcome to the server, and a *result* is the server's verdict on the report.
+//! - *Credit* is the number of further deliveries that the server may send on a stream.
+//! - To *release* work is to return it to the server unstarted. That uses no attempt.
+//! - An *offer* is a delivery that must be *claimed*, with a lease extension, before it starts. Until then, losing its
+//!   lease uses no attempt.
+//! - A job *runs alone* if the server suspects it of crashing executors. A *suspect* is an offer that waits to do so.
+//! - A *drain* is a graceful shutdown: running work finishes, and waiting work is released.
 
 mod admission;
 mod incidents;
@@ -40,12 +62,12 @@ use proto::v1::{
 
 use crate::outcome::{self, Outcome};
 pub(crate) use incidents::Incident;
-use partition::{Partition, held_lease};
-use prefetch::Prefetch;
+use partition::{PartitionState, held_lease};
+use prefetch::PrefetchThrottle;
 pub(crate) use stopping::ABANDON_AFTER;
-use stopping::{Stopping, interruption};
+use stopping::{StoppingHandlers, interruption_report};
 pub use types::{Action, Event, Settings, Settled, StreamId, WorkId};
-use works::{Due, Work, Works};
+use works::{HeldWork, LeaseTimer, Work};
 
 /// The backoff of a report that got a transient error.
 const REPORT_BACKOFF: Backoff =
@@ -58,59 +80,60 @@ const PROGRESS_CHARS_MAX: usize = 200;
 #[derive(Debug)]
 pub struct Engine {
     settings: Settings,
-    partitions: BTreeMap<u32, Partition>,
-    works: Works,
-    stopping: Stopping,
+    partitions: BTreeMap<u32, PartitionState>,
+    works: HeldWork,
+    stopping: StoppingHandlers,
+    /// See [`Engine::with_confirmed_aborts`].
     confirms_aborts: bool,
-    /// `None` unless the driver takes them.
+    /// The incidents that the driver has not taken yet. `None` if it does not want any.
     incidents: Option<Vec<(Arc<Delivery>, Incident)>>,
-    prefetch: Prefetch,
+    prefetch: PrefetchThrottle,
     /// The partition that gets the next loan, if it needs one.
-    loan_turn: u32,
-    /// The latest start of the job that waits to run alone, once no other handler runs.
+    next_borrower: u32,
+    /// The time at which the job that is ready to run alone stops waiting for the results of earlier reports.
     alone_starts_at: Option<Duration>,
     /// The topics whose deliveries ignore `run_alone`.
     never_alone: BTreeSet<String>,
     next_stream: StreamId,
     /// The partition of each stream in use.
     streams: BTreeMap<StreamId, u32>,
-    fallback: Vec<String>,
+    fallback_addresses: Vec<String>,
     /// The highest cluster epoch seen.
     epoch: Option<u64>,
     rejected_epoch: Option<u64>,
-    asking: bool,
-    asked_at: Option<Duration>,
+    is_asking_leaders: bool,
+    leaders_asked_at: Option<Duration>,
     /// A partition has no known leader.
     wants_leader: bool,
     draining: bool,
     /// All running handlers have been aborted, and no further one starts.
     interrupted: bool,
     drained: bool,
-    random: u64,
+    random_state: u64,
 }
 
 impl Engine {
     /// Creates an engine. The first [`Engine::advance`] asks for leaders.
     pub fn new(settings: Settings) -> Self {
         Engine {
-            random: settings.seed ^ 0x9e37_79b9_7f4a_7c15,
+            random_state: settings.seed ^ 0x9e37_79b9_7f4a_7c15,
             settings,
             partitions: BTreeMap::new(),
-            works: Works::default(),
-            stopping: Stopping::default(),
+            works: HeldWork::default(),
+            stopping: StoppingHandlers::default(),
             confirms_aborts: false,
             incidents: None,
-            prefetch: Prefetch::default(),
-            loan_turn: 0,
+            prefetch: PrefetchThrottle::default(),
+            next_borrower: 0,
             alone_starts_at: None,
             never_alone: BTreeSet::new(),
             next_stream: 0,
             streams: BTreeMap::new(),
-            fallback: Vec::new(),
+            fallback_addresses: Vec::new(),
             epoch: None,
             rejected_epoch: None,
-            asking: false,
-            asked_at: None,
+            is_asking_leaders: false,
+            leaders_asked_at: None,
             wants_leader: true,
             draining: false,
             interrupted: false,
@@ -134,10 +157,10 @@ impl Engine {
     /// extensions of many events share messages.
     pub fn handle(&mut self, now: Duration, event: Event, actions: &mut Vec<Action>) {
         match event {
-            Event::Leaders(leaders) => self.leaders(now, leaders, actions),
-            Event::LeadersFailed => self.asking = false,
-            Event::Message { stream, message } => self.message(now, stream, message, actions),
-            Event::Closed { stream, leader } => self.closed(now, stream, leader.as_deref()),
+            Event::Leaders(leaders) => self.on_leaders(now, leaders, actions),
+            Event::LeadersFailed => self.is_asking_leaders = false,
+            Event::Message { stream, message } => self.on_message(now, stream, message, actions),
+            Event::Closed { stream, leader } => self.on_stream_closed(now, stream, leader.as_deref()),
             Event::Finished { work, outcome } => self.report(now, work, outcome.into_proto()),
             Event::Drain => self.drain(now, actions),
         }
@@ -146,7 +169,7 @@ impl Engine {
     /// Like [`Event::Finished`], for a report that [`Outcome`] cannot express: see [`crate::Delivery::report`]. Texts
     /// and delays are cut to the limits of the server.
     pub fn report(&mut self, now: Duration, work: WorkId, report: delivery_outcome::Outcome) {
-        self.finished(now, work, outcome::within_limits(report));
+        self.finish_work(now, work, outcome::clamp_to_server_limits(report));
         self.stopped(now, work);
     }
 
@@ -159,8 +182,8 @@ impl Engine {
     /// Records the progress of a running handler. The next [`Engine::advance`] sends it with an extension of the lease,
     /// unless one is in flight. Every later extension and stream repeats it.
     pub fn progress(&mut self, work: WorkId, progress: Progress) {
-        let message = outcome::cut(progress.message, PROGRESS_CHARS_MAX);
-        self.works.progressed(work, Progress { message, ..progress });
+        let message = outcome::truncate_chars(progress.message, PROGRESS_CHARS_MAX);
+        self.works.on_progress(work, Progress { message, ..progress });
     }
 
     /// Moves to `now` and adds all actions that are due. Call it after events and at [`Engine::wake_at`].
@@ -181,14 +204,14 @@ impl Engine {
 
     /// Returns the time at which to call [`Engine::advance`] if no event occurs.
     pub fn wake_at(&self) -> Option<Duration> {
-        let partitions = self.partitions.iter().flat_map(|(number, p)| {
+        let partitions = self.partitions.iter().flat_map(|(partition_id, partition)| {
             // A report can be repeated only on an open stream.
-            let report = p.link.up().and_then(|_| p.outbox.wake_at());
-            let link = p.link.wake_at().filter(|_| self.wants_stream(*number));
-            [link, report, p.drain_unconfirmed_until, p.window.loan_ends()]
+            let report = partition.link.open_stream().and_then(|_| partition.outbox.wake_at());
+            let link = partition.link.wake_at().filter(|_| self.wants_stream(*partition_id));
+            [link, report, partition.drain_unconfirmed_until, partition.window.loan_ends()]
         });
-        let work = [self.works.wake_at(), self.release_at(), self.alone_starts_at, self.prefetch.wake_at()];
-        partitions.chain(work).chain([self.stopping.wake_at(), self.ask_at()]).flatten().min()
+        let work = [self.works.wake_at(), self.next_release_at(), self.alone_starts_at, self.prefetch.wake_at()];
+        partitions.chain(work).chain([self.stopping.wake_at(), self.next_leader_lookup_at()]).flatten().min()
     }
 
     /// Returns the partitions that need a stream and have no open one, or `None` until the partitions are known.
@@ -196,14 +219,16 @@ impl Engine {
         if self.partitions.is_empty() && !self.draining {
             return None;
         }
-        let missing = self.partitions.iter().filter(|(number, p)| p.link.up().is_none() && self.wants_stream(**number));
-        Some(missing.map(|(number, _)| *number).collect())
+        let missing = self.partitions.iter().filter(|(partition_id, partition)| {
+            partition.link.open_stream().is_none() && self.wants_stream(**partition_id)
+        });
+        Some(missing.map(|(partition_id, _)| *partition_id).collect())
     }
 
     /// Returns the numbers of running handlers, waiting deliveries, and reports without a result.
     pub fn counts(&self) -> (usize, usize, usize) {
         let (running, queued) = self.works.counts();
-        (running, queued, self.partitions.values().map(|p| p.outbox.len()).sum())
+        (running, queued, self.partitions.values().map(|partition| partition.outbox.len()).sum())
     }
 
     fn drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
@@ -212,7 +237,7 @@ impl Engine {
         }
     }
 
-    fn message(&mut self, now: Duration, stream: StreamId, message: WorkResponse, actions: &mut Vec<Action>) {
+    fn on_message(&mut self, now: Duration, stream: StreamId, message: WorkResponse, actions: &mut Vec<Action>) {
         // Messages on an abandoned stream are ignored: its successor may have contradicted them.
         let Some(partition) = self.partition_of(stream) else {
             return;
@@ -221,7 +246,7 @@ impl Engine {
         match message.message {
             Some(Message::Welcome(welcome)) => {
                 if welcome.epoch.is_none_or(|epoch| self.accept_epoch(now, epoch, Some(partition), actions)) {
-                    self.welcome(now, partition, &welcome, actions);
+                    self.on_welcome(now, partition, &welcome, actions);
                 }
             }
             Some(Message::Deliveries(Deliveries { deliveries })) => {
@@ -230,15 +255,15 @@ impl Engine {
                     if epoch.is_some_and(|epoch| !self.accept_epoch(now, epoch, Some(partition), actions)) {
                         return;
                     }
-                    self.delivered(now, partition, delivery, actions);
+                    self.on_delivery(now, partition, delivery, actions);
                 }
             }
             Some(Message::Results(OutcomeResults { results })) => {
                 for result in results {
-                    self.result(now, partition, result, actions);
+                    self.on_result(now, partition, result, actions);
                 }
             }
-            Some(Message::Extended(results)) => self.extended(now, partition, &results, actions),
+            Some(Message::Extended(results)) => self.on_extended(now, partition, &results, actions),
             Some(Message::GoAway(GoAway { leader, .. })) => {
                 self.hang_up(now, partition, (!leader.is_empty()).then_some(&leader), actions);
             }
@@ -247,32 +272,37 @@ impl Engine {
         }
     }
 
-    fn welcome(&mut self, now: Duration, number: u32, welcome: &Welcome, actions: &mut Vec<Action>) {
-        let Some(partition) = self.partitions.get_mut(&number).filter(|partition| partition.link.up().is_none()) else {
+    /// Opens a stream for work. Keeps the work whose leases the leader has adopted, and drops the partition's other
+    /// work.
+    fn on_welcome(&mut self, now: Duration, partition_id: u32, welcome: &Welcome, actions: &mut Vec<Action>) {
+        let Some(partition) =
+            self.partitions.get_mut(&partition_id).filter(|partition| partition.link.open_stream().is_none())
+        else {
             return;
         };
-        partition.link.welcomed();
+        partition.link.on_welcome();
         partition.accepts_release = welcome.accepts_release;
         if !welcome.accepts_release {
             // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
             for delivery in partition.outbox.take_releases() {
-                self.works.received(now, delivery, &self.settings);
+                self.works.insert(now, delivery, &self.settings);
             }
         }
         let adopted: HashSet<(&str, u64)> =
             welcome.adopted.iter().map(|lease| (lease.id.as_str(), lease.generation)).collect();
-        let (mut unfinished, mut lost) = (0, Vec::new());
-        for id in self.works.of_partition(number) {
+        let mut unfinished = 0;
+        let mut lost = Vec::new();
+        for id in self.works.ids_in_partition(partition_id) {
             let is_adopted = |work: &Work| adopted.contains(&(work.delivery.id.as_str(), work.delivery.generation));
             if self.works.get(id).is_some_and(is_adopted) {
-                self.works.adopted(id);
+                self.works.on_adopted(id);
                 unfinished += 1;
             } else if let Some(work) = self.works.remove(id) {
-                partition.forgotten += 1;
+                partition.forgotten_deliveries += 1;
                 lost.push((id, work));
             }
         }
-        partition.window.opened(now, adopted.len(), unfinished);
+        partition.window.on_welcome(now, adopted.len(), unfinished);
         if self.draining {
             partition.drain(now, actions);
         }
@@ -282,167 +312,179 @@ impl Engine {
         }
     }
 
-    fn delivered(&mut self, now: Duration, number: u32, mut delivery: Delivery, actions: &mut Vec<Action>) {
-        delivery.partition = number;
+    fn on_delivery(&mut self, now: Duration, partition_id: u32, mut delivery: Delivery, actions: &mut Vec<Action>) {
+        delivery.partition = partition_id;
         delivery.run_alone = delivery.run_alone && !self.never_alone.contains(&delivery.topic);
         let delivery = Arc::new(delivery);
-        let partition = self.partitions.entry(number).or_default();
-        partition.window.delivered(now);
+        let partition = self.partitions.entry(partition_id).or_default();
+        partition.window.on_delivery(now);
         if let Some((sequence, report)) = partition.outbox.find(&delivery.id, delivery.generation) {
             if matches!(report.outcome, delivery_outcome::Outcome::Success(_)) {
                 // The work is done, and the report was lost with a leader: repeat the report, not the work.
                 partition.outbox.report_again(sequence, delivery);
-                partition.window.ended();
+                partition.window.on_delivery_ended();
                 return;
             }
             // The server has moved on from the earlier delivery, so its report no longer matters.
-            partition.outbox.settled(sequence);
+            partition.outbox.remove(sequence);
         }
         if let Some(older) = self.works.find(&delivery.id, delivery.generation) {
             // The older delivery has lost its lease, and two handlers must not run the same work.
-            self.lose(now, older, actions);
+            self.drop_lost_work(now, older, actions);
         }
         if self.would_overtake(&delivery) {
-            self.partitions.entry(number).or_default().release(delivery);
+            self.partitions.entry(partition_id).or_default().release(delivery);
         } else {
-            self.works.received(now, delivery, &self.settings);
+            self.works.insert(now, delivery, &self.settings);
         }
     }
 
-    fn result(&mut self, now: Duration, number: u32, result: OutcomeResult, actions: &mut Vec<Action>) {
-        let random = self.random();
-        let partition = self.partitions.entry(number).or_default();
+    /// Handles the server's verdict on a report: settles the report, or schedules it to be sent again.
+    fn on_result(&mut self, now: Duration, partition_id: u32, result: OutcomeResult, actions: &mut Vec<Action>) {
+        let random = self.next_random();
+        let partition = self.partitions.entry(partition_id).or_default();
         let verdict = result.verdict();
-        let is_transient = match verdict {
-            OutcomeVerdict::Accepted
-            | OutcomeVerdict::AlreadyDecided
-            | OutcomeVerdict::Superseded
-            | OutcomeVerdict::NotFound => false,
-            // A result without a verdict leaves the outcome unknown.
-            OutcomeVerdict::Unspecified => true,
-            OutcomeVerdict::Error => {
-                let error = result.error.as_ref().map(client::Error::from_item);
-                error.is_none_or(|error| error.is_retryable())
-            }
-        };
+        let is_transient = is_transient(&result);
         if let Some(error) = result.error.as_ref().filter(|_| verdict == OutcomeVerdict::Error)
-            && let Some(report) = partition.outbox.with_output(result.sequence)
+            && let Some(report) = partition.outbox.success_with_output(result.sequence)
         {
-            let (delivery, is_first, error) =
-                (report.delivery.clone(), report.failures == 0, client::Error::from_item(error));
+            let delivery = report.delivery.clone();
+            let is_first_failure = report.failures == 0;
+            let error = client::Error::from_item(error);
             if is_transient {
                 // The server takes no output while it is overloaded or being upgraded, which can outlast the lease.
                 let max = REPORT_BACKOFF.max.min(lease::length(&delivery) / 3);
-                partition.outbox.unsettled(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
+                partition.outbox.retry_later(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
                 partition.extend(held_lease(&delivery), false);
-                if is_first && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
-                    self.record(&delivery, || Incident::OutputDelayed { error: error.to_string() });
+                if is_first_failure && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
+                    self.record_incident(&delivery, || Incident::OutputDelayed { error: error.to_string() });
                 }
             } else {
                 // Another attempt would repeat the work, and its output would be rejected again.
                 let failure = Outcome::fail(format!("the server rejected the output: {error}")).into_proto();
-                partition.outbox.settled(result.sequence);
-                partition.outbox.report(delivery.clone(), failure.clone());
-                self.record_report(&delivery, &failure);
+                partition.outbox.remove(result.sequence);
+                partition.outbox.push(delivery.clone(), failure.clone());
+                self.record_incident_of_report(&delivery, &failure);
             }
         } else if is_transient {
-            partition.outbox.unsettled(now, result.sequence, &REPORT_BACKOFF, random);
-        } else if let Some(report) = partition.outbox.settled(result.sequence) {
-            partition.forgotten += u64::from(verdict == OutcomeVerdict::Error);
-            let (delivery, outcome) = (report.delivery, report.outcome);
+            partition.outbox.retry_later(now, result.sequence, &REPORT_BACKOFF, random);
+        } else if let Some(report) = partition.outbox.remove(result.sequence) {
+            partition.forgotten_deliveries += u64::from(verdict == OutcomeVerdict::Error);
+            let delivery = report.delivery;
+            let outcome = report.outcome;
             actions.push(Action::Settled(Settled { delivery, outcome, verdict, result }));
         }
     }
 
     /// Handles the response to an extension, and the unrequested message with which the server aborts work.
-    fn extended(&mut self, now: Duration, number: u32, results: &ExtendResults, actions: &mut Vec<Action>) {
+    fn on_extended(&mut self, now: Duration, partition_id: u32, results: &ExtendResults, actions: &mut Vec<Action>) {
+        // An empty response confirms a drain: see `PartitionState::drain`.
         if results.extended.is_empty() && results.lost.is_empty() {
-            self.partitions.entry(number).or_default().drain_unconfirmed_until = None;
+            self.partitions.entry(partition_id).or_default().drain_unconfirmed_until = None;
         }
         for lease in &results.extended {
             if let Some(id) = self.works.find_lease(lease) {
-                self.works.extended(id);
+                self.works.on_extended(id);
             }
         }
         for lease in &results.lost {
             if let Some(id) = self.works.find_lease(lease) {
-                self.lose(now, id, actions);
+                self.drop_lost_work(now, id, actions);
             }
         }
     }
 
     /// Drops work whose lease the server has taken away. There is nothing to report.
-    fn lose(&mut self, now: Duration, id: WorkId, actions: &mut Vec<Action>) {
+    fn drop_lost_work(&mut self, now: Duration, id: WorkId, actions: &mut Vec<Action>) {
         let Some(work) = self.works.remove(id) else {
             return;
         };
         let partition = self.partitions.entry(work.delivery.partition).or_default();
-        partition.window.ended();
-        partition.forgotten += 1;
+        partition.window.on_delivery_ended();
+        partition.forgotten_deliveries += 1;
         self.abort_lost(now, id, &work, actions);
     }
 
     fn abort_lost(&mut self, now: Duration, id: WorkId, work: &Work, actions: &mut Vec<Action>) {
         if work.is_running() {
-            self.record(&work.delivery, || Incident::LeaseLost);
+            self.record_incident(&work.delivery, || Incident::LeaseLost);
             self.abort(now, id, &work.delivery, actions);
         }
     }
 
-    fn finished(&mut self, now: Duration, id: WorkId, outcome: delivery_outcome::Outcome) {
+    fn finish_work(&mut self, now: Duration, id: WorkId, outcome: delivery_outcome::Outcome) {
         // The outcome of a handler that has lost its lease is ignored.
         let Some(work) = self.works.remove(id) else {
             return;
         };
-        if let Some(started) = work.lease.started() {
+        if let Some(started) = work.lease.started_at() {
             self.prefetch.handler_ended(now.saturating_sub(started));
         }
-        self.record_report(&work.delivery, &outcome);
+        self.record_incident_of_report(&work.delivery, &outcome);
         self.partitions.entry(work.delivery.partition).or_default().report(work.delivery, outcome);
     }
 
+    /// Requests the lease extensions that are due, and ends the work whose time is up.
     fn check_leases(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        while let Some(due) = self.works.due(now) {
-            let (Due::Extend { work: id, .. } | Due::Expired(id)) = due;
+        while let Some(due) = self.works.next_due_timer(now) {
+            let (LeaseTimer::Extend { work: id, .. } | LeaseTimer::Expired(id)) = due;
             let Some(work) = self.works.get(id) else {
                 continue;
             };
             let partition = self.partitions.entry(work.delivery.partition).or_default();
             match due {
-                Due::Extend { not_started, .. } => partition.extend(work.held(), not_started),
-                Due::Expired(_) if !work.is_running() && partition.accepts_release => {
+                LeaseTimer::Extend { not_started, .. } => partition.extend(work.held(), not_started),
+                LeaseTimer::Expired(_) if !work.is_running() && partition.accepts_release => {
                     partition.release(work.delivery.clone());
                     self.works.remove(id);
                 }
-                Due::Expired(_) if self.interrupted => self.finished(now, id, interruption()),
-                Due::Expired(_) => {
-                    let (delivery, error) = (work.delivery.clone(), work.lease.expiry_error());
+                LeaseTimer::Expired(_) if self.interrupted => self.finish_work(now, id, interruption_report()),
+                LeaseTimer::Expired(_) => {
+                    let delivery = work.delivery.clone();
+                    let error = work.lease.expiry_error();
                     if work.is_running() {
                         self.abort(now, id, &delivery, actions);
                     }
-                    self.finished(now, id, Outcome::retry(error).into_proto());
+                    self.finish_work(now, id, Outcome::retry(error).into_proto());
                 }
             }
         }
     }
 
     /// Returns the number of deliveries that have a handler slot or need one.
-    fn load(&self) -> usize {
+    fn handler_demand(&self) -> usize {
         self.works.len() - self.works.suspects().len() + self.stopping.len()
     }
 
     fn is_idle(&self) -> bool {
-        let is_settled = |p: &Partition| p.outbox.is_empty() && p.drain_unconfirmed_until.is_none();
+        let is_settled =
+            |partition: &PartitionState| partition.outbox.is_empty() && partition.drain_unconfirmed_until.is_none();
         self.works.len() == 0 && self.stopping.is_empty() && self.partitions.values().all(is_settled)
     }
 
     /// SplitMix64: good enough for jitter, and the same in every run of a seed.
-    fn random(&mut self) -> u32 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.random;
+    fn next_random(&mut self) -> u32 {
+        self.random_state = self.random_state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.random_state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (z >> 32) as u32
+    }
+}
+
+/// Returns whether the report that got this result must be sent again.
+fn is_transient(result: &OutcomeResult) -> bool {
+    match result.verdict() {
+        OutcomeVerdict::Accepted
+        | OutcomeVerdict::AlreadyDecided
+        | OutcomeVerdict::Superseded
+        | OutcomeVerdict::NotFound => false,
+        // A result without a verdict leaves the outcome unknown.
+        OutcomeVerdict::Unspecified => true,
+        OutcomeVerdict::Error => {
+            let error = result.error.as_ref().map(client::Error::from_item);
+            error.is_none_or(|error| error.is_retryable())
+        }
     }
 }
 

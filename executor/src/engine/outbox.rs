@@ -1,4 +1,7 @@
 //! Keeps each report until its result arrives, and resends it on every new stream.
+//!
+//! A *report* carries the outcome of a delivery to the server, and its *result* is the server's verdict. A sequence
+//! number pairs the two. A *release* is the report that returns a delivery unstarted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,28 +12,29 @@ use prost::Message;
 use proto::v1::{Delivery, DeliveryOutcome, Failure, HeldLease, delivery_outcome};
 
 /// The maximum number of outcomes in one message: enough to amortize its cost, but too few to delay deliveries.
-pub(super) const REPORT_MAX: usize = 1_000;
+pub(super) const OUTCOMES_PER_MESSAGE_MAX: usize = 1_000;
 /// The most bytes of outcomes or leases in one message. It then stays below 128 KiB, the lowest message size limit that
 /// a server can be configured with. The largest outcome fits.
-pub(super) const MESSAGE_BYTES: usize = 96 << 10;
+pub(super) const MESSAGE_BYTES_MAX: usize = 96 << 10;
 
 /// The reports of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     next_sequence: u64,
     reports: BTreeMap<u64, Report>,
-    by_key: HashMap<(String, u64), u64>,
+    /// The sequence number for each trigger id and generation.
+    by_trigger: HashMap<(String, u64), u64>,
     unsent: BTreeSet<u64>,
     /// The reports that got a transient error, by the end of their backoff.
     backing_off: BTreeSet<(Duration, u64)>,
     /// The reports that are releases.
-    releases: BTreeMap<Position, u64>,
-    /// The reports of offers that have run.
+    releases: BTreeMap<ShardPosition, u64>,
+    /// The reports of offers (deliveries that had to be claimed first) that have run.
     offers: BTreeSet<u64>,
 }
 
 /// The place of a delivery in its shard: topic, shard, due time and generation.
-type Position = (String, u32, (i64, i32), u64);
+type ShardPosition = (String, u32, (i64, i32), u64);
 
 /// The outcome of a delivery, waiting for the server's result.
 #[derive(Debug)]
@@ -44,9 +48,9 @@ pub(super) struct Report {
 
 impl Outbox {
     /// Queues a report, and returns its sequence number.
-    pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
+    pub fn push(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
         self.next_sequence += 1;
-        self.by_key.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
+        self.by_trigger.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.insert(position(&delivery), self.next_sequence);
         } else if delivery.offer {
@@ -63,7 +67,7 @@ impl Outbox {
     }
 
     /// Marks all reports as unsent, because the stream that carried them has ended.
-    pub fn disconnected(&mut self) {
+    pub fn on_disconnect(&mut self) {
         self.backing_off.clear();
         for (sequence, report) in &mut self.reports {
             report.retry_at = None;
@@ -82,15 +86,15 @@ impl Outbox {
                 self.unsent.insert(sequence);
             }
         }
-        let mut outcomes = Vec::with_capacity(self.unsent.len().min(REPORT_MAX));
+        let mut outcomes = Vec::with_capacity(self.unsent.len().min(OUTCOMES_PER_MESSAGE_MAX));
         let mut bytes = 0;
-        while outcomes.len() < REPORT_MAX
+        while outcomes.len() < OUTCOMES_PER_MESSAGE_MAX
             && let Some(sequence) = self.unsent.pop_first()
         {
             if let Some(report) = self.reports.get(&sequence) {
                 let outcome = report.outcome(sequence, accepts_snooze);
                 bytes += outcome.encoded_len();
-                if bytes > MESSAGE_BYTES && !outcomes.is_empty() {
+                if bytes > MESSAGE_BYTES_MAX && !outcomes.is_empty() {
                     self.unsent.insert(sequence);
                     break;
                 }
@@ -101,9 +105,9 @@ impl Outbox {
     }
 
     /// Removes a report that has its final result or no longer matters.
-    pub fn settled(&mut self, sequence: u64) -> Option<Report> {
+    pub fn remove(&mut self, sequence: u64) -> Option<Report> {
         let report = self.reports.remove(&sequence)?;
-        self.by_key.remove(&(report.delivery.id.clone(), report.delivery.generation));
+        self.by_trigger.remove(&(report.delivery.id.clone(), report.delivery.generation));
         self.unsent.remove(&sequence);
         self.offers.remove(&sequence);
         if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
@@ -115,16 +119,18 @@ impl Outbox {
         Some(report)
     }
 
-    /// Turns the selected successes without a result into interruptions, so that their work is delivered again.
+    /// Turns the selected successes into interruptions, so that their work is delivered again. It skips successes that
+    /// carry a business result.
     pub fn retract_plain_successes(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         for report in self.reports.values_mut().filter(|report| is_selected(&report.delivery)) {
             if matches!(&report.outcome, delivery_outcome::Outcome::Success(success) if success.result.is_none()) {
-                report.outcome = super::stopping::interruption();
+                report.outcome = super::stopping::interruption_report();
             }
         }
     }
 
-    /// Returns the number of reports that keep their handlers, because a crash might make their jobs dead letters.
+    /// Returns the number of handlers that must stay unused until reports of offers have their results. Another job
+    /// could crash the process, and the loss of such a report could make its job a dead letter.
     pub fn occupied_handlers(&self) -> usize {
         self.offers.len()
     }
@@ -145,11 +151,11 @@ impl Outbox {
     /// Withdraws all releases, and returns their deliveries in the order of their shards.
     pub fn take_releases(&mut self) -> Vec<Arc<Delivery>> {
         let sequences = std::mem::take(&mut self.releases).into_values();
-        sequences.filter_map(|sequence| Some(self.settled(sequence)?.delivery)).collect()
+        sequences.filter_map(|sequence| Some(self.remove(sequence)?.delivery)).collect()
     }
 
     /// Schedules a report that got a transient error to be sent again after a backoff.
-    pub fn unsettled(&mut self, now: Duration, sequence: u64, backoff: &Backoff, random: u32) {
+    pub fn retry_later(&mut self, now: Duration, sequence: u64, backoff: &Backoff, random: u32) {
         let Some(report) = self.reports.get_mut(&sequence) else {
             return;
         };
@@ -178,14 +184,15 @@ impl Outbox {
 
     /// Returns the pending report of a trigger, with its sequence number.
     pub fn find(&self, id: &str, generation: u64) -> Option<(u64, &Report)> {
-        let sequence = *self.by_key.get(&(id.to_owned(), generation))?;
+        let sequence = *self.by_trigger.get(&(id.to_owned(), generation))?;
         self.reports.get(&sequence).map(|report| (sequence, report))
     }
 
     /// Returns a pending report if it is a success with an output.
-    pub fn with_output(&self, sequence: u64) -> Option<&Report> {
+    pub fn success_with_output(&self, sequence: u64) -> Option<&Report> {
         let report = self.reports.get(&sequence)?;
-        matches!(&report.outcome, delivery_outcome::Outcome::Success(it) if !it.output.is_empty()).then_some(report)
+        matches!(&report.outcome, delivery_outcome::Outcome::Success(success) if !success.output.is_empty())
+            .then_some(report)
     }
 
     /// Resends a report under the newer lease, for work that was delivered again after it had succeeded.
@@ -223,7 +230,7 @@ impl Report {
     }
 }
 
-fn position(delivery: &Delivery) -> Position {
+fn position(delivery: &Delivery) -> ShardPosition {
     let due = delivery.due.unwrap_or_default();
     (delivery.topic.clone(), delivery.shard, (due.seconds, due.nanos), delivery.generation)
 }

@@ -8,34 +8,34 @@ use proto::v1::work_request::Message;
 use proto::v1::{Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
 
 use super::Action;
-use super::link::Link;
-use super::outbox::{MESSAGE_BYTES, Outbox};
-use super::window::Window;
+use super::link::LeaderLink;
+use super::outbox::{MESSAGE_BYTES_MAX, Outbox};
+use super::window::CreditWindow;
 
 /// The longest wait for the server to confirm a drain.
 const DRAIN_CONFIRMATION_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(super) struct Partition {
-    pub link: Link,
+pub(super) struct PartitionState {
+    pub link: LeaderLink,
     pub outbox: Outbox,
-    pub window: Window,
+    pub window: CreditWindow,
     /// Whether the last server that sent a welcome accepts the outcomes release and snooze.
     pub accepts_release: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
-    pub forgotten: u64,
+    pub forgotten_deliveries: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
-    /// Leases to extend with the next flush, without and with `not_started`.
-    extend: [Vec<HeldLease>; 2],
+    /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`.
+    pending_extensions: [Vec<HeldLease>; 2],
 }
 
-impl Partition {
+impl PartitionState {
     /// Reports the outcome of a delivery, which frees its credit.
     pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) {
-        self.window.ended();
-        self.outbox.report(delivery, outcome);
+        self.window.on_delivery_ended();
+        self.outbox.push(delivery, outcome);
     }
 
     /// Returns a delivery that has not started to the server. The caller must not start it afterwards.
@@ -43,20 +43,27 @@ impl Partition {
         self.report(delivery, delivery_outcome::Outcome::Release(Release { no_effect: true }));
     }
 
-    /// Returns whether credit can be granted. Credit waits for the results of releases: work that arrived before them
-    /// might have to be released too, to keep the order of its shard, and so on without end.
-    pub fn takes_credit(&self) -> bool {
-        self.link.up().is_some() && !self.outbox.has_releases()
+    /// Returns whether the server may be given credit for more deliveries.
+    ///
+    /// A delivery that arrives while a release has no result may have to be released too, to keep the order of its
+    /// shard. That could repeat without end, so credit waits until all releases have results.
+    pub fn can_grant_credit(&self) -> bool {
+        self.link.open_stream().is_some() && !self.outbox.has_releases()
+    }
+
+    /// Returns whether credit can be granted now, to a server that can also take work back.
+    pub fn has_adjustable_credit(&self) -> bool {
+        self.accepts_release && self.can_grant_credit()
     }
 
     pub fn extend(&mut self, lease: HeldLease, not_started: bool) {
-        self.extend[usize::from(not_started)].push(lease);
+        self.pending_extensions[usize::from(not_started)].push(lease);
     }
 
     /// Asks the server to send no more deliveries. A stream that is still opening does so after its welcome.
     pub fn drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
         let until = now.saturating_add(DRAIN_CONFIRMATION_MAX);
-        let Some(stream) = self.link.up() else {
+        let Some(stream) = self.link.open_stream() else {
             self.drain_unconfirmed_until = self.link.stream().map(|_| until);
             return;
         };
@@ -71,7 +78,7 @@ impl Partition {
     /// Sends all reports, credit and extensions that are due, if the stream is open.
     pub fn flush(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.drain_unconfirmed_until = self.drain_unconfirmed_until.filter(|until| *until > now);
-        let Some(stream) = self.link.up() else {
+        let Some(stream) = self.link.open_stream() else {
             return;
         };
         let mut send = |message| actions.push(Action::Send { stream, request: request(message) });
@@ -85,37 +92,37 @@ impl Partition {
         if let Some(credit) = self.window.take_unsent() {
             send(Message::Credit(credit));
         }
-        for (all, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
-            let mut all = all.into_iter().peekable();
-            while all.peek().is_some() {
+        for (unsent, not_started) in std::mem::take(&mut self.pending_extensions).into_iter().zip([false, true]) {
+            let mut unsent = unsent.into_iter().peekable();
+            while unsent.peek().is_some() {
                 let mut bytes = 0;
                 let mut fits = |lease: &HeldLease| {
                     let is_first = bytes == 0;
                     bytes += lease.encoded_len();
-                    is_first || bytes <= MESSAGE_BYTES
+                    is_first || bytes <= MESSAGE_BYTES_MAX
                 };
-                let leases = std::iter::from_fn(|| all.next_if(&mut fits)).collect();
+                let leases = std::iter::from_fn(|| unsent.next_if(&mut fits)).collect();
                 send(Message::Extend(Extend { leases, not_started }));
             }
         }
     }
 
     /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
-    pub fn lost(&mut self, now: Duration, hint: Option<&str>, random: u32) {
-        self.link.lost(now, hint, random);
-        self.disconnected();
+    pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, random: u32) {
+        self.link.on_stream_lost(now, leader_hint, random);
+        self.on_disconnect();
     }
 
-    /// Like `lost`, for a stream that the executor replaces by another one to the same leader.
+    /// Like `on_stream_lost`, for a stream that the executor replaces by another one to the same leader.
     pub fn replace_stream(&mut self) {
         self.link.reset();
-        self.disconnected();
+        self.on_disconnect();
     }
 
-    fn disconnected(&mut self) {
-        self.outbox.disconnected();
-        self.window = Window::default();
-        self.extend = Default::default();
+    fn on_disconnect(&mut self) {
+        self.outbox.on_disconnect();
+        self.window = CreditWindow::default();
+        self.pending_extensions = Default::default();
         self.drain_unconfirmed_until = None;
     }
 }

@@ -5,53 +5,58 @@
 //!
 //! A server before 0.3.0 takes back neither work nor credit, and cannot raise the limit of an open stream. So its
 //! streams borrow only for free handlers, one share at a time, and reconnect when they need a higher limit.
+//!
+//! *Credit* is the number of further deliveries that the server may send. For example, with `max_in_flight` 256 and 16
+//! partitions, each share is 16. Without loans, a single busy partition could use only 16 of 64 handlers.
 
 use std::time::Duration;
 
-use super::streams::HELD_MAX;
+use super::streams::HELLO_LEASES_MAX;
 use super::{Action, Engine};
 
 /// Loans stop when the executor holds or expects this many deliveries for each handler.
 const DELIVERIES_PER_HANDLER: usize = 2;
 
 impl Engine {
-    /// Lends credit to the streams that have none left. `room` is the most that a throttled executor asks for.
-    pub(super) fn lend(&mut self, now: Duration, room: usize, actions: &mut Vec<Action>) {
-        let expected = self.partitions.values().map(|partition| partition.window.expected_of_loan() as usize);
-        let taken = self.load() + expected.sum::<usize>();
-        let (concurrency, max_in_flight) =
-            (self.settings.concurrency, self.settings.max_in_flight.min(HELD_MAX as u32));
+    /// Lends credit to the streams that have none left. `budget` is the most that a throttled executor asks for.
+    pub(super) fn lend(&mut self, now: Duration, budget: usize, actions: &mut Vec<Action>) {
+        let expected = self.partitions.values().map(|partition| partition.window.outstanding_loan() as usize);
+        let held_or_expected = self.handler_demand() + expected.sum::<usize>();
+        let concurrency = self.settings.concurrency;
+        let max_in_flight = self.settings.max_in_flight.min(HELLO_LEASES_MAX as u32);
         let limit = concurrency.saturating_mul(DELIVERIES_PER_HANDLER).min(max_in_flight as usize);
-        let mut room = room.min(limit.saturating_sub(taken));
-        let mut free_handlers = concurrency.saturating_sub(taken);
-        if room == 0 {
+        let mut budget = budget.min(limit.saturating_sub(held_or_expected));
+        let mut free_handlers = concurrency.saturating_sub(held_or_expected);
+        if budget == 0 {
             return;
         }
-        let in_turn = self.partitions.range(self.loan_turn..).chain(self.partitions.range(..self.loan_turn));
-        let busy = in_turn.filter(|(_, partition)| partition.takes_credit() && partition.window.is_exhausted());
-        let busy: Vec<u32> = busy.map(|(number, _)| *number).collect();
-        for (place, &number) in busy.iter().enumerate() {
-            let partition = self.partitions.entry(number).or_default();
+        let round_robin =
+            self.partitions.range(self.next_borrower..).chain(self.partitions.range(..self.next_borrower));
+        let busy = round_robin.filter(|(_, partition)| partition.can_grant_credit() && partition.window.is_exhausted());
+        let busy: Vec<u32> = busy.map(|(partition_id, _)| *partition_id).collect();
+        for (index, &partition_id) in busy.iter().enumerate() {
+            let partition = self.partitions.entry(partition_id).or_default();
             let window = &mut partition.window;
-            let mut loan = room.div_ceil(busy.len() - place).min(window.loan_max() as usize);
+            let mut loan = budget.div_ceil(busy.len() - index).min(window.loan_max() as usize);
             if !partition.accepts_release {
                 loan = loan.min(free_handlers).min(window.share() as usize);
             }
             if loan == 0 {
                 continue;
             }
-            (room, free_handlers) = (room - loan, free_handlers.saturating_sub(loan));
-            self.loan_turn = number.wrapping_add(1);
+            budget -= loan;
+            free_handlers = free_handlers.saturating_sub(loan);
+            self.next_borrower = partition_id.wrapping_add(1);
             let size = window.held() + loan as u32;
             if partition.accepts_release {
-                window.widen(max_in_flight);
+                window.raise_max_in_flight(max_in_flight);
             }
             if size <= window.size() {
                 window.lend(now, loan as u32);
             } else {
                 // The stream has no credit, so no delivery is in transit, and none is lost.
-                self.reopen(now, number, size, actions);
-                self.partitions.entry(number).or_default().window.reserve(now, loan as u32);
+                self.reopen(now, partition_id, size, actions);
+                self.partitions.entry(partition_id).or_default().window.reserve(now, loan as u32);
             }
         }
     }

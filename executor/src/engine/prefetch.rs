@@ -3,32 +3,35 @@
 //! Normally each finished delivery returns its credit at once, so fast handlers never wait for the network. Once work
 //! has been released because it waited too long, the executor is *throttled*: it withholds credit, and asks only for as
 //! much as its handlers can start soon. The partitions take turns at that credit, so none of them starves.
+//!
+//! *Credit* is the number of further deliveries that the server may send, and *released* work goes back to it
+//! unstarted.
 
 use std::time::Duration;
 
 use super::Settings;
-use super::window::Window;
+use super::window::CreditWindow;
 
 /// Work that has waited this long for a handler is released.
-pub(super) const WAIT_MAX: Duration = Duration::from_millis(250);
-/// A throttled executor prefetches the work of this much time. It is well below [`WAIT_MAX`].
-const HORIZON: Duration = Duration::from_millis(100);
+pub(super) const HANDLER_WAIT_MAX: Duration = Duration::from_millis(250);
+/// A throttled executor prefetches the work of this much time. It is well below [`HANDLER_WAIT_MAX`].
+const PREFETCH_HORIZON: Duration = Duration::from_millis(100);
 /// Throttling ends when a handler has been free for this long.
 const IDLE_MAX: Duration = Duration::from_millis(250);
 
 /// The throttle of one executor.
 #[derive(Debug, Default)]
-pub(super) struct Prefetch {
+pub(super) struct PrefetchThrottle {
     throttled: bool,
     /// The moving average of the handlers' run times.
-    run_time: Duration,
-    free_since: Option<Duration>,
+    average_run_time: Duration,
+    handler_free_since: Option<Duration>,
     /// The partition whose turn is next.
-    turn: u32,
+    next_partition: u32,
     wake_at: Option<Duration>,
 }
 
-impl Prefetch {
+impl PrefetchThrottle {
     pub fn is_throttled(&self) -> bool {
         self.throttled
     }
@@ -36,57 +39,61 @@ impl Prefetch {
     /// Starts throttling, because work had to be released.
     pub fn throttle(&mut self) {
         self.throttled = true;
-        self.free_since = None;
+        self.handler_free_since = None;
         // Handlers that are stuck report no run time, so the average may be far too low.
-        self.run_time = self.run_time.max(WAIT_MAX);
+        self.average_run_time = self.average_run_time.max(HANDLER_WAIT_MAX);
     }
 
     pub fn handler_ended(&mut self, run_time: Duration) {
-        self.run_time = (self.run_time - self.run_time / 8).saturating_add(run_time / 8);
+        self.average_run_time = (self.average_run_time - self.average_run_time / 8).saturating_add(run_time / 8);
     }
 
     /// Stops the timers while the executor wants no work at all.
     pub fn suspend(&mut self) {
-        (self.free_since, self.wake_at) = (None, None);
+        self.handler_free_since = None;
+        self.wake_at = None;
     }
 
     /// Grants credit while throttled, or ends the throttling. `held` counts running and waiting work, and `windows` is
     /// sorted by partition. Returns the number of deliveries that loans may add.
-    pub fn share_out(
+    pub fn distribute_credit(
         &mut self,
         now: Duration,
         held: usize,
         settings: &Settings,
-        windows: &mut [(u32, &mut Window)],
+        windows: &mut [(u32, &mut CreditWindow)],
     ) -> usize {
-        let rounds = usize::try_from(HORIZON.as_micros() / self.run_time.as_micros().max(1)).unwrap_or(usize::MAX);
-        let target = settings.concurrency.saturating_mul(rounds.saturating_add(1));
-        self.free_since = (held < settings.concurrency).then(|| self.free_since.unwrap_or(now));
-        let idle_at = self.free_since.map(|since| since.saturating_add(IDLE_MAX));
-        if rounds > 0 && target >= settings.max_in_flight as usize || idle_at.is_some_and(|at| at <= now) {
+        // Each handler needs its current job, and those that it can start within the horizon.
+        let jobs_per_handler = usize::try_from(PREFETCH_HORIZON.as_micros() / self.average_run_time.as_micros().max(1))
+            .unwrap_or(usize::MAX);
+        let target = settings.concurrency.saturating_mul(jobs_per_handler.saturating_add(1));
+        self.handler_free_since = (held < settings.concurrency).then(|| self.handler_free_since.unwrap_or(now));
+        let idle_at = self.handler_free_since.map(|since| since.saturating_add(IDLE_MAX));
+        if jobs_per_handler > 0 && target >= settings.max_in_flight as usize || idle_at.is_some_and(|at| at <= now) {
             self.throttled = false;
             self.suspend();
             return usize::MAX;
         }
         let expected = windows.iter().filter(|(_, window)| !window.is_idle(now));
-        let expected: usize = expected.map(|(_, window)| window.unused() as usize).sum();
-        let mut room = target.saturating_sub(held + expected);
-        let mut place = windows.partition_point(|(partition, _)| *partition < self.turn);
+        let expected: usize = expected.map(|(_, window)| window.unused_credit() as usize).sum();
+        let mut budget = target.saturating_sub(held + expected);
+        let mut index = windows.partition_point(|(partition, _)| *partition < self.next_partition);
         let mut skipped = 0;
-        while room > 0 && skipped < windows.len() {
-            let (partition, window) = &mut windows[place % windows.len()];
-            place += 1;
-            if window.withheld() == 0 || window.is_idle(now) {
+        while budget > 0 && skipped < windows.len() {
+            let (partition, window) = &mut windows[index % windows.len()];
+            index += 1;
+            if window.withheld_credit() == 0 || window.is_idle(now) {
                 skipped += 1;
                 continue;
             }
             window.grant(now, 1);
-            self.turn = partition.wrapping_add(1);
-            (room, skipped) = (room - 1, 0);
+            self.next_partition = partition.wrapping_add(1);
+            budget -= 1;
+            skipped = 0;
         }
         let turn_ends = windows.iter().filter_map(|(_, window)| window.idle_at()).filter(|at| *at > now);
         self.wake_at = turn_ends.chain(idle_at).min();
-        room
+        budget
     }
 
     pub fn wake_at(&self) -> Option<Duration> {

@@ -11,21 +11,22 @@ use std::time::Duration;
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
 use super::{Action, Engine, Incident, WorkId};
-use crate::outcome::{INTERRUPTED, SNOOZE_MIN, snooze};
+use crate::outcome::{INTERRUPTED_REASON, SNOOZE_MIN, snooze};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_secs(10);
 
 /// The handlers that were aborted and may still be running.
 #[derive(Debug, Default)]
-pub(super) struct Stopping {
+pub(super) struct StoppingHandlers {
+    /// The delivery of each handler, and the time at which the handler is abandoned.
     handlers: HashMap<WorkId, (Arc<Delivery>, Duration)>,
     deadlines: BTreeSet<(Duration, WorkId)>,
     /// The number of handlers for each trigger id. The generation is ignored, because a requeue changes it.
-    triggers: HashMap<String, usize>,
+    count_by_trigger: HashMap<String, usize>,
 }
 
-impl Stopping {
+impl StoppingHandlers {
     pub fn len(&self) -> usize {
         self.handlers.len()
     }
@@ -35,7 +36,7 @@ impl Stopping {
     }
 
     pub fn has_trigger(&self, id: &str) -> bool {
-        self.triggers.contains_key(id)
+        self.count_by_trigger.contains_key(id)
     }
 
     /// Returns the time at which the next handler is abandoned.
@@ -43,18 +44,18 @@ impl Stopping {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    fn insert(&mut self, work: WorkId, delivery: Arc<Delivery>, until: Duration) {
-        *self.triggers.entry(delivery.id.clone()).or_default() += 1;
-        self.deadlines.insert((until, work));
-        self.handlers.insert(work, (delivery, until));
+    fn insert(&mut self, work: WorkId, delivery: Arc<Delivery>, abandon_at: Duration) {
+        *self.count_by_trigger.entry(delivery.id.clone()).or_default() += 1;
+        self.deadlines.insert((abandon_at, work));
+        self.handlers.insert(work, (delivery, abandon_at));
     }
 
     fn remove(&mut self, work: WorkId) -> Option<Arc<Delivery>> {
-        let (delivery, until) = self.handlers.remove(&work)?;
-        self.deadlines.remove(&(until, work));
-        match self.triggers.get_mut(&delivery.id) {
+        let (delivery, abandon_at) = self.handlers.remove(&work)?;
+        self.deadlines.remove(&(abandon_at, work));
+        match self.count_by_trigger.get_mut(&delivery.id) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(self.triggers.remove(&delivery.id)),
+            _ => drop(self.count_by_trigger.remove(&delivery.id)),
         }
         Some(delivery)
     }
@@ -79,7 +80,7 @@ impl Engine {
         }
         self.interrupted = true;
         if !self.confirms_aborts {
-            running.into_iter().for_each(|(work, _)| self.finished(now, work, interruption()));
+            running.into_iter().for_each(|(work, _)| self.finish_work(now, work, interruption_report()));
         }
     }
 
@@ -87,14 +88,15 @@ impl Engine {
     pub fn stopped(&mut self, now: Duration, work: WorkId) {
         if self.stopping.remove(work).is_some() {
             // Only interrupted work is still held. All other aborted work was reported or lost at its abort.
-            self.finished(now, work, interruption());
+            self.finish_work(now, work, interruption_report());
             self.works.unblock();
         }
     }
 
     /// Returns whether any handler runs or is being stopped.
     pub(crate) fn has_handlers(&self) -> bool {
-        self.works.counts().0 > 0 || !self.stopping.is_empty()
+        let (running, _) = self.works.counts();
+        running > 0 || !self.stopping.is_empty()
     }
 
     /// Aborts a running handler, unless an interruption has already done so.
@@ -110,17 +112,17 @@ impl Engine {
 
     /// Stops waiting for the handlers that have not ended in time.
     pub(super) fn abandon_overdue(&mut self, now: Duration) {
-        while let Some(&(until, work)) = self.stopping.deadlines.first()
-            && until <= now
+        while let Some(&(abandon_at, work)) = self.stopping.deadlines.first()
+            && abandon_at <= now
         {
-            let delivery = self.stopping.handlers[&work].0.clone();
-            self.record(&delivery, || Incident::Abandoned);
+            let (delivery, _) = self.stopping.handlers[&work].clone();
+            self.record_incident(&delivery, || Incident::Abandoned);
             self.stopped(now, work);
         }
     }
 }
 
 /// Returns the report of work that a shutdown has interrupted.
-pub(super) fn interruption() -> delivery_outcome::Outcome {
-    snooze(SNOOZE_MIN, INTERRUPTED.to_owned(), SnoozeCause::Interrupted)
+pub(super) fn interruption_report() -> delivery_outcome::Outcome {
+    snooze(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
 }

@@ -9,7 +9,7 @@ mod stopping;
 
 use proto::v1::{DeliveryOutcome, FencingToken, HeldLease, WorkRequest, work_request};
 
-use super::streams::HELD_MAX;
+use super::streams::HELLO_LEASES_MAX;
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
@@ -450,10 +450,10 @@ fn an_idle_executor_is_drained_at_once() {
 fn a_hello_names_no_more_leases_than_a_server_takes() {
     let mut script = Script::connected(Settings { concurrency: 1, seed: 7, ..Settings::default() });
     let delivery = |generation| Delivery { id: "x".into(), generation, ..Delivery::default() };
-    let deliveries = (0..=HELD_MAX as u64).map(delivery).collect();
+    let deliveries = (0..=HELLO_LEASES_MAX as u64).map(delivery).collect();
     script.message(1, work_response::Message::Deliveries(Deliveries { deliveries }));
     let hello = script.engine.hello(0);
-    assert_eq!((hello.held.len(), hello.instance), (HELD_MAX, 0));
+    assert_eq!((hello.held.len(), hello.instance), (HELLO_LEASES_MAX, 0));
 }
 
 /// Fails if many long error texts go in one message, which could exceed the server's size limit.

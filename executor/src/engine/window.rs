@@ -1,18 +1,26 @@
-//! The credit of one stream: its own share of the executor's limit, and its loans from the `pool`.
+//! The flow control of one stream.
+//!
+//! *Credit* is the number of further deliveries that the server may send. Each stream has an equal *share* of the
+//! executor's `max_in_flight`. A busy stream can get further credit as a *loan*: see the module `pool`. Without loans
+//! and deliveries that wait to run alone, the share has three parts:
+//!
+//! ```text
+//! share = held deliveries + unused credit + withheld credit
+//! ```
 
 use std::time::Duration;
 
 use proto::v1::Credit;
 
-use super::streams::HELD_MAX;
+use super::streams::HELLO_LEASES_MAX;
 
 /// A partition that leaves its credit unused for this long has no work, and the next one gets a turn.
-const TURN: Duration = Duration::from_millis(50);
+const IDLE_AFTER: Duration = Duration::from_millis(50);
 /// A loan that is unused after this time goes back to the pool.
-const LOAN_TERM: Duration = Duration::from_millis(200);
+const LOAN_DURATION: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
-pub(super) struct Window {
+pub(super) struct CreditWindow {
     /// The deliveries that the stream may hold without a loan.
     share: u32,
     /// The stream's `max_in_flight` at the server.
@@ -22,43 +30,43 @@ pub(super) struct Window {
     /// The part of `held` that waits to run alone. It does not count against the share.
     suspects: u32,
     /// Credit that the server has not used yet, including `unsent`.
-    unused: u32,
+    unused_credit: u32,
     /// The changes that go out with the next flush.
     unsent: Credit,
     /// The time of the last delivery, or of the grant that followed it.
-    active_at: Duration,
-    /// The end of the last loan's term, until that loan is used up or has expired.
+    last_active_at: Duration,
+    /// The time at which the last loan expires. `None` once it is used up or has expired.
     loan_ends: Option<Duration>,
-    /// The limit of the next loan, if it is above `share`. It doubles with each loan that is used up within its term.
+    /// The limit of the next loan, if it is above `share`. It doubles with each loan that is used up before it expires.
     loan_max: u32,
 }
 
-impl Window {
+impl CreditWindow {
     /// Creates the window of a stream whose hello asks for `size` deliveries.
     pub fn new(share: u32, size: u32) -> Self {
-        Window { share, size, ..Window::default() }
+        CreditWindow { share, size, ..CreditWindow::default() }
     }
 
     /// Accounts for the leases that the server adopted. Only `unfinished` of them still need their credit.
-    pub fn opened(&mut self, now: Duration, adopted: usize, unfinished: usize) {
+    pub fn on_welcome(&mut self, now: Duration, adopted: usize, unfinished: usize) {
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        self.unused = self.size.saturating_sub(count(adopted));
+        self.unused_credit = self.size.saturating_sub(count(adopted));
         self.held = count(unfinished);
-        self.active_at = now;
-        self.loan_ends = (self.size > self.share && self.unused > 0).then(|| now.saturating_add(LOAN_TERM));
+        self.last_active_at = now;
+        self.loan_ends = (self.size > self.share && self.unused_credit > 0).then(|| now.saturating_add(LOAN_DURATION));
     }
 
-    pub fn delivered(&mut self, now: Duration) {
-        self.unused = self.unused.saturating_sub(1);
+    pub fn on_delivery(&mut self, now: Duration) {
+        self.unused_credit = self.unused_credit.saturating_sub(1);
         self.held = self.held.saturating_add(1);
-        self.active_at = now;
-        if self.unused == 0 && self.loan_ends.take().is_some() {
+        self.last_active_at = now;
+        if self.unused_credit == 0 && self.loan_ends.take().is_some() {
             self.loan_max = self.loan_max().saturating_mul(2);
         }
     }
 
     /// Takes back the credit of a delivery that has ended.
-    pub fn ended(&mut self) {
+    pub fn on_delivery_ended(&mut self) {
         self.held = self.held.saturating_sub(1);
     }
 
@@ -66,7 +74,7 @@ impl Window {
     pub fn set_suspects(&mut self, suspects: u32, max_in_flight: u32) {
         self.suspects = suspects;
         if suspects > 0 {
-            self.widen(max_in_flight.saturating_add(suspects).min(HELD_MAX as u32));
+            self.raise_max_in_flight(max_in_flight.saturating_add(suspects).min(HELLO_LEASES_MAX as u32));
         }
     }
 
@@ -78,26 +86,26 @@ impl Window {
         self.held
     }
 
-    pub fn unused(&self) -> u32 {
-        self.unused
+    pub fn unused_credit(&self) -> u32 {
+        self.unused_credit
     }
 
     /// Returns the part of the share that has not been granted again. Ended work repays loans first.
-    pub fn withheld(&self) -> u32 {
-        self.share.saturating_add(self.suspects).saturating_sub(self.held.saturating_add(self.unused))
+    pub fn withheld_credit(&self) -> u32 {
+        self.share.saturating_add(self.suspects).saturating_sub(self.held.saturating_add(self.unused_credit))
     }
 
     /// Returns whether the stream holds its whole share, and has no credit left.
     pub fn is_exhausted(&self) -> bool {
-        self.unused == 0 && self.withheld() == 0
+        self.unused_credit == 0 && self.withheld_credit() == 0
     }
 
     pub fn grant(&mut self, now: Duration, credit: u32) {
-        if self.unused == 0 {
-            self.active_at = now;
+        if self.unused_credit == 0 {
+            self.last_active_at = now;
         }
         self.unsent.deliveries = self.unsent.deliveries.saturating_add(credit);
-        self.unused = self.unused.saturating_add(credit);
+        self.unused_credit = self.unused_credit.saturating_add(credit);
     }
 
     pub fn share(&self) -> u32 {
@@ -111,35 +119,38 @@ impl Window {
     /// Grants credit beyond the share.
     pub fn lend(&mut self, now: Duration, credit: u32) {
         self.grant(now, credit);
-        self.loan_ends = Some(now.saturating_add(LOAN_TERM));
+        self.loan_ends = Some(now.saturating_add(LOAN_DURATION));
     }
 
     /// Records the loan that the hello of a stream asks for, so that no other stream gets it before the welcome.
     pub fn reserve(&mut self, now: Duration, credit: u32) {
-        (self.unused, self.loan_ends) = (credit, Some(now.saturating_add(LOAN_TERM)));
+        self.unused_credit = credit;
+        self.loan_ends = Some(now.saturating_add(LOAN_DURATION));
     }
 
     /// Raises the stream's `max_in_flight` at the server.
-    pub fn widen(&mut self, size: u32) {
+    pub fn raise_max_in_flight(&mut self, size: u32) {
         if size > self.size {
-            (self.size, self.unsent.max_in_flight) = (size, size);
+            self.size = size;
+            self.unsent.max_in_flight = size;
         }
     }
 
     /// Returns the deliveries that a current loan may still bring.
-    pub fn expected_of_loan(&self) -> u32 {
-        self.loan_ends.map_or(0, |_| self.unused)
+    pub fn outstanding_loan(&self) -> u32 {
+        self.loan_ends.map_or(0, |_| self.unused_credit)
     }
 
     pub fn loan_ends(&self) -> Option<Duration> {
         self.loan_ends
     }
 
-    /// Ends a loan whose term is over, and withdraws the unused credit beyond the share if the server allows it.
+    /// Ends a loan that has expired, and withdraws the unused credit beyond the share if the server allows it.
     pub fn expire_loan(&mut self, now: Duration, can_withdraw: bool) {
         if self.loan_ends.take_if(|ends| *ends <= now).is_some() {
-            let surplus = if can_withdraw { self.unused.saturating_sub(self.share) } else { 0 };
-            (self.unused, self.loan_max) = (self.unused - surplus, 0);
+            let surplus = if can_withdraw { self.unused_credit.saturating_sub(self.share) } else { 0 };
+            self.unused_credit -= surplus;
+            self.loan_max = 0;
             self.unsent.withdrawn += surplus;
         }
     }
@@ -150,7 +161,7 @@ impl Window {
 
     /// Returns the time from which unused credit means that the partition has no work.
     pub fn idle_at(&self) -> Option<Duration> {
-        (self.unused > 0).then(|| self.active_at.saturating_add(TURN))
+        (self.unused_credit > 0).then(|| self.last_active_at.saturating_add(IDLE_AFTER))
     }
 
     pub fn is_idle(&self, now: Duration) -> bool {

@@ -1,4 +1,13 @@
 //! The deliveries that an executor holds: which wait for a handler, which run, and which starts next.
+//!
+//! ```text
+//! queued ----------------+--------------------> running
+//! suspect (runs alone) --+--> claiming (offer) ----^
+//! ```
+//!
+//! An *offer* is a delivery that may start only after the server has granted a *claim* on it. A *suspect* is an offer
+//! that must run alone, because it may have crashed an executor. It waits until no other handler runs. If that takes
+//! too long, the executor *drains* for it: it starts no other work.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -8,7 +17,7 @@ use proto::v1::{Delivery, HeldLease, Progress};
 
 use super::lease::Lease;
 use super::partition::held_lease;
-use super::stopping::Stopping;
+use super::stopping::StoppingHandlers;
 use super::{Settings, WorkId};
 
 /// The executor drains when a suspect has waited this long for it to be idle, or when this many suspects wait.
@@ -17,11 +26,13 @@ const SUSPECTS_MAX: usize = 1_000;
 
 /// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
-pub(super) struct Works {
+pub(super) struct HeldWork {
     /// See [`super::Engine::with_renewal_to_max_run_time`].
     pub renews_to_max_run_time: bool,
+    /// The id of the newest work.
     next: WorkId,
     works: HashMap<WorkId, Work>,
+    /// The work for each trigger id and generation.
     by_key: HashMap<(String, u64), WorkId>,
     /// Waiting work in order of arrival. It may contain the ids of work that was removed.
     queue: VecDeque<WorkId>,
@@ -35,6 +46,7 @@ pub(super) struct Works {
     suspects: BTreeMap<WorkId, u32>,
     /// The delivery that runs alone, or for which the executor drains. No other handler starts meanwhile.
     alone: Option<WorkId>,
+    /// The next lease extension or expiry of each delivery.
     timers: BTreeSet<(Duration, WorkId)>,
 }
 
@@ -49,14 +61,14 @@ pub(super) struct Work {
 
 /// The meaning of a timer that has fired.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Due {
+pub(super) enum LeaseTimer {
     Extend { work: WorkId, not_started: bool },
     Expired(WorkId),
 }
 
-impl Works {
+impl HeldWork {
     /// Adds a delivery to the end of the queue.
-    pub fn received(&mut self, now: Duration, delivery: Arc<Delivery>, settings: &Settings) {
+    pub fn insert(&mut self, now: Duration, delivery: Arc<Delivery>, settings: &Settings) {
         self.next += 1;
         let id = self.next;
         let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
@@ -76,7 +88,7 @@ impl Works {
     }
 
     /// Returns the delivery that gets the next free handler, unless one has to run alone.
-    pub fn next_to_start(&mut self, concurrency: usize, stopping: &Stopping) -> Option<WorkId> {
+    pub fn next_to_start(&mut self, concurrency: usize, stopping: &StoppingHandlers) -> Option<WorkId> {
         while self.alone.is_none() && self.running + self.claiming.len() + stopping.len() < concurrency {
             let id = self.queue.pop_front()?;
             match self.works.get(&id) {
@@ -95,19 +107,19 @@ impl Works {
     }
 
     /// Gives a delivery a handler. Returns false if it cannot start yet, because it has to be claimed.
-    pub fn assign(&mut self, id: WorkId) -> bool {
+    pub fn assign_handler(&mut self, id: WorkId) -> bool {
         if self.suspects.remove(&id).is_some() {
             self.alone = Some(id);
         }
         let Some(work) = self.works.get_mut(&id).filter(|work| work.delivery.offer) else { return true };
         work.lease.claim();
         self.claiming.insert(id);
-        self.set_timer(id);
+        self.update_timer(id);
         false
     }
 
     /// Returns the offers whose claims were granted.
-    pub fn claimed(&self) -> Vec<WorkId> {
+    pub fn granted_claims(&self) -> Vec<WorkId> {
         self.claiming.iter().copied().filter(|id| !self.works[id].lease.is_claiming()).collect()
     }
 
@@ -117,12 +129,12 @@ impl Works {
         let started = (work.delivery.clone(), work.lease.start(now));
         self.claiming.remove(&id);
         self.running += 1;
-        self.set_timer(id);
+        self.update_timer(id);
         Some(started)
     }
 
     /// Returns whether a delivery runs alone, or the executor drains for one.
-    pub fn has_alone(&self) -> bool {
+    pub fn is_reserved_for_one_job(&self) -> bool {
         self.alone.is_some()
     }
 
@@ -139,7 +151,7 @@ impl Works {
     /// Stops other work from starting, if the first suspect must not wait any longer.
     pub fn drain_for_overdue_suspect(&mut self, now: Duration) {
         let Some(first) = self.suspects.keys().next() else { return };
-        let waited = now.saturating_sub(self.works[first].lease.received());
+        let waited = now.saturating_sub(self.works[first].lease.received_at());
         if waited >= SUSPECT_WAIT_MAX || self.suspects.len() >= SUSPECTS_MAX {
             self.alone.get_or_insert(*first);
         }
@@ -151,17 +163,17 @@ impl Works {
         ids.filter_map(|id| Some((*id, self.works.get(id)?)))
     }
 
-    /// Removes the waiting work that `test` selects, and returns it in order of arrival.
-    pub fn take_waiting(&mut self, test: impl Fn(&Work) -> bool) -> Vec<Work> {
-        let ids: Vec<WorkId> = self.waiting().filter(|(_, work)| test(work)).map(|(id, _)| id).collect();
+    /// Removes the waiting work that `is_selected` accepts, and returns it in order of arrival.
+    pub fn take_waiting(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
+        let ids: Vec<WorkId> = self.waiting().filter(|(_, work)| is_selected(work)).map(|(id, _)| id).collect();
         let taken = ids.into_iter().filter_map(|id| self.remove(id)).collect();
         self.queue.retain(|id| self.works.contains_key(id));
         taken
     }
 
     /// Like `take_waiting`, for all work that has not started.
-    pub fn take_unstarted(&mut self, test: impl Fn(&Work) -> bool) -> Vec<Work> {
-        let unstarted = self.works.iter().filter(|(_, work)| !work.is_running() && test(work));
+    pub fn take_unstarted(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
+        let unstarted = self.works.iter().filter(|(_, work)| !work.is_running() && is_selected(work));
         let ids: BTreeSet<WorkId> = unstarted.map(|(id, _)| *id).collect();
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }
@@ -178,43 +190,43 @@ impl Works {
     }
 
     /// Returns the next timer that has fired. The caller removes work that has expired.
-    pub fn due(&mut self, now: Duration) -> Option<Due> {
+    pub fn next_due_timer(&mut self, now: Duration) -> Option<LeaseTimer> {
         let &(_, id) = self.timers.first().filter(|(at, _)| *at <= now)?;
         let lease = &mut self.works.get_mut(&id)?.lease;
         if now >= lease.expires_at() {
-            return Some(Due::Expired(id));
+            return Some(LeaseTimer::Expired(id));
         }
         let not_started = lease.request_extension(now);
-        self.set_timer(id);
-        Some(Due::Extend { work: id, not_started })
+        self.update_timer(id);
+        Some(LeaseTimer::Extend { work: id, not_started })
     }
 
     /// Records that the server has extended a lease.
-    pub fn extended(&mut self, id: WorkId) {
+    pub fn on_extended(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
-            work.lease.extended();
-            self.set_timer(id);
+            work.lease.on_extended();
+            self.update_timer(id);
         }
     }
 
     /// Records the newest progress of a running handler.
-    pub fn progressed(&mut self, id: WorkId, progress: Progress) {
+    pub fn on_progress(&mut self, id: WorkId, progress: Progress) {
         if let Some(work) = self.works.get_mut(&id).filter(|work| work.progress.as_deref() != Some(&progress)) {
             work.progress = Some(Box::new(progress));
-            work.lease.progressed();
-            self.set_timer(id);
+            work.lease.on_progress();
+            self.update_timer(id);
         }
     }
 
     /// Records that a new stream has adopted a lease.
-    pub fn adopted(&mut self, id: WorkId) {
+    pub fn on_adopted(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
-            work.lease.adopted();
+            work.lease.on_adopted();
             // The hello may have had no room for it.
             if work.progress.is_some() {
-                work.lease.progressed();
+                work.lease.on_progress();
             }
-            self.set_timer(id);
+            self.update_timer(id);
         }
     }
 
@@ -233,7 +245,7 @@ impl Works {
     }
 
     /// Returns the deliveries of a partition in order of arrival.
-    pub fn of_partition(&self, partition: u32) -> Vec<WorkId> {
+    pub fn ids_in_partition(&self, partition: u32) -> Vec<WorkId> {
         let mut ids: Vec<WorkId> =
             self.works.iter().filter(|(_, work)| work.delivery.partition == partition).map(|(id, _)| *id).collect();
         ids.sort_unstable();
@@ -266,7 +278,7 @@ impl Works {
         (self.running, self.works.len() - self.running)
     }
 
-    fn set_timer(&mut self, id: WorkId) {
+    fn update_timer(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
             self.timers.remove(&(work.timer, id));
             work.timer = work.lease.next_timer();
@@ -282,6 +294,6 @@ impl Work {
     }
 
     pub fn is_running(&self) -> bool {
-        self.lease.started().is_some()
+        self.lease.started_at().is_some()
     }
 }

@@ -17,8 +17,8 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
-use crate::handlers::{links, token_text};
-use crate::outbound::{delay_seconds, rfc3339};
+use crate::handlers::{format_fencing_token, links};
+use crate::outbound::{parse_seconds, rfc3339};
 use crate::outcome::{DataError, OUTPUT_BYTES_MAX, Outcome};
 use process_group::ProcessGroup;
 
@@ -27,9 +27,9 @@ const EX_DATAERR: i32 = 65;
 /// The exit code of sysexits.h for a temporary failure.
 const EX_TEMPFAIL: i32 = 75;
 /// The time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
+const KILL_GRACE: Duration = Duration::from_secs(5);
 /// The time between SIGTERM and SIGKILL at the end of the lease, when the next attempt is about to start.
-const GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
+const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 /// The longest time between the signals that a supervisor sends to a command and to its executor.
 const SIGNAL_SPREAD: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
@@ -110,13 +110,14 @@ impl Handler for Exec {
 }
 
 /// Runs a command to its end and sends its outcome, or stops it when the receiver of the outcome is dropped.
-async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::Sender<Outcome>) {
+async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: oneshot::Sender<Outcome>) {
     if let Some(mut stdin) = child.stdin.take() {
         let payload = delivery.payload().clone();
         // The job does not wait for this task: a background program may hold the pipe without reading it.
         tokio::spawn(async move { stdin.write_all(&payload).await });
     }
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take().expect("standard error is piped"));
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take().expect("standard error is piped");
     let mut group = ProcessGroup::new(child);
     let (ended, has_ended) = oneshot::channel();
     let too_large = Notify::new();
@@ -125,41 +126,46 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::S
             // A command that has just ended by itself keeps its background programs.
             biased;
             status = group.wait() => Some(status),
-            () = result.closed() => None,
+            () = outcome_sender.closed() => None,
             () = too_large.notified() => None,
         };
         if status.is_none() {
-            group.terminate(if delivery.time_left().is_zero() { GRACE_AT_LEASE_END } else { GRACE }).await;
+            group.terminate(if delivery.time_left().is_zero() { KILL_GRACE_AT_LEASE_END } else { KILL_GRACE }).await;
         }
         let _ = ended.send(());
         status
     };
     let has_ended = has_ended.shared();
-    let (status, output, tail) =
-        tokio::join!(run, pipes::collect(stdout, has_ended.clone(), &too_large), pipes::relay(stderr, has_ended));
-    let _ = result.send(match status {
-        _ if output.as_ref().is_some_and(|it| it.len() > OUTPUT_BYTES_MAX) => Outcome::fail(DataError::OutputTooLarge),
+    let (status, output, stderr_tail) = tokio::join!(
+        run,
+        pipes::collect_stdout(stdout, has_ended.clone(), &too_large),
+        pipes::relay_stderr(stderr, has_ended)
+    );
+    let _ = outcome_sender.send(match status {
+        _ if output.as_ref().is_some_and(|bytes| bytes.len() > OUTPUT_BYTES_MAX) => {
+            Outcome::fail(DataError::OutputTooLarge)
+        }
         Some(Ok(status)) if status.success() => output.map_or(Outcome::Success, |output| delivery.succeed_with(output)),
-        Some(Ok(status)) if is_terminated(status) => {
+        Some(Ok(status)) if was_stopped_by_signal(status) => {
             // A supervisor signals all processes of a service, and the command may get its signal first.
             tokio::time::sleep(SIGNAL_SPREAD).await;
             let interrupted = delivery.interrupted("ended by a signal during the shutdown of its executor");
-            interrupted.unwrap_or_else(|| outcome(delivery, status, &tail))
+            interrupted.unwrap_or_else(|| failure_outcome(delivery, status, &stderr_tail))
         }
-        Some(Ok(status)) => outcome(delivery, status, &tail),
+        Some(Ok(status)) => failure_outcome(delivery, status, &stderr_tail),
         Some(Err(error)) => Outcome::retry(format!("waiting for the command: {error}")),
         None => return,
     });
 }
 
 /// Returns whether SIGTERM or SIGINT has ended a command. A shell or a JVM reports that as 128 plus the signal.
-fn is_terminated(status: ExitStatus) -> bool {
+fn was_stopped_by_signal(status: ExitStatus) -> bool {
     let signal = status.signal().or(status.code().map(|code| code - 128));
-    [Signal::TERM, Signal::INT].iter().any(|known| signal == Some(known.as_raw()))
+    [Signal::TERM, Signal::INT].iter().any(|stop_signal| signal == Some(stop_signal.as_raw()))
 }
 
 /// Returns the outcome of a command that has failed.
-fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
+fn failure_outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
     let ended = match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("killed by signal {signal}"),
@@ -167,8 +173,8 @@ fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
     };
     let text = String::from_utf8_lossy(stderr);
     // The end is the most useful part. 900 characters stay below the limit of an error text.
-    let from = text.char_indices().rev().nth(899).map_or(0, |(at, _)| at);
-    let last_output = text[from..].trim();
+    let tail_start = text.char_indices().rev().nth(899).map_or(0, |(at, _)| at);
+    let last_output = text[tail_start..].trim();
     let error = if last_output.is_empty() { ended } else { format!("{ended}: {last_output}") };
     match (status.code(), retry_after(last_output)) {
         (Some(EX_DATAERR), _) => Outcome::fail(error),
@@ -180,7 +186,7 @@ fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
 /// Parses a last line of the form `retry-after: SECONDS`.
 fn retry_after(stderr: &str) -> Option<Duration> {
     let (name, seconds) = stderr.lines().next_back()?.split_once(':')?;
-    let after = delay_seconds(seconds.trim().trim_end_matches('s'))?;
+    let after = parse_seconds(seconds.trim().trim_end_matches('s'))?;
     name.trim().eq_ignore_ascii_case("retry-after").then_some(if after.is_zero() { SNOOZE_FOR_ZERO } else { after })
 }
 
@@ -198,7 +204,7 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_DUE", rfc3339(delivery.due())),
         ("BOSINGAK_FIRED", rfc3339(delivery.fired())),
         ("BOSINGAK_CREATED", delivery.created().map(rfc3339).unwrap_or_default()),
-        ("BOSINGAK_FENCING_TOKEN", token_text(delivery.fencing_token())),
+        ("BOSINGAK_FENCING_TOKEN", format_fencing_token(delivery.fencing_token())),
         ("BOSINGAK_IDEMPOTENCY_KEY", delivery.idempotency_key()),
         ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),
         ("BOSINGAK_LABELS", serde_json::json!(delivery.labels()).to_string()),

@@ -68,11 +68,11 @@ pub struct UrlError(String);
 pub struct Http {
     client: Client,
     /// Opens a connection for each request.
-    unpooled: Client,
+    unpooled_client: Client,
     url: Url,
-    own: HeaderMap,
+    custom_headers: HeaderMap,
     signer: Signer,
-    retried: Statuses,
+    retried_statuses: Statuses,
     keeps_output: bool,
 }
 
@@ -88,15 +88,15 @@ impl Http {
                 "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Empty, &url)),
                 other => Err(format!("http:// or https:// expected, got {other}:")),
             };
-            builder?.pool_max_idle_per_host(idle_max).build().map_err(|error| outbound::cause_of(&error))
+            builder?.pool_max_idle_per_host(idle_max).build().map_err(|error| outbound::innermost_cause(&error))
         };
         Ok(Http {
             client: client(usize::MAX).map_err(UrlError)?,
-            unpooled: client(0).map_err(UrlError)?,
+            unpooled_client: client(0).map_err(UrlError)?,
             url,
-            own: HeaderMap::new(),
+            custom_headers: HeaderMap::new(),
             signer: Signer::default(),
-            retried: Statuses::transient(),
+            retried_statuses: Statuses::transient(),
             keeps_output: false,
         })
     }
@@ -104,8 +104,8 @@ impl Http {
     /// Adds a header to each request. A name that is added twice is sent twice. Returns an error for an invalid name or
     /// value, for the names that the handler sets itself, and for those that control the HTTP connection or framing.
     pub fn header(mut self, name: &str, value: &str) -> Result<Self, HeaderError> {
-        let (name, value) = headers::own(name, value)?;
-        self.own.append(name, value);
+        let (name, value) = headers::parse_custom(name, value)?;
+        self.custom_headers.append(name, value);
         Ok(self)
     }
 
@@ -116,7 +116,7 @@ impl Http {
     }
 
     pub(crate) fn retry_statuses(mut self, statuses: &Statuses) -> Self {
-        self.retried.add(statuses);
+        self.retried_statuses.add(statuses);
         self
     }
 
@@ -143,7 +143,7 @@ impl Http {
     }
 
     async fn post(self, delivery: Delivery) -> Outcome {
-        let mut headers = match headers::of(&delivery, &self.own) {
+        let mut headers = match headers::for_delivery(&delivery, &self.custom_headers) {
             Ok(headers) => headers,
             // An invalid label stays invalid, so a retry cannot help.
             Err(error) => return Outcome::fail(error),
@@ -153,18 +153,20 @@ impl Http {
         for _ in 0..=REDIRECTS_MAX {
             let response = match self.send(&delivery, &url, &headers).await {
                 Ok(response) => response,
-                Err(error) => return failed(&delivery, &error),
+                Err(error) => return no_response_outcome(&delivery, &error),
             };
             match response::redirect(&url, response.status(), response.headers()) {
                 Redirect::None if self.keeps_output && response.status().is_success() => {
-                    return match response::beginning(response, OUTPUT_BYTES_MAX + 1).await {
+                    return match response::read_body_prefix(response, OUTPUT_BYTES_MAX + 1).await {
                         (body, None) => delivery.succeed_with(body),
-                        (_, Some(error)) => failed(&delivery, &error),
+                        (_, Some(error)) => no_response_outcome(&delivery, &error),
                     };
                 }
-                Redirect::None => return response::outcome(&delivery, response, &self.retried).await,
+                Redirect::None => return response::outcome(&delivery, response, &self.retried_statuses).await,
                 Redirect::Follow(next) => url = next,
-                Redirect::Refuse(why) => return response::retry(&delivery, response::delay(response.headers()), why),
+                Redirect::Refuse(reason) => {
+                    return response::retry(&delivery, response::requested_delay(response.headers()), reason);
+                }
             }
         }
         Outcome::retry(format!("redirected more than {REDIRECTS_MAX} times"))
@@ -179,7 +181,7 @@ impl Http {
         let began = Instant::now();
         match send(&self.client).await {
             Err(error) if !error.is_connect() && !error.is_timeout() && began.elapsed() < IDLE_CLOSE_WITHIN => {
-                send(&self.unpooled).await
+                send(&self.unpooled_client).await
             }
             result => result,
         }
@@ -193,9 +195,9 @@ impl Handler for Http {
 }
 
 /// Returns the outcome of a request that got no complete response.
-fn failed(delivery: &Delivery, error: &reqwest::Error) -> Outcome {
+fn no_response_outcome(delivery: &Delivery, error: &reqwest::Error) -> Outcome {
     if !error.is_timeout() || error.is_connect() {
-        return Outcome::retry(outbound::cause_of(error));
+        return Outcome::retry(outbound::innermost_cause(error));
     }
     Outcome::retry(if delivery.as_proto().max_run_time.is_some_and(|limit| limit != Default::default()) {
         "no response in time: the limit is the topic's maximum run time, or --extend-leases if that is shorter"

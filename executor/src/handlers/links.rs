@@ -10,18 +10,18 @@ use crate::delivery::Delivery;
 /// Returns the list of dependencies, unless there is none. An output is marked as omitted if it would take the text
 /// beyond `bytes_max`.
 pub(super) fn dependencies(delivery: &Delivery, bytes_max: usize) -> Option<String> {
-    let all = Some(delivery.dependencies()).filter(|all| !all.is_empty())?;
-    let entry = |one: &Dependency, output: &str, omitted: bool| {
-        let state = one.state().as_str_name();
-        json!({ "id": one.id, "state": state, "output": output, "outputOmitted": omitted })
+    let dependencies = Some(delivery.dependencies()).filter(|dependencies| !dependencies.is_empty())?;
+    let entry = |dependency: &Dependency, output: &str, omitted: bool| {
+        let state = dependency.state().as_str_name();
+        json!({ "id": dependency.id, "state": state, "output": output, "outputOmitted": omitted })
     };
-    let without_outputs = Value::from_iter(all.iter().map(|one| entry(one, "", false)));
-    let mut room = bytes_max.saturating_sub(without_outputs.to_string().len());
-    let entries = all.iter().map(|one| {
-        let output = STANDARD.encode(&one.output);
-        let Some(left) = room.checked_sub(output.len()) else { return entry(one, "", true) };
-        room = left;
-        entry(one, &output, one.output_omitted)
+    let without_outputs = Value::from_iter(dependencies.iter().map(|dependency| entry(dependency, "", false)));
+    let mut bytes_left = bytes_max.saturating_sub(without_outputs.to_string().len());
+    let entries = dependencies.iter().map(|dependency| {
+        let output = STANDARD.encode(&dependency.output);
+        let Some(left) = bytes_left.checked_sub(output.len()) else { return entry(dependency, "", true) };
+        bytes_left = left;
+        entry(dependency, &output, dependency.output_omitted)
     });
     Some(Value::from_iter(entries).to_string())
 }

@@ -9,7 +9,7 @@ pub use http::{HeaderError, Http, StatusError, UrlError};
 pub(crate) use http::{Statuses, signing_keys};
 
 /// Formats a fencing token as `epoch.term.counter`. Tokens compare as tuples of these three numbers.
-pub(crate) fn token_text(token: proto::v1::FencingToken) -> String {
+pub(crate) fn format_fencing_token(token: proto::v1::FencingToken) -> String {
     format!("{}.{}.{}", token.epoch, token.term, token.counter)
 }
 

@@ -108,18 +108,19 @@ impl WorkerOptions {
     pub fn with_handlers(&self, mut builder: Builder) -> Result<Option<Builder>, Error> {
         let run = &self.run;
         if let Some(address) = run.metrics {
-            let refuse = |error: std::io::Error| Error { field: "metrics", message: format!("{address}: {error}") };
-            crate::metrics::serve(address).map_err(refuse)?;
+            let flag_error = |error: std::io::Error| Error { field: "metrics", message: format!("{address}: {error}") };
+            crate::metrics::serve(address).map_err(flag_error)?;
         }
         if let Some(command) = &run.exec {
             let exec = Exec::shell(command);
-            builder = self.for_each_topic(builder, if self.keep_output { exec.keep_output() } else { exec });
+            builder = self.handle_all_topics(builder, if self.keep_output { exec.keep_output() } else { exec });
         } else if let Some(url) = &run.http {
-            builder = self.for_each_topic(builder, self.http(url)?);
+            builder = self.handle_all_topics(builder, self.http_handler(url)?);
         } else if let Some(file) = &run.gift {
-            let refuse = |error: crate::business::config::Error| Error { field: "gift", message: error.to_string() };
-            let config = Config::read(file).map_err(refuse)?;
-            let (services, topics) = config.services(builder.client()).map_err(refuse)?;
+            let flag_error =
+                |error: crate::business::config::Error| Error { field: "gift", message: error.to_string() };
+            let config = Config::read(file).map_err(flag_error)?;
+            let (services, topics) = config.services(builder.client()).map_err(flag_error)?;
             builder = services.register(builder, topics);
             if let Some(longest) = run.extend_leases {
                 builder = builder.extend_leases(Duration::from_secs(longest));
@@ -130,12 +131,12 @@ impl WorkerOptions {
         Ok(Some(builder))
     }
 
-    fn for_each_topic(&self, builder: Builder, handler: impl Handler + Clone) -> Builder {
+    fn handle_all_topics(&self, builder: Builder, handler: impl Handler + Clone) -> Builder {
         let builder = builder.renew_to_max_run_time();
         self.run.topics.iter().fold(builder, |builder, topic| builder.handler(topic, handler.clone()))
     }
 
-    fn http(&self, url: &str) -> Result<Http, Error> {
+    fn http_handler(&self, url: &str) -> Result<Http, Error> {
         let http = Http::new(url).map_err(|error| Error { field: "http", message: error.to_string() })?;
         let mut http = with_headers(http, &self.run.headers).map_err(|message| Error { field: "header", message })?;
         if let Some(file) = &self.run.sign_key_file {
@@ -170,19 +171,19 @@ fn seconds(text: &str) -> Result<u64, &'static str> {
 }
 
 /// Adds the headers of `--header`. Errors never contain a header's value, which may be a secret.
-fn with_headers(mut http: Http, given: &[String]) -> Result<Http, String> {
-    let add = |http: Http, line: &str| {
+fn with_headers(mut http: Http, arguments: &[String]) -> Result<Http, String> {
+    let add_header = |http: Http, line: &str| {
         let (name, value) = line.split_once(':').ok_or("a colon expected, as in 'Authorization: Bearer TOKEN'")?;
         http.header(name, value).map_err(|error| error.to_string())
     };
-    for one in given {
-        let Some(file) = one.strip_prefix('@') else {
-            http = add(http, one)?;
+    for argument in arguments {
+        let Some(file) = argument.strip_prefix('@') else {
+            http = add_header(http, argument)?;
             continue;
         };
         let text = input::file::read(file).map_err(|error| format!("{file}: {error}"))?;
         for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-            http = add(http, line).map_err(|error| format!("{file}, line {}: {error}", number + 1))?;
+            http = add_header(http, line).map_err(|error| format!("{file}, line {}: {error}", number + 1))?;
         }
     }
     Ok(http)

@@ -3,7 +3,7 @@
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// The exit code of a process that a signal ends before it has reported its work.
-const INTERRUPTED: i32 = 130;
+const EXIT_CODE_INTERRUPTED: i32 = 130;
 
 /// Completes at the first SIGINT or SIGTERM. A second signal ends the process at once, with exit code 130.
 pub async fn shutdown_signal() {
@@ -33,6 +33,6 @@ impl StopSignals {
 
     pub async fn exit_at_next(mut self) -> ! {
         self.next().await;
-        std::process::exit(INTERRUPTED)
+        std::process::exit(EXIT_CODE_INTERRUPTED)
     }
 }

@@ -6,10 +6,10 @@ use super::message::InvalidMessage;
 
 /// The destination of a message. `Debug` shows only its kind, and there is no `Display`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Address(Kind);
+pub struct Address(AddressKind);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Kind {
+enum AddressKind {
     Phone(String),
     Email(String),
     Device(String),
@@ -45,7 +45,11 @@ impl Address {
             (false, Some(rest)) if !rest.starts_with('0') => format!("82{rest}"),
             _ => return Err(error()),
         };
-        if (8..=15).contains(&with_country.len()) { Ok(Address(Kind::Phone(with_country))) } else { Err(error()) }
+        if (8..=15).contains(&with_country.len()) {
+            Ok(Address(AddressKind::Phone(with_country)))
+        } else {
+            Err(error())
+        }
     }
 
     /// Parses an e-mail address: at most 254 bytes of ASCII, with one `@`, and a domain that has a dot or is
@@ -53,14 +57,19 @@ impl Address {
     pub fn email(text: &str) -> Result<Self, InvalidMessage> {
         let text = text.trim();
         let (user, domain) = text.rsplit_once('@').unwrap_or_default();
-        let plain = text.bytes().all(|b| b.is_ascii_graphic() && !b"<>()[]\\,;:\"".contains(&b));
-        let domain_fits = (domain.contains('.') || domain == "localhost")
+        let has_valid_bytes = text.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>()[]\\,;:\"".contains(&byte));
+        let is_valid_domain = (domain.contains('.') || domain == "localhost")
             && domain.split('.').all(|label| {
-                let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
-                (1..=63).contains(&label.len()) && label.bytes().all(fits)
+                let is_label_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+                (1..=63).contains(&label.len()) && label.bytes().all(is_label_byte)
             });
-        if text.len() <= 254 && plain && (1..=64).contains(&user.len()) && !user.contains('@') && domain_fits {
-            Ok(Address(Kind::Email(text.to_owned())))
+        if text.len() <= 254
+            && has_valid_bytes
+            && (1..=64).contains(&user.len())
+            && !user.contains('@')
+            && is_valid_domain
+        {
+            Ok(Address(AddressKind::Email(text.to_owned())))
         } else {
             Err(InvalidMessage::new("to", "an e-mail address of at most 254 bytes of ASCII is expected"))
         }
@@ -68,8 +77,8 @@ impl Address {
 
     /// Parses the registration token that Firebase gave to an app on a device: 1 to 4,096 bytes of printable ASCII.
     pub fn device(token: &str) -> Result<Self, InvalidMessage> {
-        if (1..=4_096).contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic()) {
-            Ok(Address(Kind::Device(token.to_owned())))
+        if (1..=4_096).contains(&token.len()) && token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            Ok(Address(AddressKind::Device(token.to_owned())))
         } else {
             Err(InvalidMessage::new("to", "a registration token of 1 to 4,096 bytes of printable ASCII is expected"))
         }
@@ -78,18 +87,18 @@ impl Address {
     /// Returns the address of the service's operators. The settings of the provider of
     /// [`Channel::Operator`](super::message::Channel::Operator) determine the actual destination.
     pub fn operators() -> Self {
-        Address(Kind::Operators)
+        Address(AddressKind::Operators)
     }
 
     /// Wraps a phone number from a provider's response without validating it. Use it only for redaction: providers list
     /// a number as it is dialled in its own country, so the country code is missing.
     pub(crate) fn listed_phone(text: &str) -> Self {
-        Address(Kind::Phone(text.chars().filter(char::is_ascii_digit).collect()))
+        Address(AddressKind::Phone(text.chars().filter(char::is_ascii_digit).collect()))
     }
 
     /// Returns the digits of a phone number, starting with the country code and without `+`.
     pub fn as_phone(&self) -> Option<&str> {
-        if let Kind::Phone(digits) = &self.0 { Some(digits) } else { None }
+        if let AddressKind::Phone(digits) = &self.0 { Some(digits) } else { None }
     }
 
     /// Returns a Korean phone number in its national format: `01012345678`.
@@ -99,36 +108,36 @@ impl Address {
 
     /// Returns the e-mail address, if this is one.
     pub fn as_email(&self) -> Option<&str> {
-        if let Kind::Email(address) = &self.0 { Some(address) } else { None }
+        if let AddressKind::Email(address) = &self.0 { Some(address) } else { None }
     }
 
     /// Returns the registration token, if this is the address of a device.
     pub fn as_device(&self) -> Option<&str> {
-        if let Kind::Device(token) = &self.0 { Some(token) } else { None }
+        if let AddressKind::Device(token) = &self.0 { Some(token) } else { None }
     }
 
     /// Returns whether this is [`Address::operators`].
     pub fn is_operators(&self) -> bool {
-        self.0 == Kind::Operators
+        self.0 == AddressKind::Operators
     }
 
     /// Describes the kind of the address, for error texts.
     pub(crate) fn kind(&self) -> &'static str {
         match self.0 {
-            Kind::Phone(_) => "a phone number",
-            Kind::Email(_) => "an e-mail address",
-            Kind::Device(_) => "a registration token",
-            Kind::Operators => "the operators",
+            AddressKind::Phone(_) => "a phone number",
+            AddressKind::Email(_) => "an e-mail address",
+            AddressKind::Device(_) => "a registration token",
+            AddressKind::Operators => "the operators",
         }
     }
 
     /// Replaces this address in `text` with a placeholder, in any letter case or number format.
     pub(crate) fn redact(&self, text: &str) -> String {
         match &self.0 {
-            Kind::Phone(digits) => redact_number(text, digits),
-            Kind::Email(address) => redact_word(text, address),
-            Kind::Device(token) => redact_word(text, token),
-            Kind::Operators => text.to_owned(),
+            AddressKind::Phone(digits) => redact_number(text, digits),
+            AddressKind::Email(address) => redact_word(text, address),
+            AddressKind::Device(token) => redact_word(text, token),
+            AddressKind::Operators => text.to_owned(),
         }
     }
 }
@@ -136,10 +145,10 @@ impl Address {
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.0 {
-            Kind::Phone(_) => "Phone",
-            Kind::Email(_) => "Email",
-            Kind::Device(_) => "Device",
-            Kind::Operators => return f.write_str("Operators"),
+            AddressKind::Phone(_) => "Phone",
+            AddressKind::Email(_) => "Email",
+            AddressKind::Device(_) => "Device",
+            AddressKind::Operators => return f.write_str("Operators"),
         };
         write!(f, "{kind}(redacted)")
     }
@@ -147,7 +156,8 @@ impl fmt::Debug for Address {
 
 fn redact_word(text: &str, word: &str) -> String {
     // ASCII lower-casing keeps all byte offsets.
-    let (lower, word) = (text.to_ascii_lowercase(), word.to_ascii_lowercase());
+    let lower = text.to_ascii_lowercase();
+    let word = word.to_ascii_lowercase();
     let mut redacted = String::with_capacity(text.len());
     let mut from = 0;
     for (at, found) in lower.match_indices(&word) {
@@ -160,20 +170,20 @@ fn redact_word(text: &str, word: &str) -> String {
 
 /// Redacts a phone number. It is recognized by its last eight digits, with or without a country code and separators.
 fn redact_number(text: &str, digits: &str) -> String {
-    let end = &digits[digits.len().saturating_sub(8)..];
+    let last_digits = &digits[digits.len().saturating_sub(8)..];
     let part_of_number = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | ' ' | '.' | '(' | ')');
     let mut redacted = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find(|c: char| c.is_ascii_digit() || c == '+') {
         let (before, from) = rest.split_at(start);
         let length = from.find(|c| !part_of_number(c)).unwrap_or(from.len());
-        let run = from[..length].trim_end_matches(|c: char| !c.is_ascii_digit());
+        let candidate = from[..length].trim_end_matches(|c: char| !c.is_ascii_digit());
         // Skip a + that has no digits after it.
-        let run = if run.is_empty() { &from[..1] } else { run };
-        let run_digits: String = run.chars().filter(char::is_ascii_digit).collect();
+        let candidate = if candidate.is_empty() { &from[..1] } else { candidate };
+        let candidate_digits: String = candidate.chars().filter(char::is_ascii_digit).collect();
         redacted.push_str(before);
-        redacted.push_str(if run_digits.contains(end) { REDACTED } else { run });
-        rest = &from[run.len()..];
+        redacted.push_str(if candidate_digits.contains(last_digits) { REDACTED } else { candidate });
+        rest = &from[candidate.len()..];
     }
     redacted + rest
 }

@@ -1,7 +1,7 @@
-//! Batches requests that are made at nearly the same time into one call. At the midnight peak, one call carries dozens.
+//! Batches requests that are made at nearly the same time into one call. During a burst, one call carries dozens.
 //!
-//! The first request is sent at once. Requests that arrive within [`INTERVAL`] of a call wait for the next one. Full
-//! batches follow each other without that wait.
+//! The first request is sent at once. Requests that arrive within [`BATCH_INTERVAL`] of a call wait for the next one.
+//! Full batches follow each other without that wait.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,72 +10,72 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use crate::providers::pace::Pace;
+use crate::providers::pace::RateLimiter;
 
 /// The time for which a batch grows after a call.
-const INTERVAL: Duration = Duration::from_millis(20);
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// The default limit of items in one call. If a call gets no response, each of its items has to be looked up.
 const BATCH_MAX: usize = 100;
 
 /// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
 #[derive(Debug)]
-pub(crate) struct Waiting<I, A> {
-    pub(crate) item: I,
-    pub(crate) answer: oneshot::Sender<A>,
+pub(crate) struct QueuedItem<Item, Reply> {
+    pub(crate) item: Item,
+    pub(crate) reply: oneshot::Sender<Reply>,
 }
 
 /// A queue of items that wait for the next call. Clones share the queue.
 #[derive(Debug)]
-pub(crate) struct Batcher<I, A> {
-    state: Arc<Mutex<State<I, A>>>,
-    pace: Pace,
+pub(crate) struct Batcher<Item, Reply> {
+    state: Arc<Mutex<QueueState<Item, Reply>>>,
+    rate_limiter: RateLimiter,
     batch_max: usize,
 }
 
 #[derive(Debug)]
-struct State<I, A> {
-    waiting: Vec<Waiting<I, A>>,
+struct QueueState<Item, Reply> {
+    waiting: Vec<QueuedItem<Item, Reply>>,
     /// The earliest time of the next call.
-    next_call: Option<Instant>,
+    next_call_at: Option<Instant>,
     /// Whether a task is serving the queue.
-    is_served: bool,
+    has_task: bool,
 }
 
-impl<I, A> Default for Batcher<I, A> {
+impl<Item, Reply> Default for Batcher<Item, Reply> {
     fn default() -> Self {
-        Batcher::paced(Pace::default(), BATCH_MAX)
+        Batcher::paced(RateLimiter::default(), BATCH_MAX)
     }
 }
 
-impl<I, A> Batcher<I, A> {
-    /// Creates a queue whose calls also wait for `pace`. A batch keeps growing during that wait.
-    pub(crate) fn paced(pace: Pace, batch_max: usize) -> Self {
-        let state = State { waiting: Vec::new(), next_call: None, is_served: false };
-        Batcher { state: Arc::new(Mutex::new(state)), pace, batch_max }
+impl<Item, Reply> Batcher<Item, Reply> {
+    /// Creates a queue whose calls also wait for `rate_limiter`. A batch keeps growing during that wait.
+    pub(crate) fn paced(rate_limiter: RateLimiter, batch_max: usize) -> Self {
+        let state = QueueState { waiting: Vec::new(), next_call_at: None, has_task: false };
+        Batcher { state: Arc::new(Mutex::new(state)), rate_limiter, batch_max }
     }
 }
 
-impl<I, A> Clone for Batcher<I, A> {
+impl<Item, Reply> Clone for Batcher<Item, Reply> {
     fn clone(&self) -> Self {
-        Batcher { state: self.state.clone(), pace: self.pace.clone(), batch_max: self.batch_max }
+        Batcher { state: self.state.clone(), rate_limiter: self.rate_limiter.clone(), batch_max: self.batch_max }
     }
 }
 
-impl<I: Send + 'static, A: Send + 'static> Batcher<I, A> {
+impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
     /// Adds an item to the next batch. `call` must answer the items of a batch and end by itself. Returns `None` if it
     /// gave this item no answer.
-    pub(crate) async fn submit<C, F>(&self, item: I, call: C) -> Option<A>
+    pub(crate) async fn submit<C, F>(&self, item: Item, call: C) -> Option<Reply>
     where
-        C: Fn(Vec<Waiting<I, A>>) -> F + Send + 'static,
+        C: Fn(Vec<QueuedItem<Item, Reply>>) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
-        let (answer, result) = oneshot::channel();
-        let is_served = {
+        let (reply, result) = oneshot::channel();
+        let has_task = {
             let mut state = self.state.lock();
-            state.waiting.push(Waiting { item, answer });
-            std::mem::replace(&mut state.is_served, true)
+            state.waiting.push(QueuedItem { item, reply });
+            std::mem::replace(&mut state.has_task, true)
         };
-        if !is_served {
+        if !has_task {
             tokio::spawn(self.clone().serve(call));
         }
         result.await.ok()
@@ -84,28 +84,28 @@ impl<I: Send + 'static, A: Send + 'static> Batcher<I, A> {
     /// Makes calls until the queue is empty.
     async fn serve<C, F>(self, call: C)
     where
-        C: Fn(Vec<Waiting<I, A>>) -> F,
+        C: Fn(Vec<QueuedItem<Item, Reply>>) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         loop {
-            let next_call = {
+            let next_call_at = {
                 let state = self.state.lock();
-                state.next_call.filter(|_| state.waiting.len() < self.batch_max)
+                state.next_call_at.filter(|_| state.waiting.len() < self.batch_max)
             };
-            if let Some(at) = next_call.filter(|at| *at > Instant::now()) {
+            if let Some(at) = next_call_at.filter(|at| *at > Instant::now()) {
                 sleep_until(at).await;
             }
             if !self.keeps_serving() {
                 return;
             }
-            self.pace.turn().await;
-            let batch: Vec<Waiting<I, A>> = {
+            self.rate_limiter.acquire().await;
+            let batch: Vec<QueuedItem<Item, Reply>> = {
                 let mut state = self.state.lock();
                 // Skip items whose caller has gone: it may have reported another outcome since.
-                state.waiting.retain(|waiting| !waiting.answer.is_closed());
-                state.next_call = Some(Instant::now() + INTERVAL);
-                let batch = state.waiting.len().min(self.batch_max);
-                state.waiting.drain(..batch).collect()
+                state.waiting.retain(|waiting| !waiting.reply.is_closed());
+                state.next_call_at = Some(Instant::now() + BATCH_INTERVAL);
+                let batch_size = state.waiting.len().min(self.batch_max);
+                state.waiting.drain(..batch_size).collect()
             };
             if !batch.is_empty() {
                 tokio::spawn(call(batch));
@@ -116,8 +116,8 @@ impl<I: Send + 'static, A: Send + 'static> Batcher<I, A> {
     /// Returns whether an item waits. If none does, the next one starts a new task.
     fn keeps_serving(&self) -> bool {
         let mut state = self.state.lock();
-        state.is_served = !state.waiting.is_empty();
-        state.is_served
+        state.has_task = !state.waiting.is_empty();
+        state.has_task
     }
 }
 
@@ -128,10 +128,10 @@ mod tests {
     use super::*;
 
     /// Responds to each number with the size of its batch, but not to multiples of ten.
-    async fn count(batch: Vec<Waiting<usize, usize>>) {
+    async fn count(batch: Vec<QueuedItem<usize, usize>>) {
         let number = batch.len();
         for one in batch.into_iter().filter(|one| one.item % 10 != 0) {
-            one.answer.send(number).expect("somebody waits");
+            one.reply.send(number).expect("somebody waits");
         }
     }
 
@@ -143,23 +143,23 @@ mod tests {
         assert_eq!(queue.submit(1, count).await, Some(1));
         assert_eq!(began.elapsed(), Duration::ZERO);
         let answers = join_all((1..=150).map(|number| queue.submit(number, count))).await;
-        for (number, answer) in (1..).zip(answers) {
+        for (number, reply) in (1..).zip(answers) {
             let expected = if number <= 100 { 100 } else { 50 };
-            assert_eq!(answer, (number % 10 != 0).then_some(expected), "{number}");
+            assert_eq!(reply, (number % 10 != 0).then_some(expected), "{number}");
         }
-        assert_eq!(began.elapsed(), 2 * INTERVAL);
+        assert_eq!(began.elapsed(), 2 * BATCH_INTERVAL);
     }
 
     #[tokio::test(start_paused = true)]
     async fn full_batches_do_not_wait() {
         let (queue, began) = (Batcher::default(), Instant::now());
         assert_eq!(join_all((0..1_000).map(|_| queue.submit(1, count))).await, [Some(100); 1_000]);
-        assert!(began.elapsed() <= INTERVAL);
+        assert!(began.elapsed() <= BATCH_INTERVAL);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_batch_grows_while_it_waits_for_the_pace() {
-        let (queue, began) = (Batcher::paced(Pace::new(Some(1)), 500), Instant::now());
+        let (queue, began) = (Batcher::paced(RateLimiter::new(Some(1)), 500), Instant::now());
         assert_eq!(queue.submit(1, count).await, Some(1));
         let spread = (1..=200).map(async |number| {
             tokio::time::sleep(Duration::from_millis(4 * number)).await;

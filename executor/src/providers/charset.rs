@@ -14,9 +14,9 @@ use unicode_normalization::char::decompose_compatible;
 /// The lowest value of both bytes of a KS X 1001 character in EUC-KR. Characters of the extension have a lower byte.
 const KS_X_1001_BYTE_MIN: u8 = 0xA1;
 
-const INITIALS: [char; 19] =
+const INITIAL_CONSONANTS: [char; 19] =
     ['ㄱ', 'ㄲ', 'ㄴ', 'ㄷ', 'ㄸ', 'ㄹ', 'ㅁ', 'ㅂ', 'ㅃ', 'ㅅ', 'ㅆ', 'ㅇ', 'ㅈ', 'ㅉ', 'ㅊ', 'ㅋ', 'ㅌ', 'ㅍ', 'ㅎ'];
-const FINALS: [char; 27] = [
+const FINAL_CONSONANTS: [char; 27] = [
     'ㄱ', 'ㄲ', 'ㄳ', 'ㄴ', 'ㄵ', 'ㄶ', 'ㄷ', 'ㄹ', 'ㄺ', 'ㄻ', 'ㄼ', 'ㄽ', 'ㄾ', 'ㄿ', 'ㅀ', 'ㅁ', 'ㅂ', 'ㅄ', 'ㅅ',
     'ㅆ', 'ㅇ', 'ㅈ', 'ㅊ', 'ㅋ', 'ㅌ', 'ㅍ', 'ㅎ',
 ];
@@ -27,23 +27,23 @@ const FIRST_VOWEL: u32 = 0x314F;
 /// Converts a text to the characters that carriers support. An unsupported character is replaced by a similar one (ä
 /// → a, 똠 → 또ㅁ, – → -), or removed if there is none, as for an emoji. The result may be empty.
 pub(crate) fn transliterate(text: &str) -> String {
-    let mut written = String::with_capacity(text.len());
-    let mut is_whole = true;
+    let mut output = String::with_capacity(text.len());
+    let mut nothing_removed = true;
     // Compose first, because some devices write 가 as ㄱ and ㅏ.
     for c in input::text::composed(text).chars() {
         if is_supported_syllable(c) || is_supported(c) {
-            written.push(c);
+            output.push(c);
         } else {
-            let before = written.len();
-            write_substitute(c, &mut written);
-            is_whole &= written.len() > before;
+            let length_before = output.len();
+            write_substitute(c, &mut output);
+            nothing_removed &= output.len() > length_before;
         }
     }
-    if is_whole {
-        return written;
+    if nothing_removed {
+        return output;
     }
     // Collapse the spaces that removed characters have left behind.
-    let lines = written.split('\n').map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    let lines = output.split('\n').map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     lines.collect::<Vec<_>>().join("\n").trim().to_owned()
 }
 
@@ -59,10 +59,11 @@ fn is_supported(c: char) -> bool {
     if matches!(c, '€' | '®') {
         return false;
     }
-    let (mut letter, mut bytes) = ([0; 4], [0; 8]);
-    let (result, _, written) =
+    let mut letter = [0; 4];
+    let mut bytes = [0; 8];
+    let (result, _, length) =
         EUC_KR.new_encoder().encode_from_utf8_without_replacement(c.encode_utf8(&mut letter), &mut bytes, true);
-    result == EncoderResult::InputEmpty && bytes[..written].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)
+    result == EncoderResult::InputEmpty && bytes[..length].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)
 }
 
 /// Looks up a syllable in a table, which is faster than the encoder's search.
@@ -71,36 +72,38 @@ fn is_supported_syllable(c: char) -> bool {
     u32::from(c).checked_sub(FIRST_SYLLABLE).is_some_and(|at| SUPPORTED.get(at as usize) == Some(&true))
 }
 
-fn write_substitute(c: char, written: &mut String) {
+fn write_substitute(c: char, output: &mut String) {
     if (FIRST_SYLLABLE..=LAST_SYLLABLE).contains(&u32::from(c)) {
-        return spell(c, written);
+        return spell_syllable(c, output);
     }
-    decompose_compatible(c, |part| match sign(part) {
-        Some(text) => written.push_str(text),
-        None if is_supported(part) => written.push(part),
+    decompose_compatible(c, |part| match symbol_substitute(part) {
+        Some(text) => output.push_str(text),
+        None if is_supported(part) => output.push(part),
         None => {}
     });
 }
 
 /// Spells a syllable that is not in the set. Its final consonant is split off; if the rest is not in the set either, it
 /// is written as single letters.
-fn spell(syllable: char, written: &mut String) {
+fn spell_syllable(syllable: char, output: &mut String) {
+    // Unicode numbers a syllable as initial consonant * 588 + vowel * 28 + final consonant, where 0 is no final.
     let index = u32::from(syllable) - FIRST_SYLLABLE;
-    let (open, last) = (index - index % 28, index % 28);
-    match char::from_u32(FIRST_SYLLABLE + open).filter(|open| is_supported(*open)) {
-        Some(open) => written.push(open),
+    let without_final = index - index % 28;
+    let final_index = index % 28;
+    match char::from_u32(FIRST_SYLLABLE + without_final).filter(|without_final| is_supported(*without_final)) {
+        Some(without_final) => output.push(without_final),
         None => {
-            written.push(INITIALS[(open / 588) as usize]);
-            written.extend(char::from_u32(FIRST_VOWEL + open % 588 / 28));
+            output.push(INITIAL_CONSONANTS[(without_final / 588) as usize]);
+            output.extend(char::from_u32(FIRST_VOWEL + without_final % 588 / 28));
         }
     }
-    if last > 0 {
-        written.push(FINALS[last as usize - 1]);
+    if final_index > 0 {
+        output.push(FINAL_CONSONANTS[final_index as usize - 1]);
     }
 }
 
 /// Returns a substitute for a symbol that Unicode does not decompose into supported characters.
-fn sign(c: char) -> Option<&'static str> {
+fn symbol_substitute(c: char) -> Option<&'static str> {
     Some(match c {
         '‐' | '‑' | '‒' | '–' | '—' | '−' => "-",
         '‚' | '‛' | '‹' | '›' => "'",

@@ -1,12 +1,11 @@
 //! The HTTP client that all provider adapters use.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use reqwest::{Client, RequestBuilder, Response, Url};
 
-use crate::outbound::{self, Roots, cause_of, retry_after};
+use crate::outbound::{self, Roots, innermost_cause, retry_after};
 use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
@@ -67,7 +66,7 @@ pub(crate) enum NoResponse {
 
 impl Endpoint {
     pub(crate) fn new(config: &EndpointConfig) -> Result<Self, Error> {
-        let base = base_url(&config.base_url)?;
+        let base = parse_base_url(&config.base_url)?;
         if !(TIMEOUT_MIN..=TIMEOUT_MAX).contains(&config.timeout) {
             let message = format!("expected {TIMEOUT_MIN:?} to {TIMEOUT_MAX:?}, not {:?}", config.timeout);
             return Err(Error::new("timeout", message));
@@ -83,7 +82,7 @@ impl Endpoint {
             .timeout(config.timeout)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .build()
-            .map_err(|error| Error::new("base_url", cause_of(&error)))?;
+            .map_err(|error| Error::new("base_url", innermost_cause(&error)))?;
         Ok(Endpoint { client, base, timeout: config.timeout })
     }
 
@@ -100,8 +99,10 @@ impl Endpoint {
         match request.send().await {
             Ok(response) => self.read(response).await,
             // A builder error means that the request could not even be constructed.
-            Err(error) if error.is_connect() || error.is_builder() => Err(NoResponse::NotReached(self.text_of(&error))),
-            Err(error) => Err(NoResponse::Unknown(self.text_of(&error))),
+            Err(error) if error.is_connect() || error.is_builder() => {
+                Err(NoResponse::NotReached(self.describe_error(&error)))
+            }
+            Err(error) => Err(NoResponse::Unknown(self.describe_error(&error))),
         }
     }
 
@@ -119,8 +120,8 @@ impl Endpoint {
                 }
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Err(error) => {
-                    let what = self.text_of(&error);
-                    return Err(NoResponse::Unknown(format!("HTTP {status}, but the response was cut off: {what}")));
+                    let problem = self.describe_error(&error);
+                    return Err(NoResponse::Unknown(format!("HTTP {status}, but the response was cut off: {problem}")));
                 }
             }
         }
@@ -129,18 +130,18 @@ impl Endpoint {
     /// Appends segments to the base URL. Each is escaped, so a key that contains a slash cannot select another path.
     fn url(&self, segments: &[&str]) -> Url {
         let mut url = self.base.clone();
-        // This always succeeds, because `base_url` accepts only URLs with a path.
+        // This always succeeds, because `parse_base_url` accepts only URLs with a path.
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().extend(segments);
         }
         url
     }
 
-    fn text_of(&self, error: &reqwest::Error) -> String {
+    fn describe_error(&self, error: &reqwest::Error) -> String {
         match (error.is_timeout(), error.is_connect()) {
             (true, true) => format!("no connection within {:?}", connect_timeout(self.timeout)),
             (true, false) => format!("no response within {:?}", self.timeout),
-            (false, _) => cause_of(error),
+            (false, _) => innermost_cause(error),
         }
     }
 }
@@ -155,30 +156,23 @@ fn x_retry_after(response: &Response) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok().filter(|wait| !wait.is_zero()).map(|wait| wait.min(RETRY_AFTER_MAX))
 }
 
-fn base_url(text: &str) -> Result<Url, Error> {
-    let wrong = |what: &str| Error::new("base_url", format!("{text:?}: {what}"));
-    let url: Url = text.parse().map_err(|error| wrong(&format!("a URL expected: {error}")))?;
+fn parse_base_url(text: &str) -> Result<Url, Error> {
+    let invalid = |problem: &str| Error::new("base_url", format!("{text:?}: {problem}"));
+    let url: Url = text.parse().map_err(|error| invalid(&format!("a URL expected: {error}")))?;
     // Check this first, because the other errors show the URL.
     if !url.username().is_empty() || url.password().is_some() {
         return Err(Error::new("base_url", "a URL without user and password expected; secrets are read from files"));
     }
     match url.scheme() {
         "https" => {}
-        "http" if is_loopback(&url) => {}
-        "http" => return Err(wrong("http:// is for loopback addresses only; https:// expected")),
-        _ => return Err(wrong("https:// expected")),
+        "http" if outbound::is_local(&url) => {}
+        "http" => return Err(invalid("http:// is for loopback addresses only; https:// expected")),
+        _ => return Err(invalid("https:// expected")),
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return Err(wrong("a URL without query and fragment expected"));
+        return Err(invalid("a URL without query and fragment expected"));
     }
     Ok(url)
-}
-
-/// Returns whether the host is a loopback address or `localhost`.
-fn is_loopback(url: &Url) -> bool {
-    let Some(host) = url.host_str() else { return false };
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]
@@ -194,7 +188,7 @@ mod tests {
             "http://[::1]:7391",
             "http://localhost:7391",
         ] {
-            base_url(good).expect(good);
+            parse_base_url(good).expect(good);
         }
         for bad in [
             "http://api.tosspayments.com",
@@ -206,9 +200,9 @@ mod tests {
             "https://host/?a=b",
             "https://host/#a",
         ] {
-            assert_eq!(base_url(bad).expect_err(bad).field, "base_url");
+            assert_eq!(parse_base_url(bad).expect_err(bad).field, "base_url");
         }
-        let error = base_url("https://me:hush@host").expect_err("a password");
+        let error = parse_base_url("https://me:hush@host").expect_err("a password");
         assert!(!error.message.contains("hush"), "{error}");
     }
 

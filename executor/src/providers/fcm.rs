@@ -31,9 +31,10 @@ use super::Error;
 use super::address::Address;
 use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
-    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_of, sanitize, tag,
+    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_non_blank,
+    sanitize, tag,
 };
-use token::{ServiceAccount, TokenError, Tokens};
+use token::{ServiceAccount, TokenCache, TokenError};
 
 /// The size limit of a notification and its data together.
 const PAYLOAD_BYTES_MAX: usize = 4_096;
@@ -71,7 +72,7 @@ pub struct Fcm(Arc<Project>);
 struct Project {
     endpoint: Endpoint,
     project_id: String,
-    tokens: Tokens,
+    tokens: TokenCache,
 }
 
 impl Fcm {
@@ -80,11 +81,11 @@ impl Fcm {
         let endpoint = Endpoint::new(&config.endpoint)?;
         let account = ServiceAccount::from_file(&config.service_account_file)?;
         let project_id = account.project_id().to_owned();
-        Ok(Fcm(Arc::new(Project { endpoint, project_id, tokens: Tokens::new(&config.endpoint, account)? })))
+        Ok(Fcm(Arc::new(Project { endpoint, project_id, tokens: TokenCache::new(&config.endpoint, account)? })))
     }
 
     async fn send_once(&self, message: &Message) -> SendOutcome {
-        let body = match prepare(message) {
+        let body = match request_body(message) {
             Ok(body) => body.to_string(),
             Err(invalid) => return invalid.into(),
         };
@@ -97,9 +98,9 @@ impl Fcm {
         let request = endpoint.post(&["v1", "projects", &self.0.project_id, "messages:send"]);
         let request = request.bearer_auth(token.as_str()).header("content-type", "application/json");
         match endpoint.send(request.body(body)).await {
-            Ok(answer) => {
-                let outcome = judge(&answer, &message.to);
-                if answer.status == 401 {
+            Ok(response) => {
+                let outcome = interpret_response(&response, &message.to);
+                if response.status == 401 {
                     // The token was revoked before it expired. The next attempt fetches a new one.
                     self.0.tokens.forget(&token).await;
                 }
@@ -151,7 +152,7 @@ impl MessageProvider for Fcm {
     }
 }
 
-fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
+fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
     let token = message.to.as_device().ok_or_else(|| {
         InvalidMessage::new("to", format!("a registration token is expected, not {}", message.to.kind()))
@@ -199,31 +200,34 @@ struct ErrorDetail {
 impl ErrorDetail {
     /// Returns FCM's own error code, which is more specific than the call's status, or else that status.
     fn code(&self) -> Option<&str> {
-        let of_fcm = |detail: &&Value| {
+        let is_fcm_error = |detail: &&Value| {
             detail["@type"].as_str().is_some_and(|kind| kind.ends_with("google.firebase.fcm.v1.FcmError"))
         };
-        let code = self.details.iter().find(of_fcm).and_then(|detail| detail["errorCode"].as_str());
+        let code = self.details.iter().find(is_fcm_error).and_then(|detail| detail["errorCode"].as_str());
         code.or(self.status.as_deref())
     }
 }
 
-fn judge(answer: &HttpResponse, to: &Address) -> SendOutcome {
-    let (status, after) = (answer.status, answer.retry_after);
+fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
+    let status = response.status;
+    let after = response.retry_after;
     if (200..300).contains(&status) {
-        let taken: Option<Value> = serde_json::from_slice(&answer.body).ok();
-        let name = taken.as_ref().and_then(|taken| taken["name"].as_str()).filter(|name| !name.is_empty());
+        let body: Option<Value> = serde_json::from_slice(&response.body).ok();
+        let name = body.as_ref().and_then(|body| body["name"].as_str()).filter(|name| !name.is_empty());
         return match name {
             Some(name) => SendOutcome::Accepted { provider_id: name.to_owned() },
             None => SendOutcome::Unknown { error: format!("HTTP {status} without a message id") },
         };
     }
     // If the body cannot be parsed, the HTTP status decides alone.
-    let facts = serde_json::from_slice::<ErrorBody>(&answer.body).unwrap_or_default().error;
-    let text =
-        sanitize(&first_of(&[facts.message.as_deref(), Some(&String::from_utf8_lossy(&answer.body))], "no text"), to);
+    let error_detail = serde_json::from_slice::<ErrorBody>(&response.body).unwrap_or_default().error;
+    let text = sanitize(
+        &first_non_blank(&[error_detail.message.as_deref(), Some(&String::from_utf8_lossy(&response.body))], "no text"),
+        to,
+    );
     let error = format!("HTTP {status}: {text}");
     let rejected = |code: &str| SendOutcome::Rejected { code: code.to_owned(), message: text.clone() };
-    match (status, facts.code()) {
+    match (status, error_detail.code()) {
         (404, Some("UNREGISTERED")) => SendOutcome::Unregistered,
         (429, _) => SendOutcome::throttled(after.or(Some(QUOTA_WAIT)), error),
         (408 | 425, _) => SendOutcome::Later { after, error },
@@ -256,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_notification_replaces_itself() {
-        let body = prepare(&message()).expect("valid");
+        let body = request_body(&message()).expect("valid");
         let message_ = &body["message"];
         assert_eq!(message_["token"], "token-1");
         assert_eq!(message_["android"]["notification"]["tag"], tag("gift-1"));
@@ -265,9 +269,9 @@ mod tests {
         assert!(message_["data"].as_object().expect("data").values().all(Value::is_string), "data takes texts only");
 
         let long = Message { body: "가".repeat(1_400), ..message() };
-        assert_eq!(prepare(&long).expect_err("too long").field, "body");
+        assert_eq!(request_body(&long).expect_err("too long").field, "body");
         let phone = Message { to: Address::phone("010-1234-5678").expect("a number"), ..message() };
-        assert_eq!(prepare(&phone).expect_err("a number").field, "to");
+        assert_eq!(request_body(&phone).expect_err("a number").field, "to");
     }
 
     #[test]
@@ -303,7 +307,7 @@ mod tests {
             (302, None, String::new(), unknown()),
         ] {
             let answer = HttpResponse { status, retry_after: after, body: body.into_bytes() };
-            let outcome = judge(&answer, &message().to);
+            let outcome = interpret_response(&answer, &message().to);
             assert_eq!(outcome.is_throttled(), status == 429, "{answer:?}");
             let outcome = match outcome {
                 SendOutcome::Rejected { code, .. } => rejected(&code),
@@ -318,7 +322,8 @@ mod tests {
     proptest! {
         #[test]
         fn no_response_panics_or_is_accepted_without_a_name(status in 0u16..1_000, body in "\\PC{0,80}") {
-            let outcome = judge(&HttpResponse { status, retry_after: None, body: body.into_bytes() }, &message().to);
+            let response = HttpResponse { status, retry_after: None, body: body.into_bytes() };
+            let outcome = interpret_response(&response, &message().to);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
         }
     }

@@ -4,6 +4,9 @@
 //! message once, and reports the outcome as exactly as the provider's API allows. After [`SendOutcome::Later`] it is
 //! safe to send again; after [`SendOutcome::Unknown`] that may deliver a duplicate. The caller keeps the record and
 //! decides what follows: a retry, the next channel, or a refund.
+//!
+//! Some providers can be searched. Such a provider *lists* a message once a search can find it, which happens some time
+//! after it has accepted the message.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -288,18 +291,18 @@ pub enum SendOutcome {
 }
 
 /// The start of the error text of a throttled call. The released enum has no room for a variant or a field.
-pub(crate) const THROTTLED: &str = "throttled: ";
+pub(crate) const THROTTLED_PREFIX: &str = "throttled: ";
 
 impl SendOutcome {
     /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Waiting
     /// for such a provider uses no attempt.
     pub fn throttled(after: Option<Duration>, error: impl Display) -> Self {
-        SendOutcome::Later { after, error: format!("{THROTTLED}{error}") }
+        SendOutcome::Later { after, error: format!("{THROTTLED_PREFIX}{error}") }
     }
 
     /// Returns whether this outcome was created by [`throttled`](Self::throttled).
     pub fn is_throttled(&self) -> bool {
-        matches!(self, SendOutcome::Later { error, .. } if error.starts_with(THROTTLED))
+        matches!(self, SendOutcome::Later { error, .. } if error.starts_with(THROTTLED_PREFIX))
     }
 }
 
@@ -365,44 +368,49 @@ impl Message {
     /// Checks the limits that apply on every channel. Adapters call it before they send, and then check their own
     /// limits.
     pub fn validate(&self) -> Result<(), InvalidMessage> {
-        let of_length = |field, text: &str, max: usize| {
-            let length = text.chars().count();
-            let fits = (1..=max).contains(&length) && !text.trim().is_empty();
-            let expected = || InvalidMessage::new(field, format!("1 to {max} characters are expected, not {length}"));
-            if fits { Ok(()) } else { Err(expected()) }
-        };
-        let one_line = |field, text: &str| {
-            let error = || InvalidMessage::new(field, "one line without control characters is expected");
-            if text.chars().any(char::is_control) { Err(error()) } else { Ok(()) }
-        };
-        of_length("title", &self.title, 200)?;
-        one_line("title", &self.title)?;
-        of_length("body", &self.body, 2_000)?;
+        check_length("title", &self.title, 200)?;
+        check_single_line("title", &self.title)?;
+        check_length("body", &self.body, 2_000)?;
         if self.body.chars().any(|c| c.is_control() && c != '\n') {
             return Err(InvalidMessage::new("body", "no control characters but line feeds are expected"));
         }
         if let Some(link) = &self.link {
-            of_length("link.label", &link.label, 40)?;
-            one_line("link.label", &link.label)?;
-            let web = link.url.starts_with("https://") || link.url.starts_with("http://");
-            if !web || link.url.len() > 1_000 || !link.url.bytes().all(|b| b.is_ascii_graphic()) {
+            check_length("link.label", &link.label, 40)?;
+            check_single_line("link.label", &link.label)?;
+            let is_http = link.url.starts_with("https://") || link.url.starts_with("http://");
+            if !is_http || link.url.len() > 1_000 || !link.url.bytes().all(|byte| byte.is_ascii_graphic()) {
                 let expected =
                     "at most 1,000 bytes of printable ASCII that begin with https:// or http:// are expected";
                 return Err(InvalidMessage::new("link.url", expected));
             }
         }
         if let Some(template) = &self.template {
-            of_length("template.id", &template.id, 100)?;
+            check_length("template.id", &template.id, 100)?;
             if template.variables.len() > 50 {
                 return Err(InvalidMessage::new("template.variables", "at most 50 are expected"));
             }
         }
         let key = &self.idempotency_key;
-        if !(1..=512).contains(&key.len()) || !key.bytes().all(|b| (b' '..=b'~').contains(&b)) {
+        if !(1..=512).contains(&key.len()) || !key.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
             return Err(InvalidMessage::new("idempotency_key", "1 to 512 bytes of printable ASCII are expected"));
         }
         Ok(())
     }
+}
+
+fn check_length(field: &'static str, text: &str, chars_max: usize) -> Result<(), InvalidMessage> {
+    let length = text.chars().count();
+    if !(1..=chars_max).contains(&length) || text.trim().is_empty() {
+        return Err(InvalidMessage::new(field, format!("1 to {chars_max} characters are expected, not {length}")));
+    }
+    Ok(())
+}
+
+fn check_single_line(field: &'static str, text: &str) -> Result<(), InvalidMessage> {
+    if text.chars().any(char::is_control) {
+        return Err(InvalidMessage::new(field, "one line without control characters is expected"));
+    }
+    Ok(())
 }
 
 /// Returns the tag that identifies a message at providers: the first 128 bits of the SHA-256 of its idempotency key, in
@@ -430,7 +438,7 @@ pub(crate) fn sanitize(text: &str, to: &Address) -> String {
 }
 
 /// Returns the first text that is not blank, or `otherwise`.
-pub(crate) fn first_of<'a>(texts: &[Option<&'a str>], otherwise: &'static str) -> Cow<'a, str> {
+pub(crate) fn first_non_blank<'a>(texts: &[Option<&'a str>], otherwise: &'static str) -> Cow<'a, str> {
     let text = texts.iter().flatten().find(|text| !text.trim().is_empty());
     text.map_or(Cow::Borrowed(otherwise), |text| Cow::Borrowed(*text))
 }

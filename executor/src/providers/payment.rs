@@ -1,5 +1,14 @@
 //! The interface of payment providers: captures, queries and refunds.
 //!
+//! The names follow Toss Payments: to *confirm* a payment is to capture it, and to *cancel* it is to refund it. Each
+//! operation has a required method, and an optional one that does the same and returns more details:
+//!
+//! | operation | required | with details |
+//! |---|---|---|
+//! | capture | `confirm` | `capture` |
+//! | query | `query` | `query_balance` |
+//! | refund | `cancel` | `refund` |
+//!
 //! # Retries
 //!
 //! | outcome | money | next step |
@@ -25,7 +34,7 @@ use std::time::{Duration, SystemTime};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::message::THROTTLED;
+use super::message::THROTTLED_PREFIX;
 
 /// A provider that captures and refunds payments. Its methods never retry. If the future of a call is dropped, treat
 /// the outcome as `Unknown`.
@@ -60,7 +69,8 @@ pub trait PaymentProvider: Send + Sync + 'static {
     fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
         let _ = tax_free_won;
         let response = |outcome: CancelOutcome| {
-            let is_stored = matches!(&outcome, CancelOutcome::Later { error, .. } if !error.starts_with(THROTTLED));
+            let is_stored =
+                matches!(&outcome, CancelOutcome::Later { error, .. } if !error.starts_with(THROTTLED_PREFIX));
             RefundResponse::new(outcome, is_stored)
         };
         self.cancel(request).map(response).boxed()
@@ -280,7 +290,7 @@ impl CaptureResponse {
     }
 }
 
-/// The result of [`PaymentProvider::query_balance`].
+/// The result of [`PaymentProvider::query_balance`]: the whole state of a payment, with the details that refunds need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Balance {
@@ -330,17 +340,17 @@ impl Captured {
     ///
     /// A capture with another payment key proves nothing about the requested payment, so it gives
     /// [`ConfirmOutcome::Unknown`].
-    pub fn judge(self, asked: &Confirm) -> ConfirmOutcome {
-        if self.payment_key != asked.payment_key {
+    pub fn judge(self, request: &Confirm) -> ConfirmOutcome {
+        if self.payment_key != request.payment_key {
             return ConfirmOutcome::Unknown { error: "the response is about another payment".to_owned() };
         }
-        if self.order_id == asked.order_id && self.amount_won == asked.amount_won {
+        if self.order_id == request.order_id && self.amount_won == request.amount_won {
             return ConfirmOutcome::Done(self);
         }
         ConfirmOutcome::Mismatch(Mismatch {
             captured: self,
-            asked_order_id: asked.order_id.clone(),
-            asked_amount_won: asked.amount_won,
+            asked_order_id: request.order_id.clone(),
+            asked_amount_won: request.amount_won,
         })
     }
 }

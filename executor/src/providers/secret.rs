@@ -18,18 +18,18 @@ impl Secret {
     /// Returns an error if the file cannot be read, is empty, exceeds 64 KiB, or contains anything but printable ASCII
     /// and line breaks. The error names the file but never shows its content.
     pub fn from_file(field: &'static str, path: &Path) -> Result<Self, Error> {
-        let wrong = |what: &str| Error::new(field, format!("{}: {what}", path.display()));
-        let size = std::fs::metadata(path).map_err(|error| wrong(&error.to_string()))?.len();
+        let invalid = |problem: &str| Error::new(field, format!("{}: {problem}", path.display()));
+        let size = std::fs::metadata(path).map_err(|error| invalid(&error.to_string()))?.len();
         if size > SECRET_BYTES_MAX {
-            return Err(wrong(&format!("the file has {size} bytes; a secret may have at most {SECRET_BYTES_MAX}")));
+            return Err(invalid(&format!("the file has {size} bytes; a secret may have at most {SECRET_BYTES_MAX}")));
         }
-        let text = input::file::read(path).map_err(|error| wrong(&error.to_string()))?;
+        let text = input::file::read(path).map_err(|error| invalid(&error.to_string()))?;
         let text = text.trim();
         if text.is_empty() {
-            return Err(wrong("the file is empty; expected a secret"));
+            return Err(invalid("the file is empty; expected a secret"));
         }
-        let is_plain = text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n'));
-        if is_plain { Ok(Secret(text.to_owned())) } else { Err(wrong("printable ASCII expected")) }
+        let is_printable = text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n'));
+        if is_printable { Ok(Secret(text.to_owned())) } else { Err(invalid("printable ASCII expected")) }
     }
 
     /// Returns the secret's text. Use it only to authenticate, and never log it.

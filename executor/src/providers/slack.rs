@@ -26,7 +26,7 @@ use super::message::{
     Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, sanitize, tag,
 };
 use super::{Error, Secret};
-use crate::providers::pace::Pace;
+use crate::providers::pace::RateLimiter;
 
 /// The rate at which Slack accepts messages.
 pub const MESSAGES_PER_S: u32 = 1;
@@ -56,22 +56,22 @@ impl Config {
 #[derive(Clone)]
 pub struct Slack {
     webhook: Arc<Webhook>,
-    is_plain: bool,
+    posts_body_only: bool,
 }
 
 struct Webhook {
     endpoint: Endpoint,
-    address: Secret,
+    secret_url: Secret,
     /// Limits no rate, but is paused after a 429.
-    pace: Pace,
+    rate_limiter: RateLimiter,
 }
 
 impl Slack {
     /// Validates the settings and reads the webhook's URL. It makes no network call.
     pub fn new(config: Config) -> Result<Self, Error> {
         let Config { webhook_file, timeout, ca_file } = config;
-        let address = Secret::from_file("webhook_file", &webhook_file)?;
-        let endpoint = Endpoint::new(&EndpointConfig { base_url: address.expose().to_owned(), timeout, ca_file });
+        let secret_url = Secret::from_file("webhook_file", &webhook_file)?;
+        let endpoint = Endpoint::new(&EndpointConfig { base_url: secret_url.expose().to_owned(), timeout, ca_file });
         // An error about `base_url` quotes the URL, which is a secret here, so replace that error.
         let endpoint = endpoint.map_err(|error| match error.field {
             "base_url" => {
@@ -81,35 +81,35 @@ impl Slack {
             _ => error,
         })?;
         Ok(Slack {
-            webhook: Arc::new(Webhook { endpoint, address, pace: Pace::every(Duration::ZERO) }),
-            is_plain: false,
+            webhook: Arc::new(Webhook { endpoint, secret_url, rate_limiter: RateLimiter::every(Duration::ZERO) }),
+            posts_body_only: false,
         })
     }
 
     /// Returns a provider for the same channel that posts only the body of a message, without markup.
-    pub(crate) fn plain(&self) -> Self {
-        Slack { is_plain: true, ..self.clone() }
+    pub(crate) fn body_only(&self) -> Self {
+        Slack { posts_body_only: true, ..self.clone() }
     }
 
     async fn send_once(&self, message: &Message) -> SendOutcome {
-        let body = match prepare(message) {
-            Ok(_) if self.is_plain => json!({ "text": escape(&message.body), "mrkdwn": false }).to_string(),
+        let body = match request_body(message) {
+            Ok(_) if self.posts_body_only => json!({ "text": escape(&message.body), "mrkdwn": false }).to_string(),
             Ok(body) => body.to_string(),
             Err(invalid) => return invalid.into(),
         };
-        let Webhook { endpoint, address, pace } = &*self.webhook;
-        pace.turn().await;
-        let hidden = |error: String| error.replace(address.expose(), "(webhook)");
+        let Webhook { endpoint, secret_url, rate_limiter } = &*self.webhook;
+        rate_limiter.acquire().await;
+        let redact_url = |error: String| error.replace(secret_url.expose(), "(webhook)");
         let request = endpoint.post(&[]).header("content-type", "application/json");
         match endpoint.send(request.body(body)).await {
-            Ok(answer) => {
-                if let (429, Some(after)) = (answer.status, answer.retry_after) {
-                    pace.pause(after.min(PAUSE_MAX));
+            Ok(response) => {
+                if let (429, Some(after)) = (response.status, response.retry_after) {
+                    rate_limiter.pause(after.min(PAUSE_MAX));
                 }
-                judge(&answer, message)
+                interpret_response(&response, message)
             }
-            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: hidden(error) },
-            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error: hidden(error) },
+            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: redact_url(error) },
+            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error: redact_url(error) },
         }
     }
 }
@@ -147,7 +147,7 @@ impl MessageProvider for Slack {
     }
 }
 
-fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
+fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
     if !message.to.is_operators() {
         let expected = format!("the operators' address is expected, not {}", message.to.kind());
@@ -165,18 +165,20 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-fn judge(answer: &HttpResponse, message: &Message) -> SendOutcome {
-    let (status, after) = (answer.status, answer.retry_after);
-    let text = sanitize(&String::from_utf8_lossy(&answer.body), &message.to);
+fn interpret_response(response: &HttpResponse, message: &Message) -> SendOutcome {
+    let status = response.status;
+    let after = response.retry_after;
+    let text = sanitize(&String::from_utf8_lossy(&response.body), &message.to);
     let error = format!("HTTP {status}: {text}");
-    let is_word = (1..=40).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
+    let is_error_code =
+        (1..=40).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     match status {
         // Slack returns no message id, so the tag serves as one.
         200 if text == "ok" => SendOutcome::Accepted { provider_id: tag(&message.idempotency_key) },
         429 => SendOutcome::throttled(after, error),
         408 | 425 => SendOutcome::Later { after, error },
         400..=499 => {
-            let code = if is_word { text.clone() } else { format!("HTTP {status}") };
+            let code = if is_error_code { text.clone() } else { format!("HTTP {status}") };
             SendOutcome::Rejected { code, message: text }
         }
         _ => SendOutcome::Unknown { error },
@@ -203,9 +205,9 @@ mod tests {
     #[test]
     fn nothing_in_a_text_is_a_command() {
         let text = "*gifts &lt;late&gt;*\na &amp; b\n<https://ops.example/?a=1&amp;b=2%7C3|runbook>";
-        assert_eq!(prepare(&message()), Ok(json!({ "text": text })));
+        assert_eq!(request_body(&message()), Ok(json!({ "text": text })));
         let person = Message { to: Address::email("kim@example.com").expect("an address"), ..message() };
-        assert_eq!(prepare(&person).expect_err("a person").field, "to");
+        assert_eq!(request_body(&person).expect_err("a person").field, "to");
     }
 
     #[test]
@@ -229,7 +231,8 @@ mod tests {
             (302, None, "", unknown()),
             (500, None, "rollup_error", unknown()),
         ] {
-            let outcome = judge(&HttpResponse { status, retry_after: after, body: body.into() }, &message());
+            let outcome =
+                interpret_response(&HttpResponse { status, retry_after: after, body: body.into() }, &message());
             assert_eq!(outcome.is_throttled(), status == 429, "{status} {body}");
             let outcome = match outcome {
                 SendOutcome::Rejected { code, .. } => rejected(&code),

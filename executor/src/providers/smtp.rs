@@ -40,7 +40,7 @@ use super::address::Address;
 use super::message::{Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome};
 use super::{Error, Secret};
 use content::Content;
-use session::{NOT_ADMITTED, SessionError, Stage, judge};
+use session::{ACCOUNT_REJECTED, SessionError, SessionStage, failure_outcome};
 
 /// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
@@ -110,34 +110,34 @@ struct Relay {
     host: String,
     port: u16,
     tls: Tls,
-    parameters: Option<TlsParameters>,
+    tls_parameters: Option<TlsParameters>,
     credentials: Option<Credentials>,
     sender: Mailbox,
-    hello: ClientId,
+    client_id: ClientId,
     timeout: Duration,
     content_timeout: Duration,
     connections_max: usize,
     permits: Semaphore,
     /// The connections that can be reused. There are never more than `permits` allows.
-    idle: Mutex<Vec<AsyncSmtpConnection>>,
+    idle_connections: Mutex<Vec<AsyncSmtpConnection>>,
 }
 
 impl Smtp {
     /// Validates the settings and reads the password. It makes no network call.
     pub fn new(config: Config) -> Result<Self, Error> {
         let Config { host, port, tls, user, password_file, sender, timeout, content_timeout, connections_max } = config;
-        let name = |b: u8| b.is_ascii_alphanumeric() || b"-.:".contains(&b);
-        if host.is_empty() || !host.bytes().all(name) {
+        let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte);
+        if host.is_empty() || !host.bytes().all(is_host_byte) {
             return Err(Error::new("host", "a name or an address is expected"));
         }
         if tls == Tls::None && !is_loopback(&host) {
             return Err(Error::new("tls", "\"none\" is allowed only for a loopback host"));
         }
-        for (field, given, max) in
+        for (field, value, max) in
             [("timeout", timeout, TIMEOUT_MAX), ("content_timeout", content_timeout, CONTENT_TIMEOUT_MAX)]
         {
-            if !(Duration::from_millis(100)..=max).contains(&given) {
-                return Err(Error::new(field, format!("100 ms to {} s are expected, not {given:?}", max.as_secs())));
+            if !(Duration::from_millis(100)..=max).contains(&value) {
+                return Err(Error::new(field, format!("100 ms to {} s are expected, not {value:?}", max.as_secs())));
             }
         }
         if !(1..=100).contains(&connections_max) {
@@ -155,26 +155,26 @@ impl Smtp {
             }
             (None, Some(_)) => return Err(Error::new("user", "required when password_file is set")),
         };
-        let parameters = match tls {
+        let tls_parameters = match tls {
             Tls::Implicit | Tls::StartTls => {
                 Some(TlsParameters::new_rustls(host.clone()).map_err(|error| Error::new("tls", error.to_string()))?)
             }
             Tls::None => None,
         };
-        let hello = ClientId::Domain(sender.email.domain().to_owned());
+        let client_id = ClientId::Domain(sender.email.domain().to_owned());
         Ok(Smtp(Arc::new(Relay {
             host,
             port,
             tls,
-            parameters,
+            tls_parameters,
             credentials,
             sender,
-            hello,
+            client_id,
             timeout,
             content_timeout,
             connections_max,
             permits: Semaphore::new(connections_max),
-            idle: Mutex::default(),
+            idle_connections: Mutex::default(),
         })))
     }
 
@@ -184,13 +184,13 @@ impl Smtp {
             Ok(content) => content,
             Err(invalid) => return invalid.into(),
         };
-        let place = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.permits.acquire()).await;
-        let Ok(Ok(_place)) = place else {
+        let permit = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.permits.acquire()).await;
+        let Ok(Ok(_permit)) = permit else {
             return SendOutcome::throttled(None, "no connection was free in time");
         };
-        match relay.attempt(&content, on_handover).await {
+        match relay.run_session(&content, on_handover).await {
             Ok(()) => SendOutcome::Accepted { provider_id: content.message_id },
-            Err(failure) => judge(failure, &message.to),
+            Err(failure) => failure_outcome(failure, &message.to),
         }
     }
 }
@@ -236,74 +236,74 @@ impl MessageProvider for Smtp {
     }
 
     fn is_about_account(&self, code: &str) -> bool {
-        code == NOT_ADMITTED
+        code == ACCOUNT_REJECTED
     }
 }
 
 impl Relay {
     /// Sends one message. Its connection is kept for reuse only after a success.
-    async fn attempt(&self, content: &Content, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
-        let mut stage = Stage::Connect;
-        let prepared = timeout(self.timeout, self.announce(content, &mut stage)).await;
+    async fn run_session(&self, content: &Content, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
+        let mut stage = SessionStage::Connect;
+        let prepared = timeout(self.timeout, self.send_envelope(content, &mut stage)).await;
         let mut connection = match prepared {
-            Ok(connection) => connection.map_err(|error| SessionError::of(stage, &error))?,
-            Err(_) => return Err(SessionError::out_of_time(stage)),
+            Ok(connection) => connection.map_err(|error| SessionError::from_smtp(stage, &error))?,
+            Err(_) => return Err(SessionError::timed_out(stage)),
         };
         on_handover();
-        let taken = timeout(self.content_timeout, connection.message(&content.bytes)).await;
-        match taken {
-            Ok(answer) => answer.map_err(|error| SessionError::of(Stage::Content, &error))?,
-            Err(_) => return Err(SessionError::out_of_time(Stage::Content)),
+        let result = timeout(self.content_timeout, connection.message(&content.bytes)).await;
+        match result {
+            Ok(reply) => reply.map_err(|error| SessionError::from_smtp(SessionStage::Content, &error))?,
+            Err(_) => return Err(SessionError::timed_out(SessionStage::Content)),
         };
-        self.idle.lock().push(connection);
+        self.idle_connections.lock().push(connection);
         Ok(())
     }
 
     /// Gets a connection and sends MAIL, RCPT and DATA. `stage` records the progress, for errors.
-    async fn announce(
+    async fn send_envelope(
         &self,
         content: &Content,
-        stage: &mut Stage,
+        stage: &mut SessionStage,
     ) -> Result<AsyncSmtpConnection, lettre::transport::smtp::Error> {
-        let mut connection = match self.kept().await {
+        let mut connection = match self.take_idle_connection().await {
             Some(connection) => connection,
             None => self.connect(stage).await?,
         };
-        *stage = Stage::Sender;
+        *stage = SessionStage::Sender;
         connection.command(Mail::new(Some(self.sender.email.clone()), vec![])).await?;
-        *stage = Stage::Recipient;
+        *stage = SessionStage::Recipient;
         connection.command(Rcpt::new(content.to.clone(), vec![])).await?;
-        *stage = Stage::Data;
+        *stage = SessionStage::Data;
         connection.command(Data).await?;
         Ok(connection)
     }
 
     /// Returns an idle connection that still responds.
-    async fn kept(&self) -> Option<AsyncSmtpConnection> {
+    async fn take_idle_connection(&self) -> Option<AsyncSmtpConnection> {
         loop {
-            let mut connection = self.idle.lock().pop()?;
+            let mut connection = self.idle_connections.lock().pop()?;
             if connection.test_connected().await {
                 return Some(connection);
             }
         }
     }
 
-    async fn connect(&self, stage: &mut Stage) -> Result<AsyncSmtpConnection, lettre::transport::smtp::Error> {
-        let implicit = self.parameters.clone().filter(|_| self.tls == Tls::Implicit);
+    async fn connect(&self, stage: &mut SessionStage) -> Result<AsyncSmtpConnection, lettre::transport::smtp::Error> {
+        let implicit_tls = self.tls_parameters.clone().filter(|_| self.tls == Tls::Implicit);
         let server = (self.host.as_str(), self.port);
         let mut connection = AsyncSmtpConnection::connect_tokio1(
             server,
             Some(self.timeout.min(CONNECT_WAIT_MAX)),
-            &self.hello,
-            implicit,
+            &self.client_id,
+            implicit_tls,
             None,
         )
         .await?;
-        if let (Tls::StartTls, Some(parameters)) = (self.tls, &self.parameters) {
-            connection.starttls(parameters.clone(), &self.hello).await?;
+        if let (Tls::StartTls, Some(tls_parameters)) = (self.tls, &self.tls_parameters) {
+            connection.starttls(tls_parameters.clone(), &self.client_id).await?;
         }
         if let Some(credentials) = &self.credentials {
-            *stage = Stage::LogIn;
+            *stage = SessionStage::LogIn;
             connection.auth(DEFAULT_MECHANISMS, credentials).await?;
         }
         Ok(connection)

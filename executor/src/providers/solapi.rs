@@ -68,13 +68,13 @@ use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{InvalidMessage, Message, SendOutcome, tag};
 use super::{Error, Secret};
 use crate::outbound::rfc3339;
-use crate::providers::pace::Pace;
-use batch::{BATCH_MAX, Queue, Ready};
-use body::Body;
-use limits::Backoff;
-use listing::Listing;
+use crate::providers::pace::RateLimiter;
+use batch::{BATCH_MAX, PreparedMessage, SendQueue};
+use body::MessageBody;
+use limits::ThrottleRetries;
+use listing::SearchQueue;
 use responses::Fallback;
-use results::{IDS_MAX, Lookups};
+use results::{IDS_MAX, StatusLookups};
 use search::FailedGroups;
 
 pub use kakao::Kakao;
@@ -122,12 +122,12 @@ struct Account {
     api_key: String,
     api_secret: Secret,
     sender: String,
-    queue: Queue,
-    lookups: Lookups,
-    listing: Listing,
+    queue: SendQueue,
+    lookups: StatusLookups,
+    search_queue: SearchQueue,
     failed_groups: FailedGroups,
-    sends: Pace,
-    reads: Pace,
+    send_limiter: RateLimiter,
+    read_limiter: RateLimiter,
 }
 
 impl Solapi {
@@ -139,10 +139,10 @@ impl Solapi {
 
     /// Like [`Solapi::new`], with other limits.
     pub fn with_limits(config: Config, limits: Limits) -> Result<Self, Error> {
-        let (sends, reads) = limits.paces()?;
+        let (send_limiter, read_limiter) = limits.rate_limiters()?;
         let sender = Address::phone(&config.sender).ok().and_then(|number| number.as_korean_phone());
         let sender = sender.ok_or_else(|| Error::new("sender", "a Korean phone number is expected"))?;
-        if config.api_key.is_empty() || !config.api_key.bytes().all(|b| b.is_ascii_alphanumeric()) {
+        if config.api_key.is_empty() || !config.api_key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Err(Error::new("api_key", "letters and digits are expected"));
         }
         Ok(Solapi(Arc::new(Account {
@@ -150,19 +150,19 @@ impl Solapi {
             api_key: config.api_key,
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender,
-            queue: Queue::paced(sends.clone(), BATCH_MAX),
-            lookups: Lookups::paced(reads.clone(), IDS_MAX),
-            listing: Listing::new(config.endpoint.timeout + LISTING_DELAY),
+            queue: SendQueue::paced(send_limiter.clone(), BATCH_MAX),
+            lookups: StatusLookups::paced(read_limiter.clone(), IDS_MAX),
+            search_queue: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
             failed_groups: FailedGroups::default(),
-            sends,
-            reads,
+            send_limiter,
+            read_limiter,
         })))
     }
 
     /// Returns a provider of KakaoTalk notifications. `pf_id` is the id of a Kakao channel in SOLAPI's console, 1 to
     /// 100 characters.
     pub fn kakao(&self, pf_id: &str) -> Result<Kakao, Error> {
-        if !(1..=100).contains(&pf_id.len()) || !pf_id.bytes().all(|b| b.is_ascii_graphic()) {
+        if !(1..=100).contains(&pf_id.len()) || !pf_id.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Error::new("pf_id", "1 to 100 bytes of printable ASCII are expected"));
         }
         Ok(Kakao { account: self.clone(), pf_id: pf_id.to_owned() })
@@ -182,7 +182,7 @@ impl Solapi {
     async fn send(
         &self,
         message: &Message,
-        body: Result<Body, InvalidMessage>,
+        body: Result<MessageBody, InvalidMessage>,
         fallback: Fallback,
         deadline: Option<Instant>,
     ) -> Option<SendOutcome> {
@@ -191,28 +191,30 @@ impl Solapi {
             Err(invalid) => return Some(invalid.into()),
         };
         let tag = tag(&message.idempotency_key);
-        body.mark(&tag);
-        self.send_batched(Ready { body, tag, to: message.to.clone(), fallback, deadline }).await
+        body.set_tag(&tag);
+        self.send_batched(PreparedMessage { body, tag, to: message.to.clone(), fallback, deadline }).await
     }
 
-    /// Waits for the pace, and reads a path below `/messages/v4`.
+    /// Waits for the rate limit of reads, and reads a path below `/messages/v4`.
     async fn read(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
-        self.0.reads.turn().await;
+        self.0.read_limiter.acquire().await;
         self.read_now(path, query).await
     }
 
+    /// Like `read`, for a caller that has already waited for the rate limit.
     async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
-        let (endpoint, mut backoff) = (&self.0.endpoint, Backoff::default());
+        let endpoint = &self.0.endpoint;
+        let mut retries = ThrottleRetries::default();
         let path = [&["messages", "v4"][..], path].concat();
         loop {
             let request = endpoint.get(&path).query(query).header("authorization", self.authorization()?);
-            let answer = endpoint.send(request).await.map_err(|error| match error {
+            let response = endpoint.send(request).await.map_err(|error| match error {
                 NoResponse::NotReached(reason) | NoResponse::Unknown(reason) => reason,
             })?;
-            if !backoff.repeats_after(&answer, &self.0.reads) {
-                return Ok(answer);
+            if !retries.should_retry(&response, &self.0.read_limiter) {
+                return Ok(response);
             }
-            self.0.reads.turn().await;
+            self.0.read_limiter.acquire().await;
         }
     }
 

@@ -41,9 +41,9 @@ pub(super) enum NodeEvent {
     /// The response to a request for leaders, or `None` if it failed.
     Leaders(Option<LeadersResponse>),
     /// A request for leaders ended, with its error if it failed.
-    Asked(Option<client::Error>),
+    LeaderLookupEnded(Option<client::Error>),
     /// A stream to this partition ended, with its error if it failed.
-    Ended(u32, Option<client::Error>),
+    StreamEnded(u32, Option<client::Error>),
 }
 
 struct OpenStream {
@@ -59,18 +59,19 @@ impl Connections {
     }
 
     pub fn ask_leaders(&mut self) {
-        let (client, events) = (self.client.with_policy(LEADERS_POLICY), self.events.clone());
+        let client = self.client.with_policy(LEADERS_POLICY);
+        let events = self.events.clone();
         self.spawn(async move {
-            let answer = client.leaders().await;
+            let response = client.leaders().await;
             // Sending cannot fail: dropping the receiver also ends this task.
-            let _ = events.send(NodeEvent::Asked(answer.as_ref().err().cloned())).await;
-            if let Err(error) = &answer {
+            let _ = events.send(NodeEvent::LeaderLookupEnded(response.as_ref().err().cloned())).await;
+            if let Err(error) = &response {
                 tracing::debug!(%error, "could not look up the leaders");
                 if is_denied(error) {
                     tokio::time::sleep(DENIED_PAUSE).await;
                 }
             }
-            let _ = events.send(NodeEvent::Leaders(answer.ok())).await;
+            let _ = events.send(NodeEvent::Leaders(response.ok())).await;
         });
     }
 
@@ -82,16 +83,17 @@ impl Connections {
         let (requests, outbound) = mpsc::unbounded_channel();
         // The hello goes first, before anything that the engine sends while the stream is opening.
         let _ = requests.send(hello);
-        let (client, events) = (self.client.clone(), self.events.clone());
+        let client = self.client.clone();
+        let events = self.events.clone();
         let reader = self.spawn(async move {
-            let error = read(client, pool, stream, &endpoint, outbound, &events).await.err();
+            let error = read_stream(client, pool, stream, &endpoint, outbound, &events).await.err();
             if let Some(error) = &error {
                 tracing::debug!(endpoint, %error, "work stream lost");
             }
             match error.as_ref().and_then(verdicts_from_error) {
                 // This is no connection problem: the next stream will work.
                 Some(message) => drop(events.send(NodeEvent::Stream(pool, Event::Message { stream, message })).await),
-                None => drop(events.send(NodeEvent::Ended(partition, error.clone())).await),
+                None => drop(events.send(NodeEvent::StreamEnded(partition, error.clone())).await),
             }
             if error.as_ref().is_some_and(is_denied) {
                 tokio::time::sleep(DENIED_PAUSE).await;
@@ -126,7 +128,7 @@ impl Connections {
 }
 
 /// Opens a stream, and forwards its messages to the driver until it ends.
-async fn read(
+async fn read_stream(
     client: Client,
     pool: PoolId,
     stream: StreamId,
@@ -134,8 +136,8 @@ async fn read(
     outbound: mpsc::UnboundedReceiver<WorkRequest>,
     events: &mpsc::Sender<NodeEvent>,
 ) -> Result<(), client::Error> {
-    let mut answers = client.work(endpoint, UnboundedReceiverStream::new(outbound)).await?;
-    while let Some(message) = answers.message().await? {
+    let mut responses = client.work(endpoint, UnboundedReceiverStream::new(outbound)).await?;
+    while let Some(message) = responses.message().await? {
         if events.send(NodeEvent::Stream(pool, Event::Message { stream, message })).await.is_err() {
             break;
         }

@@ -18,11 +18,11 @@ use super::log::JobLog;
 use super::{Executor, PoolId, Summary};
 use crate::delivery::Delivery;
 use crate::engine::{Action, Engine, Event, Settings, Settled};
-use crate::monitor::{Monitor, Notice};
+use crate::monitor::{ConnectionMonitor, TroubleNotice};
 use crate::outcome::Outcome;
 
 /// The reason with which servers end a stream when another one has the same executor name.
-const NAME_TAKEN: &str = "a newer stream of this executor took over";
+const NAME_TAKEN_REASON: &str = "a newer stream of this executor took over";
 /// The shortest interval between two warnings about a rejected cluster epoch, or about a shared name.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The latest deadline of a handler, a century. An unlimited extension would overflow the clock.
@@ -31,19 +31,19 @@ const DEADLINE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Driver {
-    pools: Vec<Pool>,
+    pools: Vec<PoolEngine>,
     /// The origin of the engines' times.
-    started: Instant,
+    started_at: Instant,
     connections: Connections,
     jobs: Jobs,
     /// The time at which the collected progress goes to the engines.
     progress_at: Option<Duration>,
     log: JobLog,
     observers: Observers,
-    trouble: Monitor,
-    /// The partitions whose leader has sent a welcome.
-    reached: BTreeSet<u32>,
-    /// The name in the latest welcome that had one.
+    monitor: ConnectionMonitor,
+    /// The partitions whose leader has accepted a stream.
+    reached_partitions: BTreeSet<u32>,
+    /// The cluster's option `seller.name`, which leaders send when they accept a stream.
     seller_name: Arc<str>,
     epoch_warned_at: Option<Instant>,
     name_warned_at: Option<Instant>,
@@ -51,7 +51,7 @@ pub(super) struct Driver {
     summary: Summary,
 }
 
-struct Pool {
+struct PoolEngine {
     engine: Engine,
     actions: Vec<Action>,
     /// The time at which the engine must advance. An event sets it to zero, so that idle pools cost nothing.
@@ -62,10 +62,17 @@ struct Pool {
     is_drained: bool,
 }
 
-impl Pool {
+impl PoolEngine {
     fn new(engine: Engine) -> Self {
         let wake_at = Some(Duration::ZERO);
-        Pool { engine, actions: Vec::new(), wake_at, without_stream: None, awaits_leaders: false, is_drained: false }
+        PoolEngine {
+            engine,
+            actions: Vec::new(),
+            wake_at,
+            without_stream: None,
+            awaits_leaders: false,
+            is_drained: false,
+        }
     }
 
     fn handle(&mut self, now: Duration, event: Event) {
@@ -73,12 +80,14 @@ impl Pool {
         self.engine.handle(now, event, &mut self.actions);
     }
 
-    fn leaders(&mut self, now: Duration, response: Option<&LeadersResponse>) {
+    fn on_leaders(&mut self, now: Duration, response: Option<&LeadersResponse>) {
         let accepted = response.filter(|response| {
             response.epoch.is_none_or(|epoch| self.engine.accept_leaders_epoch(now, epoch, &mut self.actions))
         });
         let event = accepted.map_or(Event::LeadersFailed, |LeadersResponse { leaders, .. }| {
-            Event::Leaders(leaders.iter().map(|one| (one.partition, one.endpoint.clone(), one.term)).collect())
+            Event::Leaders(
+                leaders.iter().map(|leader| (leader.partition, leader.endpoint.clone(), leader.term)).collect(),
+            )
         });
         self.awaits_leaders = false;
         self.handle(now, event);
@@ -99,19 +108,19 @@ impl Driver {
                 .with_never_alone(never_alone.clone())
                 .with_confirmed_aborts()
                 .with_incidents();
-            Pool::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
+            PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
         };
         Driver {
             pools: pools.into_iter().map(pool).collect(),
-            started: Instant::now(),
+            started_at: Instant::now(),
             connections: Connections::new(client, events),
             jobs: Jobs::new(handlers, job_events),
             progress_at: None,
             log: JobLog::default(),
             observers,
-            trouble: Monitor::default(),
+            monitor: ConnectionMonitor::default(),
             seller_name: Arc::default(),
-            reached: BTreeSet::new(),
+            reached_partitions: BTreeSet::new(),
             epoch_warned_at: None,
             name_warned_at: None,
             is_interrupted: false,
@@ -120,36 +129,41 @@ impl Driver {
     }
 
     pub fn on_node_event(&mut self, event: NodeEvent) {
-        let now = self.started.elapsed();
+        let now = self.started_at.elapsed();
         match event {
             NodeEvent::Stream(pool, event) => {
-                match &event {
-                    Event::Closed { stream, .. } => self.connections.close(pool, *stream),
-                    Event::Message {
-                        stream,
-                        message: WorkResponse { message: Some(work_response::Message::Welcome(welcome)) },
-                    } => {
-                        self.reached.extend(self.connections.partition_of(pool, *stream));
-                        if let Some(name) = &welcome.seller_name {
-                            self.seller_name = name.as_str().into();
-                        }
-                    }
-                    Event::Message {
-                        stream,
-                        message: WorkResponse { message: Some(work_response::Message::GoAway(go_away)) },
-                    } if go_away.reason == NAME_TAKEN && self.connections.partition_of(pool, *stream).is_some() => {
-                        self.warn_of_shared_name();
-                    }
-                    _ => {}
-                }
+                self.observe_stream_event(pool, &event);
                 self.pools[pool].handle(now, event);
             }
             NodeEvent::Leaders(response) => {
                 let waiting = self.pools.iter_mut().filter(|pool| pool.awaits_leaders);
-                waiting.for_each(|pool| pool.leaders(now, response.as_ref()));
+                waiting.for_each(|pool| pool.on_leaders(now, response.as_ref()));
             }
-            NodeEvent::Asked(error) => self.trouble.asked(error),
-            NodeEvent::Ended(partition, error) => self.trouble.ended(partition, error),
+            NodeEvent::LeaderLookupEnded(error) => self.monitor.on_leader_lookup(error),
+            NodeEvent::StreamEnded(partition, error) => self.monitor.on_stream_end(partition, error),
+        }
+    }
+
+    /// Updates the driver's own state from an event of a stream, before the engine gets it.
+    fn observe_stream_event(&mut self, pool: PoolId, event: &Event) {
+        let (stream, message) = match event {
+            Event::Closed { stream, .. } => return self.connections.close(pool, *stream),
+            Event::Message { stream, message: WorkResponse { message: Some(message) } } => (*stream, message),
+            _ => return,
+        };
+        match message {
+            work_response::Message::Welcome(welcome) => {
+                self.reached_partitions.extend(self.connections.partition_of(pool, stream));
+                if let Some(name) = &welcome.seller_name {
+                    self.seller_name = name.as_str().into();
+                }
+            }
+            work_response::Message::GoAway(go_away)
+                if go_away.reason == NAME_TAKEN_REASON && self.connections.partition_of(pool, stream).is_some() =>
+            {
+                self.warn_of_shared_name();
+            }
+            _ => {}
         }
     }
 
@@ -163,13 +177,14 @@ impl Driver {
     pub fn on_job_event(&mut self, event: JobEvent) {
         match event {
             JobEvent::End(end) => self.on_job_end(end),
-            JobEvent::Progress => self.progress_at = Some(self.started.elapsed() + PROGRESS_INTERVAL),
+            JobEvent::Progress => self.progress_at = Some(self.started_at.elapsed() + PROGRESS_INTERVAL),
         }
     }
 
     fn on_job_end(&mut self, JobEnd { pool, work, report }: JobEnd) {
         let was_aborted = !self.jobs.remove(pool, work);
-        let (now, pool) = (self.started.elapsed(), &mut self.pools[pool]);
+        let now = self.started_at.elapsed();
+        let pool = &mut self.pools[pool];
         pool.wake_at = Some(Duration::ZERO);
         match report {
             Some(report) => pool.engine.report(now, work, report),
@@ -179,7 +194,7 @@ impl Driver {
     }
 
     pub fn drain(&mut self) {
-        let now = self.started.elapsed();
+        let now = self.started_at.elapsed();
         self.jobs.drain();
         self.pools.iter_mut().for_each(|pool| pool.handle(now, Event::Drain));
     }
@@ -191,13 +206,13 @@ impl Driver {
         self.jobs.interrupt();
         for pool in &mut self.pools {
             pool.wake_at = Some(Duration::ZERO);
-            pool.engine.interrupt(self.started.elapsed(), &mut pool.actions);
+            pool.engine.interrupt(self.started_at.elapsed(), &mut pool.actions);
         }
     }
 
     /// Advances the engines that have had an event or a timer, and carries out their actions.
     pub fn advance(&mut self) {
-        let now = self.started.elapsed();
+        let now = self.started_at.elapsed();
         self.log.advance(now);
         if self.progress_at.take_if(|at| *at <= now).is_some() {
             for ((pool, work), progress) in self.jobs.take_progress() {
@@ -223,7 +238,7 @@ impl Driver {
 
     pub fn wake_at(&self) -> Option<Instant> {
         let pools = self.pools.iter().map(|pool| pool.wake_at);
-        self.started.checked_add(pools.chain([self.trouble.wake_at(), self.progress_at]).flatten().min()?)
+        self.started_at.checked_add(pools.chain([self.monitor.wake_at(), self.progress_at]).flatten().min()?)
     }
 
     pub fn has_handlers(&self) -> bool {
@@ -247,13 +262,13 @@ impl Driver {
             );
         }
         let missing = self.without_stream();
-        let trouble = match self.trouble.poll(self.started.elapsed(), missing.as_deref()) {
+        let trouble = match self.monitor.poll(self.started_at.elapsed(), missing.as_deref()) {
             None => return,
-            Some(Notice::Trouble(trouble)) => {
+            Some(TroubleNotice::Trouble(trouble)) => {
                 tracing::warn!("{}", trouble.message);
                 Some(trouble)
             }
-            Some(Notice::Over) => {
+            Some(TroubleNotice::Resolved) => {
                 tracing::info!("connected to every partition");
                 None
             }
@@ -273,7 +288,11 @@ impl Driver {
                 "the cluster did not confirm all reports: these jobs may be delivered again when their leases end"
             );
         }
-        Summary { left: self.summary.left + unconfirmed as u64, partitions: self.reached.len() as u64, ..self.summary }
+        Summary {
+            left: self.summary.left + unconfirmed as u64,
+            partitions: self.reached_partitions.len() as u64,
+            ..self.summary
+        }
     }
 
     /// Returns the partitions to which any pool lacks a stream, or `None` until the partitions are known.
@@ -307,7 +326,7 @@ impl Driver {
             Action::Send { stream, request } => self.connections.send(pool, stream, request),
             Action::Start { work, delivery, deadline } => {
                 self.summary.started += 1;
-                let deadline = self.started + deadline.min(DEADLINE_MAX);
+                let deadline = self.started_at + deadline.min(DEADLINE_MAX);
                 self.jobs.start(
                     pool,
                     work,
@@ -318,12 +337,12 @@ impl Driver {
                 self.summary.aborted += u64::from(!self.is_interrupted);
                 self.jobs.abort(pool, work);
             }
-            Action::Settled(settled) => self.settled(&settled),
+            Action::Settled(settled) => self.on_settled(&settled),
             Action::Drained => self.pools[pool].is_drained = true,
         }
     }
 
-    fn settled(&mut self, settled: &Settled) {
+    fn on_settled(&mut self, settled: &Settled) {
         // The summary and the observer count the outcomes of handlers, and released work had no handler.
         if matches!(settled.outcome, delivery_outcome::Outcome::Release(_)) {
             return;

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use super::PoolId;
-use crate::delivery::{Delivery, Guard};
+use crate::delivery::{Delivery, JobHandle};
 use crate::engine::WorkId;
 use crate::handler::Handler;
 use crate::outcome::{Outcome, RETRY_AFTER_MAX};
@@ -22,13 +22,15 @@ use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 pub(super) struct Jobs {
     handlers: HashMap<String, Arc<dyn Handler>>,
     tasks: JoinSet<()>,
-    running: HashMap<(PoolId, WorkId), (AbortHandle, Weak<EndSender>)>,
-    shared: Arc<Shared>,
+    /// The task of each handler that has neither ended nor been aborted. The reference is weak, because dropping the
+    /// sender signals the handler's end.
+    running: HashMap<(PoolId, WorkId), (AbortHandle, Weak<JobEndSender>)>,
+    shared: Arc<SharedJobState>,
 }
 
 /// The state that all handlers share with the executor.
 #[derive(Debug)]
-struct Shared {
+struct SharedJobState {
     /// The concurrency bounds this queue.
     events: mpsc::UnboundedSender<JobEvent>,
     is_draining: AtomicBool,
@@ -56,18 +58,18 @@ pub(super) struct JobEnd {
 
 /// The sender of one [`JobEnd`]. The handler's task and all clones of its delivery share it.
 #[derive(Debug)]
-struct EndSender {
+struct JobEndSender {
     pool: PoolId,
     work: WorkId,
     has_sent: AtomicBool,
     /// Whether the handler returns by itself after an interruption.
     handles_interruption: AtomicBool,
-    shared: Arc<Shared>,
+    shared: Arc<SharedJobState>,
 }
 
 impl Jobs {
     pub fn new(handlers: HashMap<String, Arc<dyn Handler>>, events: mpsc::UnboundedSender<JobEvent>) -> Self {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SharedJobState {
             events,
             is_draining: AtomicBool::new(false),
             is_interrupted: AssertUnwindSafe(watch::Sender::new(false)),
@@ -94,30 +96,33 @@ impl Jobs {
 
     pub fn start(&mut self, pool: PoolId, work: WorkId, delivery: Delivery) {
         self.reap();
-        let end = Arc::new(EndSender {
+        let end_sender = Arc::new(JobEndSender {
             pool,
             work,
             has_sent: AtomicBool::new(false),
             handles_interruption: AtomicBool::new(false),
             shared: self.shared.clone(),
         });
-        let (delivery, weak_end) = (delivery.with_guard(end.clone()), Arc::downgrade(&end));
+        let delivery = delivery.with_job_handle(end_sender.clone());
+        let weak_sender = Arc::downgrade(&end_sender);
         let handler = self.handlers.get(delivery.topic()).cloned();
         let task = self.tasks.spawn(async move {
             let report = match handler {
-                Some(handler) => run(handler, &delivery).await,
+                Some(handler) => run_handler(handler, &delivery).await,
                 None => Outcome::retry(format!("no handler for topic {}", delivery.topic())).into_proto(),
             };
-            end.send(Some(report));
+            end_sender.send(Some(report));
         });
-        self.running.insert((pool, work), (task, weak_end));
+        self.running.insert((pool, work), (task, weak_sender));
     }
 
     /// Drops a handler at its next `await`, unless it was interrupted and returns by itself.
     pub fn abort(&mut self, pool: PoolId, work: WorkId) {
-        let Some((task, end)) = self.running.remove(&(pool, work)) else { return };
+        let Some((task, end_sender)) = self.running.remove(&(pool, work)) else { return };
         let is_interrupted = *self.shared.is_interrupted.borrow();
-        if !(is_interrupted && end.upgrade().is_some_and(|end| end.handles_interruption.load(Ordering::Relaxed))) {
+        if !(is_interrupted
+            && end_sender.upgrade().is_some_and(|end_sender| end_sender.handles_interruption.load(Ordering::Relaxed)))
+        {
             task.abort();
         }
     }
@@ -131,13 +136,13 @@ impl Jobs {
     fn reap(&mut self) {
         while let Some(result) = self.tasks.try_join_next() {
             if let Err(Ok(panic)) = result.map_err(JoinError::try_into_panic) {
-                discard(panic);
+                drop_panic_payload(panic);
             }
         }
     }
 }
 
-impl EndSender {
+impl JobEndSender {
     fn send(&self, report: Option<delivery_outcome::Outcome>) {
         if !self.has_sent.swap(true, Ordering::Relaxed) {
             // This fails only if the executor has ended.
@@ -146,7 +151,7 @@ impl EndSender {
     }
 }
 
-impl Guard for EndSender {
+impl JobHandle for JobEndSender {
     fn is_draining(&self) -> bool {
         self.shared.is_draining.load(Ordering::Relaxed)
     }
@@ -157,22 +162,22 @@ impl Guard for EndSender {
     }
 
     fn progress(&self, progress: Progress) {
-        let mut all = self.shared.progress.lock();
-        if all.is_empty() {
+        let mut by_job = self.shared.progress.lock();
+        if by_job.is_empty() {
             let _ = self.shared.events.send(JobEvent::Progress);
         }
-        all.insert((self.pool, self.work), progress);
+        by_job.insert((self.pool, self.work), progress);
     }
 }
 
-impl Drop for EndSender {
+impl Drop for JobEndSender {
     fn drop(&mut self) {
         self.send(None);
     }
 }
 
 /// Runs a handler and returns its report. A panic becomes a plain retry.
-async fn run(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery_outcome::Outcome {
+async fn run_handler(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery_outcome::Outcome {
     // This also catches a panic in the part of a handler that runs before it returns its future.
     let work = async { handler.handle(delivery.clone()).await };
     match AssertUnwindSafe(work).catch_unwind().await {
@@ -185,7 +190,7 @@ async fn run(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery_outcome
         }
         Err(panic) => {
             let outcome = Outcome::retry(format!("handler panicked: {}", panic_text(panic.as_ref())));
-            discard(panic);
+            drop_panic_payload(panic);
             outcome.into_proto()
         }
     }
@@ -197,8 +202,8 @@ fn panic_text(panic: &(dyn Any + Send)) -> &str {
 }
 
 /// Drops the payload of a panic, which may panic again.
-fn discard(panic: Box<dyn Any + Send>) {
-    if let Err(again) = std::panic::catch_unwind(AssertUnwindSafe(|| drop(panic))) {
-        std::mem::forget(again);
+fn drop_panic_payload(panic: Box<dyn Any + Send>) {
+    if let Err(second_panic) = std::panic::catch_unwind(AssertUnwindSafe(|| drop(panic))) {
+        std::mem::forget(second_panic);
     }
 }

@@ -37,7 +37,9 @@ impl JobLog {
 
     pub fn incident(&mut self, delivery: &Delivery, incident: &Incident) {
         // As strings, the fields are quoted and escaped, so that a handler's error stays on one line.
-        let (id, topic, attempt) = (delivery.id.as_str(), delivery.topic.as_str(), delivery.attempt);
+        let id = delivery.id.as_str();
+        let topic = delivery.topic.as_str();
+        let attempt = delivery.attempt;
         let (message, error) = match incident {
             Incident::Postponed { reason } => {
                 return tracing::debug!(id, topic, attempt, reason = reason.as_str(), "job postponed");

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use crate::engine::{Settings, Settled};
 use crate::handler::Handler;
 use crate::monitor::Trouble;
-use crate::shutdown::Deadline;
+use crate::shutdown::ShutdownDeadlines;
 use driver::Driver;
 
 /// The number of messages that are read ahead of the engine. Beyond it, the flow control of the streams applies.
@@ -114,45 +114,47 @@ impl Executor {
         shutdown: impl Future<Output = ()>,
         interrupt: impl Future<Output = ()>,
     ) -> Summary {
-        let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
+        let (node_events, mut node_inbox) = mpsc::channel(EVENTS_MAX);
         let (job_events, mut job_inbox) = mpsc::unbounded_channel();
         let drain_timeout = self.drain_timeout;
-        let mut driver = Driver::new(self, events, job_events);
+        let mut driver = Driver::new(self, node_events, job_events);
         tokio::pin!(shutdown, interrupt);
-        let mut deadline: Option<Deadline> = None;
+        let mut deadline: Option<ShutdownDeadlines> = None;
         let mut is_interrupted = false;
-        let (mut received, mut of_jobs) = (Vec::new(), Vec::new());
+        let mut node_batch = Vec::new();
+        let mut job_batch = Vec::new();
         loop {
             if deadline.as_mut().is_some_and(|deadline| deadline.take_interrupt(Instant::now())) {
                 driver.interrupt();
             }
             driver.advance();
-            let give_up =
+            let give_up_at =
                 deadline.as_mut().and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_handlers()));
-            if driver.is_drained() || give_up.is_some_and(|at| Instant::now() >= at) {
+            if driver.is_drained() || give_up_at.is_some_and(|at| Instant::now() >= at) {
                 return driver.summarize();
             }
             driver.report_problems();
-            let wake = [driver.wake_at(), deadline.as_ref().and_then(Deadline::interrupt_at), give_up];
+            let wake_times =
+                [driver.wake_at(), deadline.as_ref().and_then(ShutdownDeadlines::interrupt_at), give_up_at];
             tokio::select! {
                 // The shutdown comes first, so that no handler starts after it.
                 biased;
                 () = &mut shutdown, if deadline.is_none() => {
-                    deadline = Some(Deadline::new(Instant::now(), drain_timeout));
+                    deadline = Some(ShutdownDeadlines::new(Instant::now(), drain_timeout));
                     driver.drain();
                 }
                 () = &mut interrupt, if !is_interrupted => {
                     is_interrupted = true;
-                    deadline.get_or_insert_with(|| Deadline::new(Instant::now(), None)).expire();
+                    deadline.get_or_insert_with(|| ShutdownDeadlines::new(Instant::now(), None)).expire();
                 }
-                _ = inbox.recv_many(&mut received, EVENT_BATCH) => {}
-                _ = job_inbox.recv_many(&mut of_jobs, EVENT_BATCH) => {}
-                () = sleep_until(wake.into_iter().flatten().min()) => {}
+                _ = node_inbox.recv_many(&mut node_batch, EVENT_BATCH) => {}
+                _ = job_inbox.recv_many(&mut job_batch, EVENT_BATCH) => {}
+                () = sleep_until(wake_times.into_iter().flatten().min()) => {}
             }
             // A busy inbox must not delay the outcomes, or a job that has finished could reach its time limit.
-            of_jobs.extend(std::iter::from_fn(|| job_inbox.try_recv().ok()));
-            of_jobs.drain(..).for_each(|event| driver.on_job_event(event));
-            received.drain(..).for_each(|event| driver.on_node_event(event));
+            job_batch.extend(std::iter::from_fn(|| job_inbox.try_recv().ok()));
+            job_batch.drain(..).for_each(|event| driver.on_job_event(event));
+            node_batch.drain(..).for_each(|event| driver.on_node_event(event));
         }
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::{Error, rate};
-use crate::business::messengers::{Messengers, NAMED_MAX, ROUTED};
+use super::{Error, check_rate};
+use crate::business::messengers::{Messengers, NAMED_CHANNELS_MAX, ROUTABLE_KINDS};
 use crate::providers::slack::{self, Slack};
 
 const NAME_CHARS_MAX: usize = 80;
@@ -31,34 +31,34 @@ impl SlackSection {
     /// Adds the channels of this section. Relative paths start at `directory`.
     pub(super) fn add_to(&self, messengers: Messengers, directory: &Path) -> Result<Messengers, Error> {
         self.check_names()?;
-        let rate = rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
+        let rate = check_rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
         let messengers = messengers.with(self.webhook("webhook_file", &self.webhook_file, directory)?, Some(rate));
-        let mut named = BTreeMap::new();
+        let mut webhooks = BTreeMap::new();
         for (name, file) in &self.channels {
-            named.insert(name.clone(), self.webhook(&format!("channels.{name}"), file, directory)?);
+            webhooks.insert(name.clone(), self.webhook(&format!("channels.{name}"), file, directory)?);
         }
-        Ok(if named.is_empty() { messengers } else { messengers.with_named(&named, &self.routes, rate) })
+        Ok(if webhooks.is_empty() { messengers } else { messengers.with_named_channels(&webhooks, &self.routes, rate) })
     }
 
     fn check_names(&self) -> Result<(), Error> {
-        if self.channels.len() > NAMED_MAX {
-            let message = format!("expected at most {NAMED_MAX} channels, not {}", self.channels.len());
+        if self.channels.len() > NAMED_CHANNELS_MAX {
+            let message = format!("expected at most {NAMED_CHANNELS_MAX} channels, not {}", self.channels.len());
             return Err(Error::new("slack.channels", message));
         }
-        let is_name = |name: &str| {
+        let is_valid_name = |name: &str| {
             (1..=NAME_CHARS_MAX).contains(&name.chars().count())
                 && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_'))
                 && input::text::line(name).to_lowercase() == name
         };
-        if let Some(name) = self.channels.keys().find(|name| !is_name(name)) {
+        if let Some(name) = self.channels.keys().find(|name| !is_valid_name(name)) {
             let message =
                 format!("expected names of 1 to {NAME_CHARS_MAX} lower-case letters, digits, - and _, not {name:?}");
             return Err(Error::new("slack.channels", message));
         }
         for (kind, name) in &self.routes {
             let key = format!("slack.routes.{kind}");
-            if !ROUTED.contains(&kind.as_str()) {
-                return Err(Error::new(key, format!("expected one of the keys {}", ROUTED.join(", "))));
+            if !ROUTABLE_KINDS.contains(&kind.as_str()) {
+                return Err(Error::new(key, format!("expected one of the keys {}", ROUTABLE_KINDS.join(", "))));
             }
             if !self.channels.contains_key(name) {
                 return Err(Error::new(key, "expected the name of a channel in slack.channels"));
@@ -80,7 +80,7 @@ impl SlackSection {
         config.ca_file = self.ca_file.as_ref().map(|file| directory.join(file));
         Slack::new(config).map_err(|error| match error.field {
             "webhook_file" => Error::new(key, error.message),
-            _ => Error::of("slack", error),
+            _ => Error::from_adapter("slack", error),
         })
     }
 }

@@ -6,9 +6,12 @@
 //!
 //! A gift for a busy provider waits in the queue. It is postponed instead, which frees its handler, in two cases:
 //!
-//! - The provider is *congested*, because it has kept a gift waiting for [`PATIENCE`], and the queue is full.
+//! - The provider is *congested*, because it has kept a gift waiting for [`CONGESTED_AFTER`], and the queue is full.
 //! - The provider is *failing*: its last call had an unknown outcome, or was throttled. Only one gift a second then
 //!   probes it, so that a hung provider does not put all gifts in doubt.
+//!
+//! A provider is *in trouble* in both cases. A *turn* is the cluster's permission to send a gift once, and a gift is
+//! *in doubt* while it is unknown whether it was sent.
 
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
@@ -30,93 +33,99 @@ pub(crate) const MAIL: &[Channel] = &[Channel::Email];
 /// The places in a provider's queue for each of its slots, and their maximum.
 const QUEUE_PER_SLOT: usize = 16;
 const QUEUE_MAX: usize = 256;
-const PATIENCE: Duration = Duration::from_secs(1);
+/// A wait for a slot that lasts this long is a sign of congestion.
+const CONGESTED_AFTER: Duration = Duration::from_secs(1);
 /// The longest wait in the queue of a congested provider.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-const PROBE_EVERY: Duration = Duration::from_secs(1);
-/// The longest delay of a provider that is obeyed, as in the cluster.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The upper limit of the pause that a throttling provider can ask for. The cluster has the same limit.
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// A gift is postponed by a quarter of the time that its provider has been in trouble, within these bounds. A trigger
 /// can be snoozed 1,000 times, which then lasts 16 hours.
 const POSTPONE_MIN: Duration = Duration::from_secs(2);
 const POSTPONE_MAX: Duration = Duration::from_secs(60);
 /// A failure that no gift has probed for this long is forgotten, so that it cannot delay the next burst.
-const FAILURE_KEPT: Duration = Duration::from_secs(120);
+const FAILURE_RETENTION: Duration = Duration::from_secs(120);
 
 /// The slots of all providers of gifts, in the order of their channels.
-pub(super) struct Capacity(Vec<Gate>);
+pub(super) struct ProviderCapacity(Vec<ProviderGate>);
 
 /// The slots and the queue of one provider.
-struct Gate {
+struct ProviderGate {
     channels: &'static [Channel],
-    size: usize,
+    slot_count: usize,
     slots: Semaphore,
-    state: Mutex<State>,
+    state: Mutex<GateState>,
 }
 
 #[derive(Default)]
-struct State {
+struct GateState {
+    /// The number of handlers that wait for a slot.
     waiting: usize,
     /// The slots whose handlers wait for the provider, and not for the cluster.
     calling: usize,
-    /// The time since which that holds for half of all slots or more.
+    /// The time since which `calling` has been at least half of all slots.
     occupied_since: Option<Instant>,
     is_congested: bool,
     /// The time of the next probe, while the provider is failing.
     next_probe: Option<Instant>,
+    /// The time since which the provider has been congested or failing.
     troubled_since: Option<Instant>,
 }
 
 /// The slots that one handler holds.
-pub(super) struct Slots<'a> {
-    capacity: &'a Capacity,
-    held: Vec<(&'a Gate, SemaphorePermit<'a>)>,
+pub(super) struct HeldSlots<'a> {
+    capacity: &'a ProviderCapacity,
+    held: Vec<(&'a ProviderGate, SemaphorePermit<'a>)>,
 }
 
-/// The work of a handler at a provider, until it is dropped.
-pub(super) struct Call<'a>(Option<Counted<'a>>);
+/// A guard that counts a handler as calling a provider. It is empty if the channel has no provider.
+pub(super) struct ProviderCall<'a>(Option<CounterGuard<'a>>);
 
-/// One unit in a counter of a gate, until it is dropped.
-struct Counted<'a> {
-    gate: &'a Gate,
-    counter: fn(&mut State) -> &mut usize,
+/// A guard that decrements one of a gate's counters when it is dropped.
+struct CounterGuard<'a> {
+    gate: &'a ProviderGate,
+    counter: fn(&mut GateState) -> &mut usize,
 }
 
-impl Capacity {
+impl ProviderCapacity {
     /// Gives each provider `concurrency` slots, or else as many as keep it busy.
     pub(super) fn new(messengers: &Messengers, concurrency: Option<usize>) -> Self {
         let gate = |channels: &'static [Channel]| {
-            let default = messengers.concurrency(channels)?;
-            let size = concurrency.unwrap_or(default);
+            let provider_default = messengers.concurrency(channels)?;
+            let slot_count = concurrency.unwrap_or(provider_default);
             // A crash would leave an e-mail in doubt that has its turn and still waits for a connection.
-            Some(Gate::new(channels, if channels == MAIL { size.min(default) } else { size }))
+            Some(ProviderGate::new(
+                channels,
+                if channels == MAIL { slot_count.min(provider_default) } else { slot_count },
+            ))
         };
-        Capacity([PHONE, MAIL].into_iter().filter_map(gate).collect())
+        ProviderCapacity([PHONE, MAIL].into_iter().filter_map(gate).collect())
     }
 
     /// Returns the number of handlers that fills all slots and queues.
-    pub(super) fn handlers(&self) -> usize {
-        self.0.iter().map(|gate| gate.size + gate.queue()).sum::<usize>().max(1)
+    pub(super) fn pool_size(&self) -> usize {
+        self.0.iter().map(|gate| gate.slot_count + gate.queue_capacity()).sum::<usize>().max(1)
     }
 
     /// Waits for a slot of the first provider, unless it is in trouble. Most gifts need that one, and would otherwise
     /// have to request their turn twice.
-    pub(super) async fn reserve(&self) -> Slots<'_> {
+    pub(super) async fn reserve(&self) -> HeldSlots<'_> {
         let mut held = Vec::new();
         if let Some(gate) = self.0.first() {
             held.extend(gate.enter(false).await.map(|slot| (gate, slot)));
         }
-        Slots { capacity: self, held }
+        HeldSlots { capacity: self, held }
     }
 
-    fn gate_of(&self, channel: Channel) -> Option<&Gate> {
+    fn gate_of(&self, channel: Channel) -> Option<&ProviderGate> {
         self.0.iter().find(|gate| gate.channels.contains(&channel))
     }
 }
 
-impl<'a> Slots<'a> {
+impl<'a> HeldSlots<'a> {
     /// Takes a slot of every provider that has one now. Returns the channels of the others.
-    pub(super) fn fill(&mut self) -> Vec<Channel> {
+    pub(super) fn take_free(&mut self) -> Vec<Channel> {
         let mut busy = Vec::new();
         for gate in &self.capacity.0 {
             if self.held.iter().any(|(held, _)| held.channels == gate.channels) {
@@ -132,7 +141,7 @@ impl<'a> Slots<'a> {
 
     /// Keeps or waits for a slot on this channel, and frees the others. The error is the delay by which to postpone the
     /// gift.
-    pub(super) async fn keep(&mut self, channel: Channel) -> Result<(), Duration> {
+    pub(super) async fn keep_only(&mut self, channel: Channel) -> Result<(), Duration> {
         let Some(gate) = self.capacity.gate_of(channel) else { return Ok(()) };
         self.held.retain(|(held, _)| held.channels == gate.channels);
         if self.held.is_empty() {
@@ -142,79 +151,87 @@ impl<'a> Slots<'a> {
     }
 
     /// Records that the handler now works at the provider of this channel.
-    pub(super) fn call(&self, channel: Channel) -> Call<'a> {
-        Call(self.capacity.gate_of(channel).map(|gate| gate.count(|state| &mut state.calling)))
+    pub(super) fn start_call(&self, channel: Channel) -> ProviderCall<'a> {
+        ProviderCall(self.capacity.gate_of(channel).map(|gate| gate.increment_while_held(|state| &mut state.calling)))
     }
 }
 
-impl Call<'_> {
+impl ProviderCall<'_> {
     /// Records what the outcome of a send shows about the provider.
-    pub(super) fn observe(&self, outcome: &SendOutcome) {
+    pub(super) fn record_outcome(&self, outcome: &SendOutcome) {
         let pause = match outcome {
-            SendOutcome::Later { after, .. } if outcome.is_throttled() => after.unwrap_or(PROBE_EVERY).min(PAUSE_MAX),
+            SendOutcome::Later { after, .. } if outcome.is_throttled() => {
+                after.unwrap_or(PROBE_INTERVAL).min(PAUSE_MAX)
+            }
             SendOutcome::Unknown { .. } => Duration::ZERO,
             // Such a gift is certainly not sent, and waits for its next round.
             SendOutcome::Later { .. } => return,
             SendOutcome::Accepted { .. } | SendOutcome::Rejected { .. } | SendOutcome::Unregistered => {
-                return self.works();
+                return self.record_success();
             }
         };
-        self.change(|state| state.next_probe = state.next_probe.max(Some(Instant::now() + pause)));
+        self.update_state(|state| state.next_probe = state.next_probe.max(Some(Instant::now() + pause)));
     }
 
     /// Records that the provider has processed a message.
-    pub(super) fn works(&self) {
-        self.change(|state| state.next_probe = None);
+    pub(super) fn record_success(&self) {
+        self.update_state(|state| state.next_probe = None);
     }
 
-    fn change(&self, change: impl FnOnce(&mut State)) {
-        if let Some(counted) = &self.0 {
-            counted.gate.change(change);
+    fn update_state(&self, change: impl FnOnce(&mut GateState)) {
+        if let Some(guard) = &self.0 {
+            guard.gate.update_state(change);
         }
     }
 }
 
-impl Gate {
-    fn new(channels: &'static [Channel], size: usize) -> Self {
+impl ProviderGate {
+    fn new(channels: &'static [Channel], slot_count: usize) -> Self {
         // The builder rejects a pool that is this large.
-        let size = size.min(Semaphore::MAX_PERMITS);
-        Gate { channels, size, slots: Semaphore::new(size), state: Mutex::default() }
+        let slot_count = slot_count.min(Semaphore::MAX_PERMITS);
+        ProviderGate { channels, slot_count, slots: Semaphore::new(slot_count), state: Mutex::default() }
     }
 
-    fn queue(&self) -> usize {
-        self.size.saturating_mul(QUEUE_PER_SLOT).min(QUEUE_MAX)
+    fn queue_capacity(&self) -> usize {
+        self.slot_count.saturating_mul(QUEUE_PER_SLOT).min(QUEUE_MAX)
     }
 
-    /// Waits for a slot. A gift that may not need this provider neither waits while it is in trouble nor probes it.
+    /// Waits for a slot, or returns `None` if the provider is in trouble and the gift must not wait.
+    ///
+    /// `is_needed` is false while the gift's channel is unknown. Such a gift neither queues for a provider in trouble
+    /// nor probes it.
     async fn enter(&self, is_needed: bool) -> Option<SemaphorePermit<'_>> {
         if let Ok(slot) = self.slots.try_acquire() {
             return self.admit(slot, Duration::ZERO, is_needed);
         }
-        let (began, _waiting) = (Instant::now(), self.count(|state| &mut state.waiting));
+        let began = Instant::now();
+        let _waiting = self.increment_while_held(|state| &mut state.waiting);
         let mut slot = pin!(self.slots.acquire());
         while self.may_wait(began.elapsed(), is_needed) {
-            if let Ok(slot) = tokio::time::timeout(PATIENCE, &mut slot).await {
+            if let Ok(slot) = tokio::time::timeout(CONGESTED_AFTER, &mut slot).await {
                 return self.admit(slot.ok()?, began.elapsed(), is_needed);
             }
-            // If the slots wait for the cluster, postponing gifts would only add to its load.
-            let is_occupied = |since: Instant| since.elapsed() >= PATIENCE / 2;
-            self.change(|state| state.is_congested |= state.occupied_since.is_some_and(is_occupied));
+            // The slots may be taken because the cluster is slow, and postponing gifts would then add to its load. So
+            // the provider counts as congested only if the holders of its slots are waiting for it.
+            let is_occupied = |since: Instant| since.elapsed() >= CONGESTED_AFTER / 2;
+            self.update_state(|state| state.is_congested |= state.occupied_since.is_some_and(is_occupied));
         }
         None
     }
 
     fn may_wait(&self, waited: Duration, is_needed: bool) -> bool {
         let state = self.state.lock();
-        let has_place = is_needed && state.waiting <= self.queue() && waited < WAIT_MAX;
-        state.next_probe.is_none() && (!state.is_congested || has_place)
+        let fits_in_queue = is_needed && state.waiting <= self.queue_capacity() && waited < WAIT_MAX;
+        state.next_probe.is_none() && (!state.is_congested || fits_in_queue)
     }
 
+    /// Returns the slot if the handler may use it. While the provider is failing, only a probe that is due may.
     fn admit<'a>(&self, slot: SemaphorePermit<'a>, waited: Duration, may_probe: bool) -> Option<SemaphorePermit<'a>> {
         let now = Instant::now();
-        self.change(|state| {
-            state.is_congested &= waited >= PATIENCE;
+        self.update_state(|state| {
+            state.is_congested &= waited >= CONGESTED_AFTER;
             match &mut state.next_probe {
-                Some(at) if may_probe && *at <= now => *at = now + PROBE_EVERY,
+                Some(probe_at) if may_probe && *probe_at <= now => *probe_at = now + PROBE_INTERVAL,
                 Some(_) => return None,
                 None => {}
             }
@@ -224,25 +241,28 @@ impl Gate {
 
     /// Returns the delay of a postponed gift. It varies, so that the gifts do not all return at once.
     fn postponement(&self) -> Duration {
-        let (state, now) = (self.state.lock(), Instant::now());
-        let troubled = state.troubled_since.map_or(Duration::ZERO, |since| now - since);
-        let percent = 50 + (RandomState::new().hash_one(()) % 100) as u32;
-        let paused = state.next_probe.map_or(Duration::ZERO, |at| at.saturating_duration_since(now));
-        paused + (troubled / 4).clamp(POSTPONE_MIN, POSTPONE_MAX) * percent / 100
+        let state = self.state.lock();
+        let now = Instant::now();
+        let trouble_duration = state.troubled_since.map_or(Duration::ZERO, |since| now - since);
+        let jitter_percent = 50 + (RandomState::new().hash_one(()) % 100) as u32;
+        let until_next_probe =
+            state.next_probe.map_or(Duration::ZERO, |probe_at| probe_at.saturating_duration_since(now));
+        until_next_probe + (trouble_duration / 4).clamp(POSTPONE_MIN, POSTPONE_MAX) * jitter_percent / 100
     }
 
-    fn count(&self, counter: fn(&mut State) -> &mut usize) -> Counted<'_> {
-        self.change(|state| *counter(state) += 1);
-        Counted { gate: self, counter }
+    fn increment_while_held(&self, counter: fn(&mut GateState) -> &mut usize) -> CounterGuard<'_> {
+        self.update_state(|state| *counter(state) += 1);
+        CounterGuard { gate: self, counter }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+    /// Applies a change to the state, and updates the timestamps that depend on it.
+    fn update_state<T>(&self, change: impl FnOnce(&mut GateState) -> T) -> T {
         let mut state = self.state.lock();
-        if state.next_probe.take_if(|at| at.elapsed() > FAILURE_KEPT).is_some() {
+        if state.next_probe.take_if(|probe_at| probe_at.elapsed() > FAILURE_RETENTION).is_some() {
             state.troubled_since = None;
         }
         let result = change(&mut state);
-        let is_occupied = state.calling * 2 >= self.size;
+        let is_occupied = state.calling * 2 >= self.slot_count;
         state.occupied_since = is_occupied.then(|| state.occupied_since.unwrap_or_else(Instant::now));
         let is_troubled = state.is_congested || state.next_probe.is_some();
         state.troubled_since = is_troubled.then(|| state.troubled_since.unwrap_or_else(Instant::now));
@@ -250,9 +270,9 @@ impl Gate {
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for CounterGuard<'_> {
     fn drop(&mut self) {
-        self.gate.change(|state| *(self.counter)(state) -= 1);
+        self.gate.update_state(|state| *(self.counter)(state) -= 1);
     }
 }
 
@@ -263,21 +283,21 @@ mod tests {
 
     use super::*;
 
-    fn capacity() -> Capacity {
-        Capacity(vec![Gate::new(PHONE, 2_048), Gate::new(MAIL, 16)])
+    fn capacity() -> ProviderCapacity {
+        ProviderCapacity(vec![ProviderGate::new(PHONE, 2_048), ProviderGate::new(MAIL, 16)])
     }
 
     /// Handles a gift like `gift.send`, with a cluster and a provider that take this long. Returns whether it was sent.
-    async fn handle(capacity: &Capacity, channel: Channel, cluster: Duration, provider: Duration) -> bool {
+    async fn handle(capacity: &ProviderCapacity, channel: Channel, cluster: Duration, provider: Duration) -> bool {
         let mut slots = capacity.reserve().await;
         loop {
-            let is_busy = slots.fill().contains(&channel);
+            let is_busy = slots.take_free().contains(&channel);
             sleep(cluster).await;
-            if slots.keep(channel).await.is_err() {
+            if slots.keep_only(channel).await.is_err() {
                 return false;
             }
             if !is_busy {
-                let _call = slots.call(channel);
+                let _call = slots.start_call(channel);
                 sleep(provider).await;
                 return true;
             }
@@ -293,18 +313,18 @@ mod tests {
             let gifts = std::iter::repeat_n((hung, PAUSE_MAX), 5_000).chain([(healthy, FAST)]);
             let gifts =
                 gifts.map(|(channel, time)| async move { (channel, handle(capacity, channel, FAST, time).await) });
-            let mut ended = futures::stream::iter(gifts).buffer_unordered(capacity.handlers());
+            let mut ended = futures::stream::iter(gifts).buffer_unordered(capacity.pool_size());
             while ended.next().await.expect("the last gift is sent") != (healthy, true) {}
-            assert!(began.elapsed() < 3 * PATIENCE, "{hung:?}: {:?}", began.elapsed());
+            assert!(began.elapsed() < 3 * CONGESTED_AFTER, "{hung:?}: {:?}", began.elapsed());
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_burst_is_not_postponed_by_a_healthy_provider_or_a_slow_cluster() {
-        for cluster in [FAST, 3 * PATIENCE] {
+        for cluster in [FAST, 3 * CONGESTED_AFTER] {
             let capacity = capacity();
             let gifts = (0..6_000).map(|_| handle(&capacity, Channel::Kakao, cluster, 5 * FAST));
-            let sent: Vec<bool> = futures::stream::iter(gifts).buffer_unordered(capacity.handlers()).collect().await;
+            let sent: Vec<bool> = futures::stream::iter(gifts).buffer_unordered(capacity.pool_size()).collect().await;
             assert!(!sent.contains(&false), "{cluster:?}");
         }
     }
@@ -312,24 +332,24 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_failing_provider_gets_one_gift_a_second_after_its_delay() {
         let capacity = capacity();
-        let enters = async || capacity.reserve().await.keep(Channel::Sms).await;
+        let enters = async || capacity.reserve().await.keep_only(Channel::Sms).await;
         let slots = capacity.reserve().await;
-        let (call, delay) = (slots.call(Channel::Sms), Duration::from_secs(20));
-        call.observe(&SendOutcome::Unknown { error: String::new() });
+        let (call, delay) = (slots.start_call(Channel::Sms), Duration::from_secs(20));
+        call.record_outcome(&SendOutcome::Unknown { error: String::new() });
         assert_eq!([enters().await.is_ok(), enters().await.is_ok()], [true, false]);
-        assert_eq!(capacity.reserve().await.fill(), PHONE);
+        assert_eq!(capacity.reserve().await.take_free(), PHONE);
 
-        call.observe(&SendOutcome::throttled(Some(delay), ""));
+        call.record_outcome(&SendOutcome::throttled(Some(delay), ""));
         sleep(delay / 2).await;
         assert!(enters().await.is_err_and(|after| after > delay / 2));
         sleep(delay / 2).await;
         assert_eq!([enters().await.is_ok(), enters().await.is_ok()], [true, false]);
 
-        call.observe(&SendOutcome::Unregistered);
+        call.record_outcome(&SendOutcome::Unregistered);
         assert_eq!([enters().await, enters().await], [Ok(()), Ok(())]);
 
-        call.observe(&SendOutcome::Unknown { error: String::new() });
-        sleep(2 * FAILURE_KEPT).await;
+        call.record_outcome(&SendOutcome::Unknown { error: String::new() });
+        sleep(2 * FAILURE_RETENTION).await;
         assert_eq!([enters().await, enters().await], [Ok(()), Ok(())]);
     }
 }

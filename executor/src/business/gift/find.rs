@@ -1,11 +1,11 @@
 //! `gift.find`: finds out whether a gift was sent, and whether an accepted message reached its recipient.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use client::Client;
 use proto::gift::v1::{Channel, GetLinkRequest, SendFound, SendWork, send_found::Kind};
 
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, time_or_epoch};
 use crate::outcome::Outcome;
 use crate::providers::message::{DeliveryStatus, FindOutcome};
 
@@ -27,8 +27,8 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 ///
 /// A message counts as sent if the provider lists it and does not report it as failed. If the provider does not respond
 /// for some hours, the gift goes to manual review. With SMTP, which cannot be queried, that happens at once, and
-/// without a provider for the channel after a minute. A message counts as not sent only if it is still not listed once
-/// the call of the gift's last turn would be.
+/// without a provider for the channel after a minute. Providers list a message with a delay. So a message counts as not
+/// sent only after a wait, by whose end the provider must have listed even the newest attempt to send it.
 ///
 /// If the payload has a provider id, the message was accepted, and the handler checks its delivery. It reports "not
 /// sent" if the delivery failed. While the delivery is pending, it retries for a day, and then reports an unknown
@@ -37,38 +37,41 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 pub struct FindGift {
     client: Client,
     messengers: Messengers,
-    settle: Duration,
+    listing_delay: Duration,
 }
 
 impl FindGift {
-    /// Creates the handler for these providers. `settle` is explained at
+    /// Creates the handler for these providers. `listing_delay` is explained at
     /// [`Services::settle`](crate::business::Services::settle).
-    pub fn new(client: Client, messengers: Messengers, settle: Duration) -> Self {
-        FindGift { client, messengers, settle }
+    pub fn new(client: Client, messengers: Messengers, listing_delay: Duration) -> Self {
+        FindGift { client, messengers, listing_delay }
     }
 
-    async fn result(&self, delivery: &Delivery, work: &SendWork) -> Outcome {
-        let DeliveryStatus { outcome: response, is_account_failure } = match self.messengers.lookup_on(work.channel()) {
+    /// Checks whether a message that the provider has accepted has reached its recipient.
+    async fn check_delivery(&self, delivery: &Delivery, work: &SendWork) -> Outcome {
+        let DeliveryStatus { outcome: response, is_account_failure } = match self.messengers.for_lookup(work.channel())
+        {
             Some(provider) => provider.delivery_status(&work.provider_id).await,
             None => {
                 FindOutcome::CannotTell { reason: format!("this executor has no provider for {:?}", work.channel()) }
                     .into()
             }
         };
-        let open = match response {
+        let retry_reason = match response {
             FindOutcome::Found { delivered: None, .. } => Some("the delivery is still pending".to_owned()),
             FindOutcome::CannotTell { ref reason } => Some(reason.clone()),
             _ => None,
         };
-        if let Some(error) = open.filter(|_| delivery.attempt() < RESULT_ATTEMPTS_MAX) {
-            return report::wait(delivery, None, error);
+        if let Some(error) = retry_reason.filter(|_| delivery.attempt() < RESULT_ATTEMPTS_MAX) {
+            return report::retry_or_throttle(delivery, None, error);
         }
         let kind = match response {
             FindOutcome::Found { delivered: Some(false), .. } => Kind::NotSent,
             FindOutcome::Found { delivered: Some(true), .. } => Kind::Sent,
             _ => Kind::Unspecified,
         };
-        // This provider never reports results. Without the message's id, the report starts no manual review.
+        // `NotFound` comes from a provider that never reports deliveries. The report then omits the message's id, so
+        // that it starts no manual review.
         let provider_id = if response == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
         if is_account_failure {
             tracing::warn!(
@@ -77,43 +80,58 @@ impl FindGift {
                 "not delivered: check the account's balance, quota and sender"
             );
         }
-        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.report()
+        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.to_outcome()
     }
 
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: SendWork = report::work(&delivery)?;
+        let work: SendWork = report::decode_payload(&delivery)?;
         if !work.provider_id.is_empty() {
-            return Ok(self.result(&delivery, &work).await);
+            return Ok(self.check_delivery(&delivery, &work).await);
         }
-        let (namespace, gift_id) = (delivery.namespace().to_owned(), work.gift.clone());
+        let namespace = delivery.namespace().to_owned();
+        let gift_id = work.gift.clone();
+        // Besides the link, this call returns the channel, recipient, key and start of the attempt to send the gift.
+        // Holder 0 means the gift's current holder.
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
-        let about = self.client.get_link(request).await.map_err(|error| report::refused(&delivery, &error))?;
-        let found = |kind: Kind, provider_id| {
-            SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.report()
+        let last_attempt =
+            self.client.get_link(request).await.map_err(|error| report::cluster_call_failed(&delivery, &error))?;
+        let report_finding = |kind: Kind, provider_id| {
+            SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.to_outcome()
         };
         let retry_until = |attempts_max: u32, error: String| match delivery.attempt() < attempts_max {
-            true => Err(report::wait(&delivery, None, error)),
-            false => Ok(found(Kind::Unspecified, String::new())),
+            true => Err(report::retry_or_throttle(&delivery, None, error)),
+            false => Ok(report_finding(Kind::Unspecified, String::new())),
         };
-        if about.channel() == Channel::Unspecified {
+        if last_attempt.channel() == Channel::Unspecified {
             // Either no send has begun, or the gift's outcome is already decided. In the second case the report changes
             // nothing.
-            return Ok(found(Kind::Unspecified, String::new()));
+            return Ok(report_finding(Kind::Unspecified, String::new()));
         }
-        let recipient = about.recipient.clone().unwrap_or_default();
-        let provider = self.messengers.lookup_on(about.channel());
-        let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, about.channel())) else {
-            let error = format!("this executor has no provider or no address for {:?}", about.channel());
+        let recipient = last_attempt.recipient.clone().unwrap_or_default();
+        let provider = self.messengers.for_lookup(last_attempt.channel());
+        let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, last_attempt.channel())) else {
+            let error = format!("this executor has no provider or no address for {:?}", last_attempt.channel());
             return retry_until(ATTEMPTS_WITHOUT_PROVIDER, error);
         };
-        let begun = about.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
-        // `begun` is the time of the first turn. The last one may be much newer, so the pause counts from now.
-        match provider.query_settled(&about.idempotency_key, &to, begun, turns::listed_within(self.settle)).await {
-            FindOutcome::Found { delivered: Some(false), provider_id } => Ok(found(Kind::NotSent, provider_id)),
-            FindOutcome::Found { provider_id, .. } => Ok(found(Kind::Sent, provider_id)),
-            FindOutcome::NotFound => Ok(found(Kind::NotSent, String::new())),
+        let first_turn_at = time_or_epoch(last_attempt.begun);
+        // The cluster may have granted a turn (a permission to send) long after the first one, so the delay counts from
+        // now.
+        match provider
+            .query_with_listing_delay(
+                &last_attempt.idempotency_key,
+                &to,
+                first_turn_at,
+                turns::listing_delay_after_grant(self.listing_delay),
+            )
+            .await
+        {
+            FindOutcome::Found { delivered: Some(false), provider_id } => {
+                Ok(report_finding(Kind::NotSent, provider_id))
+            }
+            FindOutcome::Found { provider_id, .. } => Ok(report_finding(Kind::Sent, provider_id)),
+            FindOutcome::NotFound => Ok(report_finding(Kind::NotSent, String::new())),
             FindOutcome::CannotTell { .. } if !provider.supports_lookup() => {
-                Ok(found(Kind::Unspecified, String::new()))
+                Ok(report_finding(Kind::Unspecified, String::new()))
             }
             FindOutcome::CannotTell { reason } => retry_until(ATTEMPTS_MAX, reason),
         }

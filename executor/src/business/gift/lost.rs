@@ -1,7 +1,10 @@
-//! Finds a gift message that a cluster sent after its backup, and has forgotten with the restore.
+//! Prevents a second message for a gift after a restore.
+//!
+//! The original cluster may have sent gifts after its last backup, and the restored cluster does not know that. So the
+//! handler searches the providers for every idempotency key that the original cluster may have used.
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost_types::Timestamp;
@@ -12,6 +15,7 @@ use tokio::time::Instant;
 use super::turns;
 use crate::business::messengers::Messengers;
 use crate::business::recipient;
+use crate::delivery::time_or_epoch;
 use crate::providers::message::{FindOutcome, Search};
 
 /// The maximum number of concurrent searches. Each has up to 2,885 keys, if the backup is a day older than the restore.
@@ -19,13 +23,13 @@ const SEARCHES_MAX: usize = 256;
 
 /// The restore whose gifts this executor is sending, if any. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Restores(Arc<Mutex<Weak<Restore>>>);
+pub(super) struct CurrentRestore(Arc<Mutex<Weak<Restore>>>);
 
-/// A restore, for as long as a handler works on one of its gifts.
+/// The state that the searches after one restore share. It exists while a handler works on one of its gifts.
 ///
-/// All these gifts can share one listing that began after `as_of`, because the lost cluster sends nothing more. That
-/// time is by this process's own clock. Neither a wrong clock nor a second restore with the same time can therefore
-/// make an older listing count.
+/// The original cluster sends nothing more, so one read of the provider's message list serves all these gifts, if it
+/// began after `as_of`. That time is on this process's monotonic clock. So an older read is never accepted, even if the
+/// wall clock is wrong or two restores have the same timestamp.
 pub(super) struct Restore {
     restored_at: Option<Timestamp>,
     /// The time by which providers list all messages of the lost cluster.
@@ -34,15 +38,17 @@ pub(super) struct Restore {
     searches: Semaphore,
 }
 
-impl Restores {
+impl CurrentRestore {
     /// Returns the restore of a gift. The handler keeps it until it ends.
-    pub(super) fn of(&self, lost: &LostSends, settle: Duration) -> Arc<Restore> {
+    pub(super) fn get_or_begin(&self, lost_sends: &LostSends, provider_listing_delay: Duration) -> Arc<Restore> {
         let mut current = self.0.lock();
-        if let Some(restore) = current.upgrade().filter(|restore| restore.restored_at == lost.restored_at) {
+        if let Some(restore) = current.upgrade().filter(|restore| restore.restored_at == lost_sends.restored_at) {
             return restore;
         }
-        let (restored_at, listing_delay) = (lost.restored_at, turns::listed_within(settle));
-        let as_of = Instant::now() + listing_delay.saturating_sub(time(restored_at).elapsed().unwrap_or_default());
+        let restored_at = lost_sends.restored_at;
+        let listing_delay = turns::listing_delay_after_grant(provider_listing_delay);
+        let as_of =
+            Instant::now() + listing_delay.saturating_sub(time_or_epoch(restored_at).elapsed().unwrap_or_default());
         let restore = Arc::new(Restore { restored_at, as_of, listing_delay, searches: Semaphore::new(SEARCHES_MAX) });
         *current = Arc::downgrade(&restore);
         restore
@@ -56,18 +62,22 @@ impl Restore {
         &self,
         messengers: &Messengers,
         turn: &BeginSendResponse,
-        lost: &LostSends,
+        lost_sends: &LostSends,
     ) -> Result<Option<(Channel, String)>, String> {
         let Restore { as_of, listing_delay, .. } = *self;
         tokio::time::sleep_until(as_of).await;
-        let _place = self.searches.acquire().await;
-        for keys in &lost.keys {
+        let _permit = self.searches.acquire().await;
+        for keys in &lost_sends.keys {
             let channel = keys.channel();
-            let provider = messengers.lookup_on(channel).filter(|provider| provider.supports_lookup());
+            let provider = messengers.for_lookup(channel).filter(|provider| provider.supports_lookup());
             let to = turn.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
             let (Some(provider), Some(to)) = (provider, to) else { continue };
-            let keys: Vec<String> = (1..=lost.last_round).map(|round| format!("{}{round}", keys.prefix)).collect();
-            match provider.search(Search { as_of, listing_delay, ..Search::new(&keys, &to, time(turn.begun)) }).await {
+            let keys: Vec<String> =
+                (1..=lost_sends.last_round).map(|round| format!("{}{round}", keys.prefix)).collect();
+            match provider
+                .search(Search { as_of, listing_delay, ..Search::new(&keys, &to, time_or_epoch(turn.begun)) })
+                .await
+            {
                 FindOutcome::NotFound | FindOutcome::Found { delivered: Some(false), .. } => {}
                 FindOutcome::Found { provider_id, .. } => return Ok(Some((channel, provider_id))),
                 FindOutcome::CannotTell { reason } => return Err(reason),
@@ -77,10 +87,6 @@ impl Restore {
     }
 }
 
-fn time(at: Option<Timestamp>) -> SystemTime {
-    at.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,11 +94,11 @@ mod tests {
     /// Fails if a listing from before a restore can prove that its gifts were not sent.
     #[tokio::test(start_paused = true)]
     async fn only_gifts_of_one_running_restore_share_a_listing() {
-        let restores = Restores::default();
+        let restores = CurrentRestore::default();
         let of = async |seconds| {
             tokio::time::advance(Duration::from_secs(1)).await;
             let lost = LostSends { restored_at: Some(Timestamp { seconds, nanos: 0 }), ..LostSends::default() };
-            restores.of(&lost, Duration::ZERO)
+            restores.get_or_begin(&lost, Duration::ZERO)
         };
         let first = of(1).await;
         assert_eq!(of(1).await.as_of, first.as_of);

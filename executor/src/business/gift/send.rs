@@ -1,7 +1,7 @@
 //! `gift.send`: sends the message of a gift, at most once.
 //!
 //! A *turn* is the cluster's permission for one attempt on one channel. A *round* is one pass over the gift's channels,
-//! and has its own idempotency keys.
+//! and has its own idempotency keys. A gift is *in doubt* while it is unknown whether its message was sent.
 //!
 //! # How duplicates are prevented
 //!
@@ -21,9 +21,14 @@
 //! After a leader change, two executors can work on one gift at the same time. Three rules keep "not found" true:
 //!
 //! 1. A turn expires. Its provider call starts within [`turns::validity`] of the request for the turn, or not at all.
-//! 2. The pause lasts from the resumed turn until the call of every earlier turn would be listed.
+//! 2. A handler with a resumed turn pauses until the provider must have listed the message of every earlier turn.
 //! 3. It then renews its turn, and sends only if the new number follows its old one: no other executor has had a turn
 //!    since the wait began. An executor whose turn expired unused renews it in the same way.
+//!
+//! ```text
+//! executor A:  turn 1 |-- may start its call --|-- listing delay --|
+//! executor B:      turn 2 (resumed) |------------------ pause -------------------| not found, turn 3, sends
+//! ```
 //!
 //! At feature level 1 turns have no numbers, so only the second rule applies.
 //!
@@ -78,27 +83,27 @@ mod mail;
 mod turn;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use client::Client;
 use proto::gift::v1::{BeginSendRequest, BeginSendResponse, Channel, Rejection, SendLater, SendWork};
 use tokio::time::Instant;
 
-use crate::delivery::Delivery;
-use crate::outcome::{INTERRUPTED, Outcome};
+use crate::delivery::{Delivery, time_or_epoch};
+use crate::outcome::{INTERRUPTED_REASON, Outcome};
 use crate::providers::address::Address;
 use crate::providers::message::{Language, Link, Message};
 
-use super::capacity::{Call, Capacity};
-use super::lost::Restores;
-use super::turns::{self, Turns};
-use crate::business::interruption::Stage;
+use super::capacity::{ProviderCall, ProviderCapacity};
+use super::lost::CurrentRestore;
+use super::turns::{self, TurnClient};
+use crate::business::interruption::InterruptGuard;
 use crate::business::messengers::{Messenger, Messengers};
 use crate::business::recipient;
-use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, cut};
-use crate::business::texts::{self, Facts, Subject, Templates};
+use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, truncate_error};
+use crate::business::texts::{self, Subject, Templates, TextValues};
 use mail::MailTurn;
-use turn::{Step, Turn, rejection, sent, unknown};
+use turn::{ChannelResult, Turn, rejection, sent_report, unknown_report};
 
 /// The maximum number of requests for turns in one delivery: two per channel, the renewals of expired ones, one that
 /// finds its provider busy, and one that reports the end.
@@ -117,21 +122,21 @@ const CHANNELS: [Channel; 3] = [Channel::Kakao, Channel::Sms, Channel::Email];
 /// confirms that it has none. If the provider can do neither, the gift goes to manual review.
 #[derive(Clone)]
 pub struct SendGift {
-    turns: Turns,
-    capacity: Arc<Capacity>,
-    restores: Restores,
+    turns: TurnClient,
+    capacity: Arc<ProviderCapacity>,
+    current_restore: CurrentRestore,
     messengers: Messengers,
     templates: Templates,
-    settle: Duration,
+    listing_delay: Duration,
 }
 
 /// A turn that the cluster has granted to this handler.
-struct Grant<'a> {
+struct GrantedTurn<'a> {
     delivery: &'a Delivery,
-    stage: &'a Stage,
+    interrupt_guard: &'a InterruptGuard,
     work: &'a SendWork,
-    facts: BeginSendResponse,
-    call: Call<'a>,
+    granted: BeginSendResponse,
+    call: ProviderCall<'a>,
     /// The time by which the provider call must start.
     deadline: Instant,
     /// The turn directly follows an unused turn of this handler on the same channel.
@@ -139,80 +144,91 @@ struct Grant<'a> {
 }
 
 impl SendGift {
-    /// Creates the handler for these providers. `settle` is explained at
+    /// Creates the handler for these providers. `listing_delay` is explained at
     /// [`Services::settle`](crate::business::Services::settle).
-    pub fn new(client: Client, messengers: Messengers, templates: Templates, settle: Duration) -> Self {
-        let capacity = Arc::new(Capacity::new(&messengers, None));
-        SendGift { turns: Turns::new(client), capacity, restores: Restores::default(), messengers, templates, settle }
+    pub fn new(client: Client, messengers: Messengers, templates: Templates, listing_delay: Duration) -> Self {
+        let capacity = Arc::new(ProviderCapacity::new(&messengers, None));
+        SendGift {
+            turns: TurnClient::new(client),
+            capacity,
+            current_restore: CurrentRestore::default(),
+            messengers,
+            templates,
+            listing_delay,
+        }
     }
 
     /// Sets the number of gifts that each provider gets at once. `None` selects the providers' defaults.
     pub(crate) fn with_concurrency(self, concurrency: Option<usize>) -> Self {
-        SendGift { capacity: Arc::new(Capacity::new(&self.messengers, concurrency)), ..self }
+        SendGift { capacity: Arc::new(ProviderCapacity::new(&self.messengers, concurrency)), ..self }
     }
 
     /// Returns the size of the pool in which no provider can occupy the handlers of another.
-    pub(crate) fn handlers(&self) -> usize {
-        self.capacity.handlers().min(HANDLERS_MAX)
+    pub(crate) fn pool_size(&self) -> usize {
+        self.capacity.pool_size().min(HANDLERS_MAX)
     }
 
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let stage = Stage::new();
-        stage.run(&delivery, self.work(&delivery, &stage)).await
+        let interrupt_guard = InterruptGuard::new();
+        interrupt_guard.run(&delivery, self.take_turns(&delivery, &interrupt_guard)).await
     }
 
-    async fn work(&self, delivery: &Delivery, stage: &Stage) -> Result<Outcome, Outcome> {
-        let work: SendWork = report::work(delivery)?;
-        let without_provider = CHANNELS.into_iter().filter(|channel| self.messengers.on(*channel).is_none());
-        let mut request = BeginSendRequest {
-            namespace: delivery.namespace().to_owned(),
-            gift_id: work.gift.clone(),
-            round: work.round,
-            can_wait: true,
-            without_provider: without_provider.map(i32::from).collect(),
-            leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER,
-            ..BeginSendRequest::default()
-        };
+    /// Requests turns and tries their channels, until the gift is sent, has ended or must wait.
+    async fn take_turns(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
+        let work: SendWork = report::decode_payload(delivery)?;
+        let mut request = self.first_request(delivery, &work);
         let mut mail = MailTurn::new(&self.turns.client, &self.messengers, &request);
         let mut slots = self.capacity.reserve().await;
-        let (mut has_turn, mut expiries, mut restore) = (false, 0, None);
-        let mut renewing: Option<Channel> = None;
+        let mut has_turn = false;
+        let mut expired_turns = 0;
+        let mut restore = None;
+        let mut renewing_channel: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
-            request.busy = if has_turn { Vec::new() } else { slots.fill().into_iter().map(i32::from).collect() };
+            request.busy = if has_turn { Vec::new() } else { slots.take_free().into_iter().map(i32::from).collect() };
             request.nonce = turns::nonce();
             mail.record_request(request.nonce);
-            stage.set_calling();
-            let granted = self.turns.begin_send(request.clone()).await;
-            let (mut facts, requested) = granted.map_err(|error| report::refused(delivery, &error))?;
-            mail.record_response(&facts);
-            let (channel, turn) = (facts.channel(), facts.turn);
-            if facts.over {
+            interrupt_guard.begin_call();
+            let response = self.turns.begin_send(request.clone()).await;
+            let (mut granted, requested_at) =
+                response.map_err(|error| report::cluster_call_failed(delivery, &error))?;
+            mail.record_response(&granted);
+            let channel = granted.channel();
+            let turn = granted.turn;
+            // The gift was sent, will never be sent, or is handled by a newer round.
+            if granted.over {
                 return Ok(Outcome::Success);
             }
-            if facts.later {
-                let error = request.rejected.iter().rev().find(|one| one.account).map(|one| one.error.clone());
+            // No channel is left, but one of the rejections was about a provider account.
+            if granted.later {
+                let account_rejection = request.rejected.iter().rev().find(|rejection| rejection.account);
+                let error = account_rejection.map(|rejection| rejection.error.clone());
                 let error = format!("a provider account must be fixed: {}", error.unwrap_or_default());
-                return Ok(outage(&work, turn, self.account_retry_after(&request.rejected), error));
+                return Ok(outage_report(&work, turn, self.account_retry_after(&request.rejected), error));
             }
-            if facts.busy && self.messengers.on(channel).is_none() {
+            if granted.busy && self.messengers.for_sending(channel).is_none() {
                 return Ok(Outcome::retry(format!(
                     "the gift needs {channel:?}, for which this executor has no provider"
                 )));
             }
-            // An unused turn leaves the gift in doubt, unless it is reported. A resumed one is in doubt anyway.
-            let is_unused = !facts.busy && !facts.lost.as_ref().map_or(facts.resumed, |lost| lost.resumed);
-            stage.set_waiting(is_unused.then(|| outage(&work, turn, Duration::ZERO, INTERRUPTED.to_owned())));
-            if let Err(after) = slots.keep(channel).await {
+            // If the handler stops with a fresh turn, it must report that it sent nothing, or the gift is in doubt. It
+            // cannot report that for a resumed turn, because an earlier turn may have sent the message.
+            let is_unused =
+                !granted.busy && !granted.lost.as_ref().map_or(granted.resumed, |lost_sends| lost_sends.resumed);
+            interrupt_guard.allow_stop(
+                is_unused.then(|| outage_report(&work, turn, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
+            );
+            if let Err(after) = slots.keep_only(channel).await {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
                 return Ok(match is_unused {
-                    true => outage(&work, turn, after, error),
-                    false => report::wait_for_provider(delivery, Some(after), &error),
+                    true => outage_report(&work, turn, after, error),
+                    false => report::snooze_for_provider(delivery, Some(after), &error),
                 });
             }
-            if facts.busy {
+            // The cluster granted no turn. The handler now has a slot on the channel, and can ask again.
+            if granted.busy {
                 continue;
             }
-            let is_renewal = renewing.take() == Some(channel);
+            let is_renewal = renewing_channel.take() == Some(channel);
             if is_renewal && turn != request.turn.saturating_add(1) {
                 tracing::info!(
                     gift = work.gift,
@@ -222,131 +238,169 @@ impl SendGift {
                 );
                 return Ok(Outcome::retry("another executor may be sending this gift"));
             }
-            (has_turn, request.turn) = (true, turn);
-            let call = slots.call(channel);
-            if let Some(lost) = facts.lost.take() {
+            has_turn = true;
+            request.turn = turn;
+            let call = slots.start_call(channel);
+            // The cluster was restored, and may have forgotten that it sent this gift.
+            if let Some(lost_sends) = granted.lost.take() {
                 // A channel without a provider is rejected first. A retry would leave it marked as begun.
-                let provider = self.messengers.on(channel);
+                let provider = self.messengers.for_sending(channel);
                 if provider.is_some() && restore.is_none() {
-                    let restore = restore.insert(self.restores.of(&lost, self.settle));
-                    let found = restore.find(&self.messengers, &facts, &lost).await;
+                    let restore = restore.insert(self.current_restore.get_or_begin(&lost_sends, self.listing_delay));
+                    let found = restore.find(&self.messengers, &granted, &lost_sends).await;
                     if let Some((channel, id)) =
-                        found.map_err(|error| report::wait_for_provider(delivery, None, &error))?
+                        found.map_err(|error| report::snooze_for_provider(delivery, None, &error))?
                     {
-                        return Ok(sent(&work, channel, id));
+                        return Ok(sent_report(&work, channel, id));
                     }
                 }
                 // Only a channel that cannot be queried may still have a message that the cluster has forgotten.
-                facts.resumed =
-                    lost.resumed || !self.messengers.lookup_on(channel).is_some_and(Messenger::supports_lookup);
+                granted.resumed =
+                    lost_sends.resumed || !self.messengers.for_lookup(channel).is_some_and(Messenger::supports_lookup);
             }
-            let deadline = requested + turns::validity(self.settle);
-            let grant = Grant { delivery, stage, work: &work, facts, call, deadline, is_renewal };
-            match self.on_channel(&grant, &mut mail).await {
-                Step::End(outcome) => return Ok(outcome),
-                Step::Next(rejection) => {
-                    request.rejected.retain(|known| known.channel != rejection.channel);
+            let deadline = requested_at + turns::validity(self.listing_delay);
+            let grant = GrantedTurn { delivery, interrupt_guard, work: &work, granted, call, deadline, is_renewal };
+            match self.try_channel(&grant, &mut mail).await {
+                ChannelResult::Finished(outcome) => return Ok(outcome),
+                ChannelResult::Rejected(rejection) => {
+                    request.rejected.retain(|earlier| earlier.channel != rejection.channel);
                     request.rejected.push(rejection);
                 }
-                Step::Renew => renewing = Some(channel),
-                Step::Expired if expiries == EXPIRIES_MAX => {
+                ChannelResult::NeedsNewTurn => renewing_channel = Some(channel),
+                ChannelResult::TurnExpired if expired_turns == EXPIRIES_MAX => {
                     let error = "its turns expired before the provider could be called".to_owned();
                     tracing::warn!(gift = work.gift, turn, error, "not sent; will retry in the next round");
-                    return Ok(outage(&work, turn, Duration::ZERO, error));
+                    return Ok(outage_report(&work, turn, Duration::ZERO, error));
                 }
-                Step::Expired => {
+                ChannelResult::TurnExpired => {
                     tracing::debug!(gift = work.gift, turn, "the turn expired unused; renewing it");
-                    expiries += 1;
-                    renewing = Some(channel);
+                    expired_turns += 1;
+                    renewing_channel = Some(channel);
                 }
             }
         }
         Err(Outcome::retry("the cluster keeps granting turns for channels that rejected the gift"))
     }
 
-    /// Returns the shortest wait of the providers that rejected the account.
-    fn account_retry_after(&self, rejected: &[Rejection]) -> Duration {
-        let wait = |one: &Rejection| Some(self.messengers.on(one.channel())?.account_retry_after(&one.error));
-        rejected.iter().filter(|one| one.account).filter_map(wait).min().unwrap_or_default()
+    /// Builds the request for the first turn of a delivery.
+    fn first_request(&self, delivery: &Delivery, work: &SendWork) -> BeginSendRequest {
+        let without_provider = CHANNELS.into_iter().filter(|channel| self.messengers.for_sending(*channel).is_none());
+        BeginSendRequest {
+            namespace: delivery.namespace().to_owned(),
+            gift_id: work.gift.clone(),
+            round: work.round,
+            can_wait: true,
+            without_provider: without_provider.map(i32::from).collect(),
+            leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER,
+            ..BeginSendRequest::default()
+        }
     }
 
-    async fn on_channel(&self, grant: &Grant<'_>, mail: &mut MailTurn) -> Step {
-        let (work, facts, channel) = (grant.work, &grant.facts, grant.facts.channel());
+    /// Returns the shortest wait of the providers that rejected the account.
+    fn account_retry_after(&self, rejected: &[Rejection]) -> Duration {
+        let wait = |rejection: &Rejection| {
+            Some(self.messengers.for_sending(rejection.channel())?.account_retry_after(&rejection.error))
+        };
+        rejected.iter().filter(|rejection| rejection.account).filter_map(wait).min().unwrap_or_default()
+    }
+
+    /// Uses one turn: rules out an earlier message if the turn is resumed, and then calls the channel's provider.
+    async fn try_channel(&self, grant: &GrantedTurn<'_>, mail: &mut MailTurn) -> ChannelResult {
+        let work = grant.work;
+        let granted = &grant.granted;
+        let channel = grant.granted.channel();
         if channel == Channel::Unspecified {
             // The gift has no channel, so its sender forwards the link.
-            return Step::End(sent(work, channel, String::new()));
+            return ChannelResult::Finished(sent_report(work, channel, String::new()));
         }
-        let to = facts.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
-        let Some(provider) = self.messengers.on(channel) else { return self.pass_over(grant, to).await };
-        let Some(to) = to else { return Step::Next(rejection(channel, "NO_ADDRESS")) };
+        let to = granted.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
+        let Some(provider) = self.messengers.for_sending(channel) else { return self.skip_channel(grant, to).await };
+        let Some(to) = to else { return ChannelResult::Rejected(rejection(channel, "NO_ADDRESS")) };
         let turn = self.turn(grant, provider, &to);
-        let must_search = facts.resumed && !grant.is_renewal && !provider.remembers(turn.begun);
+        let must_search = granted.resumed && !grant.is_renewal && !provider.still_deduplicates(turn.begun);
         if must_search && let Err(step) = turn.verify_not_sent().await {
             return step;
         }
-        let Some(message) = self.message(work, facts, &to, grant.delivery.seller_name()) else {
-            return Step::Next(rejection(channel, "NO_TEMPLATE"));
+        let Some(message) = self.build_message(work, granted, &to, grant.delivery.seller_name()) else {
+            return ChannelResult::Rejected(rejection(channel, "NO_TEMPLATE"));
         };
         if !grant.is_renewal {
             provider.wait_for_rate_limit().await;
         }
         if channel == Channel::Email {
-            return turn.judge(mail.send(provider.clone(), message, grant.stage.clone()).await).await;
+            return turn
+                .handle_send_outcome(mail.send(provider.clone(), message, grant.interrupt_guard.clone()).await)
+                .await;
         }
         // Only a numbered turn can be renewed.
-        if facts.turn == 0 {
-            return turn.judge(provider.send_now(&message, &|| grant.stage.set_calling()).await).await;
+        if granted.turn == 0 {
+            return turn
+                .handle_send_outcome(provider.send_now(&message, &|| grant.interrupt_guard.begin_call()).await)
+                .await;
         }
         if must_search {
-            tracing::info!(gift = work.gift, turn = facts.turn, "no earlier turn sent the message; renewing the turn");
-            return Step::Renew;
+            tracing::info!(
+                gift = work.gift,
+                turn = granted.turn,
+                "no earlier turn sent the message; renewing the turn"
+            );
+            return ChannelResult::NeedsNewTurn;
         }
-        grant.stage.set_calling();
+        grant.interrupt_guard.begin_call();
         match provider.send_before(&message, grant.deadline).await {
-            Some(outcome) => turn.judge(outcome).await,
+            Some(outcome) => turn.handle_send_outcome(outcome).await,
             // A new round has another key, and the provider may have accepted this one in an earlier turn.
-            None if facts.resumed && provider.remembers(turn.begun) => Step::End(Outcome::retry("the turn expired")),
-            None => Step::Expired,
+            None if granted.resumed && provider.still_deduplicates(turn.begun) => {
+                ChannelResult::Finished(Outcome::retry("the turn expired"))
+            }
+            None => ChannelResult::TurnExpired,
         }
     }
 
     /// Rejects a channel without a provider, unless an executor with other settings may have sent the gift there.
-    async fn pass_over(&self, grant: &Grant<'_>, to: Option<Address>) -> Step {
-        let channel = grant.facts.channel();
-        let next = Step::Next(rejection(channel, "NOT_CONFIGURED"));
-        let Some(to) = to.filter(|_| grant.facts.resumed) else { return next };
-        if let Some(provider) = self.messengers.lookup_on(channel) {
-            return self.turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(next);
+    async fn skip_channel(&self, grant: &GrantedTurn<'_>, to: Option<Address>) -> ChannelResult {
+        let channel = grant.granted.channel();
+        let not_configured = ChannelResult::Rejected(rejection(channel, "NOT_CONFIGURED"));
+        let Some(to) = to.filter(|_| grant.granted.resumed) else { return not_configured };
+        if let Some(provider) = self.messengers.for_lookup(channel) {
+            return self.turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(not_configured);
         }
         let error = format!("sending began on {channel:?}, for which this executor has no provider");
-        Step::End(match grant.delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER {
+        ChannelResult::Finished(match grant.delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER {
             true => Outcome::retry(error),
-            false => unknown(grant.work, grant.facts.turn, error),
+            false => unknown_report(grant.work, grant.granted.turn, error),
         })
     }
 
-    fn turn<'a>(&self, grant: &'a Grant<'_>, provider: &'a Messenger, to: &'a Address) -> Turn<'a> {
-        let Grant { delivery, work, facts, call, .. } = grant;
-        let begun = facts.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
-        Turn { delivery, work, facts, call, provider, to, begun, settle: self.settle }
+    fn turn<'a>(&self, grant: &'a GrantedTurn<'_>, provider: &'a Messenger, to: &'a Address) -> Turn<'a> {
+        let GrantedTurn { delivery, work, granted, call, .. } = grant;
+        let begun = time_or_epoch(granted.begun);
+        Turn { delivery, work, granted, call, provider, to, begun, listing_delay: self.listing_delay }
     }
 
     /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.
-    fn message(&self, work: &SendWork, facts: &BeginSendResponse, to: &Address, seller: &str) -> Option<Message> {
-        let language = facts.recipient.as_ref().map_or(Language::Korean, recipient::language);
-        let known = Facts::of_turn(&work.gift, facts, language);
-        let words = texts::words(Subject::Gift, &known, language, facts.channel()).with_seller(seller, facts.channel());
-        let template = match facts.channel() {
-            Channel::Kakao => Some(self.templates.fill(Subject::Gift, language, &known)?),
+    fn build_message(
+        &self,
+        work: &SendWork,
+        granted: &BeginSendResponse,
+        to: &Address,
+        seller: &str,
+    ) -> Option<Message> {
+        let language = granted.recipient.as_ref().map_or(Language::Korean, recipient::language);
+        let values = TextValues::from_turn(&work.gift, granted, language);
+        let text =
+            texts::render(Subject::Gift, &values, language, granted.channel()).with_seller(seller, granted.channel());
+        let template = match granted.channel() {
+            Channel::Kakao => Some(self.templates.fill(Subject::Gift, language, &values)?),
             _ => None,
         };
         Some(Message {
             to: to.clone(),
-            title: words.title,
-            body: words.body,
-            link: Some(Link { label: words.label.to_owned(), url: facts.link.clone() }),
+            title: text.title,
+            body: text.body,
+            link: Some(Link { label: text.label.to_owned(), url: granted.link.clone() }),
             template,
-            idempotency_key: facts.idempotency_key.clone(),
+            idempotency_key: granted.idempotency_key.clone(),
             language,
         })
     }
@@ -355,8 +409,8 @@ impl SendGift {
 report::impl_handler!(SendGift::send);
 
 /// Reports that the turn sent nothing, through no fault of the gift. Its next round begins after `after` or later.
-fn outage(work: &SendWork, turn: u32, after: Duration, error: String) -> Outcome {
+fn outage_report(work: &SendWork, turn: u32, after: Duration, error: String) -> Outcome {
     let SendWork { gift, round, .. } = work.clone();
     let after_ms = after.as_millis().try_into().unwrap_or(u64::MAX);
-    SendLater { gift, round, error: cut(error), outage: true, after_ms, turn }.report()
+    SendLater { gift, round, error: truncate_error(error), outage: true, after_ms, turn }.to_outcome()
 }

@@ -8,16 +8,16 @@ use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::fcm;
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 
 /// The channels that have not accepted a notification in this delivery.
 #[derive(Default)]
-pub(super) struct Failures {
+pub(super) struct ChannelFailures {
     errors: Vec<(Channel, String)>,
     /// The channels that have rejected the message permanently.
     rejected: Vec<Channel>,
     /// The longest delay that a channel needs, because a retry begins with the first channel again.
-    after: Option<Duration>,
+    retry_after: Option<Duration>,
     is_throttled: bool,
     /// No earlier delivery has sent a message on any channel.
     has_no_earlier_effect: bool,
@@ -25,9 +25,9 @@ pub(super) struct Failures {
     may_have_effect: bool,
 }
 
-impl Failures {
+impl ChannelFailures {
     pub(super) fn new(has_no_earlier_effect: bool) -> Self {
-        Failures { has_no_earlier_effect, ..Failures::default() }
+        ChannelFailures { has_no_earlier_effect, ..ChannelFailures::default() }
     }
 
     /// Records that every channel was searched, and none has a message.
@@ -36,14 +36,14 @@ impl Failures {
     }
 
     /// Records a permanent rejection.
-    pub(super) fn rejected(&mut self, channel: Channel, error: &str) {
+    pub(super) fn record_rejection(&mut self, channel: Channel, error: &str) {
         self.errors.push((channel, error.to_owned()));
         self.rejected.push(channel);
     }
 
     /// Records a message that the provider accepted and could not deliver.
-    pub(super) fn not_delivered(&mut self, channel: Channel) {
-        self.rejected(channel, "NOT_DELIVERED");
+    pub(super) fn record_not_delivered(&mut self, channel: Channel) {
+        self.record_rejection(channel, "NOT_DELIVERED");
         self.may_have_effect = true;
     }
 
@@ -52,36 +52,36 @@ impl Failures {
     }
 
     /// Records a temporary failure that certainly sent nothing.
-    pub(super) fn later(&mut self, channel: Channel, after: Option<Duration>, error: &str) {
+    pub(super) fn record_temporary(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
         self.errors.push((channel, error.to_owned()));
-        self.after = self.after.max(after).max((channel == Channel::Push).then_some(fcm::RETRY_WAIT));
+        self.retry_after = self.retry_after.max(retry_after).max((channel == Channel::Push).then_some(fcm::RETRY_WAIT));
     }
 
     /// Records that a rate limit ended this delivery.
-    pub(super) fn throttled(&mut self, channel: Channel, after: Option<Duration>, error: &str) {
-        self.later(channel, after, error.strip_prefix(THROTTLED).unwrap_or(error));
+    pub(super) fn record_throttle(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
+        self.record_temporary(channel, retry_after, error.strip_prefix(THROTTLED_PREFIX).unwrap_or(error));
         self.is_throttled = true;
     }
 
     /// Records a failure after which the channel may have the message.
-    pub(super) fn unknown(&mut self, channel: Channel, after: Option<Duration>, error: &str) {
-        self.later(channel, after, error);
+    pub(super) fn record_unknown(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
+        self.record_temporary(channel, retry_after, error);
         self.may_have_effect = true;
     }
 
-    pub(super) fn outcome(mut self, delivery: &Delivery) -> Outcome {
+    pub(super) fn into_outcome(mut self, delivery: &Delivery) -> Outcome {
         // This is the order in which the cluster lists the channels.
         self.errors.sort_by_key(|(channel, _)| (*channel != Channel::Push, *channel));
         let errors: Vec<_> =
             self.errors.iter().map(|(channel, error)| format!("{}: {error}", channel.as_str_name())).collect();
-        let list = errors.join(", ");
+        let error_list = errors.join(", ");
         if self.rejected.len() == errors.len() {
-            return Outcome::fail(format!("all channels rejected it: {list}"));
+            return Outcome::fail(format!("all channels rejected it: {error_list}"));
         }
         if self.has_no_earlier_effect && !self.may_have_effect {
             delivery.mark_no_effect();
         }
-        let prefix = if self.is_throttled { THROTTLED } else { "no channel accepted it: " };
-        report::wait(delivery, self.after, format!("{prefix}{list}"))
+        let prefix = if self.is_throttled { THROTTLED_PREFIX } else { "no channel accepted it: " };
+        report::retry_or_throttle(delivery, self.retry_after, format!("{prefix}{error_list}"))
     }
 }

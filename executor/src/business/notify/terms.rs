@@ -1,4 +1,8 @@
-//! Lets the notifications that a new leader has inherited share one wait for the provider's list.
+//! Shortens the wait of the notifications that a new leader delivers again.
+//!
+//! Before a notification is sent again, its handler waits until the provider must have listed any earlier message. A
+//! delivery is *inherited* if only a delivery of an earlier leader can have sent one. Its wait therefore counts from
+//! the first delivery of the current Raft term, and all inherited notifications share that one wait.
 
 use std::collections::HashMap;
 
@@ -10,20 +14,20 @@ use crate::delivery::Delivery;
 
 /// The token and the time of the first delivery in each partition's newest term.
 #[derive(Default)]
-pub(super) struct Terms(Mutex<HashMap<u32, (FencingToken, Instant)>>);
+pub(super) struct TermStarts(Mutex<HashMap<u32, (FencingToken, Instant)>>);
 
-impl Terms {
-    /// Records a delivery. Returns the time by which those earlier deliveries had ended that may have sent a message.
-    pub(super) fn observe(&self, delivery: &Delivery) -> Instant {
+impl TermStarts {
+    /// Records a delivery. Returns the time by which all earlier attempts to send its message had ended.
+    pub(super) fn earlier_sends_ended_by(&self, delivery: &Delivery) -> Instant {
         let token = delivery.fencing_token();
         let now = Instant::now();
         let mut terms = self.0.lock();
-        let (first, received) = terms.entry(delivery.partition()).or_insert((token, now));
-        if (token.epoch, token.term) != (first.epoch, first.term) {
-            *first = token;
-            *received = now;
+        let (first_token, first_received_at) = terms.entry(delivery.partition()).or_insert((token, now));
+        if (token.epoch, token.term) != (first_token.epoch, first_token.term) {
+            *first_token = token;
+            *first_received_at = now;
         }
-        if delivery.as_proto().inherited { *received } else { now }
+        if delivery.as_proto().inherited { *first_received_at } else { now }
     }
 }
 
@@ -35,7 +39,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_inherited_deliveries_of_one_partition_and_term_share_a_wait() {
-        let terms = Terms::default();
+        let terms = TermStarts::default();
         for (partition, epoch, term, inherited, waited_s) in [
             (0, 1, 2, false, 0),
             (0, 1, 2, true, 1),
@@ -47,7 +51,7 @@ mod tests {
         ] {
             let token = Some(FencingToken { epoch, term, counter: 1 });
             let delivery = proto::v1::Delivery { partition, token, inherited, ..Default::default() };
-            assert_eq!(terms.observe(&Delivery::from_proto(delivery)).elapsed().as_secs(), waited_s);
+            assert_eq!(terms.earlier_sends_ended_by(&Delivery::from_proto(delivery)).elapsed().as_secs(), waited_s);
             tokio::time::advance(Duration::from_secs(1)).await;
         }
     }

@@ -7,10 +7,10 @@ use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
 use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
 
-use super::payments::{self, CAPTURE_WINDOW, Job, Payments};
+use super::payments::{self, CAPTURE_WINDOW, PaymentJob, Payments};
 use crate::business::report::{self, Report};
 
 /// The trigger's longest backoff, less its jitter.
@@ -40,14 +40,14 @@ impl ConfirmPayment {
     }
 
     async fn confirm(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: PayWork = report::work(&delivery)?;
-        let provider = self.payments.admit(&work.provider, Job::Confirm, &delivery).await?;
+        let work: PayWork = report::decode_payload(&delivery)?;
+        let provider = self.payments.admit(&work.provider, PaymentJob::Confirm, &delivery).await?;
         let request = Confirm {
             payment_key: work.payment_key,
             order_id: work.order_id,
             amount_won: work.amount_won,
             // A payment is captured at most once, whatever the key.
-            idempotency_key: payments::delivery_key(&work.idempotency_key, &delivery),
+            idempotency_key: payments::per_delivery_key(&work.idempotency_key, &delivery),
         };
         metrics::confirms(provider.name(), "begun").increment(1);
         let response = provider.capture(request).await;
@@ -57,48 +57,56 @@ impl ConfirmPayment {
         ) {
             metrics::confirms(provider.name(), "decided").increment(1);
         }
-        Ok(judge(&*provider, work.payment, &delivery, response))
+        Ok(outcome_of_response(&*provider, work.payment, &delivery, response))
     }
 }
 
 report::impl_handler!(ConfirmPayment::confirm);
 
-fn judge(provider: &dyn PaymentProvider, payment: String, delivery: &Delivery, response: CaptureResponse) -> Outcome {
+fn outcome_of_response(
+    provider: &dyn PaymentProvider,
+    payment: String,
+    delivery: &Delivery,
+    response: CaptureResponse,
+) -> Outcome {
     let CaptureResponse { outcome, whole_refund_only } = response;
     let (kind, error) = match outcome {
-        ConfirmOutcome::Done(captured) => return self::captured(provider, payment, captured, whole_refund_only),
+        ConfirmOutcome::Done(captured) => return captured_report(provider, payment, captured, whole_refund_only),
         ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours() => {
-            return self::captured(provider, payment, mismatch.captured, whole_refund_only);
+            return captured_report(provider, payment, mismatch.captured, whole_refund_only);
         }
         ConfirmOutcome::Mismatch(mismatch) => {
             tracing::error!(payment, "the provider captured the payment for a different order");
             let order = mismatch.captured.order_id;
             (Kind::Unknown, format!("{} won were captured for the order {order:?}", mismatch.captured.amount_won))
         }
-        ConfirmOutcome::Declined { code, message } => (Kind::Declined, payments::words(&code, &message)),
+        ConfirmOutcome::Declined { code, message } => (Kind::Declined, payments::format_error(&code, &message)),
         ConfirmOutcome::Later { after: Some(after), error } if after > CAPTURE_WINDOW => (Kind::Unknown, error),
-        ConfirmOutcome::Later { after, error } => return later(delivery, after, error),
+        ConfirmOutcome::Later { after, error } => return retry_confirmation(delivery, after, error),
         // An earlier delivery, even one with the same attempt number, may have reached the provider and captured the
         // payment. After `NOT_REACHED`, nothing would ever query it.
         ConfirmOutcome::NotReached { error } if !delivery.is_first() => (Kind::Unknown, error),
         ConfirmOutcome::NotReached { error } => (Kind::NotReached, error),
         ConfirmOutcome::Unknown { error } => (Kind::Unknown, error),
     };
-    PaymentOutcome { payment, kind: kind.into(), error: report::cut(error), ..Default::default() }.report()
+    PaymentOutcome { payment, kind: kind.into(), error: report::truncate_error(error), ..Default::default() }
+        .to_outcome()
 }
 
-/// Works like [`report::wait`], but with the short pauses and the deadline of a confirmation.
-fn later(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
+/// Like [`report::retry_or_throttle`], but with the short delays and the deadline of a confirmation.
+fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(report::backoff_estimate(delivery).min(BACKOFF_MAX));
     match after {
-        _ if error.starts_with(THROTTLED) && !payments::is_overdue(delivery) => delivery.throttled(Some(delay), error),
+        _ if error.starts_with(THROTTLED_PREFIX) && !payments::is_past_capture_window(delivery) => {
+            delivery.throttled(Some(delay), error)
+        }
         Some(_) => delivery.retry_at_least(delay, error),
         None => Outcome::retry(error),
     }
 }
 
 /// Returns the report of a capture.
-pub(super) fn captured(
+pub(super) fn captured_report(
     provider: &dyn PaymentProvider,
     payment: String,
     captured: Captured,
@@ -109,5 +117,5 @@ pub(super) fn captured(
     let kind = Kind::Captured.into();
     let Captured { amount_won: captured_won, method, .. } = captured;
     PaymentOutcome { payment, kind, captured_won, method, refundable_until_ms, whole_refund_only, ..Default::default() }
-        .report()
+        .to_outcome()
 }

@@ -8,44 +8,44 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
 use crate::business::bulkhead::Bulkhead;
-use crate::business::report::cut;
+use crate::business::report::truncate_error;
 use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
-use crate::providers::pace::Pace;
+use crate::providers::pace::RateLimiter;
 use crate::providers::payment::PaymentProvider;
 
-/// The number of concurrent jobs for each provider and [`Job`].
+/// The number of concurrent jobs for each provider and [`PaymentJob`].
 const JOBS_MAX: usize = 64;
 /// The time after a customer's approval in which a payment can be captured.
 pub(super) const CAPTURE_WINDOW: Duration = Duration::from_secs(600);
 
 /// A set of payment providers, by name. Clones share the providers.
 #[derive(Clone, Default)]
-pub struct Payments(BTreeMap<&'static str, Arc<Entry>>);
+pub struct Payments(BTreeMap<&'static str, Arc<LimitedProvider>>);
 
-struct Entry {
+struct LimitedProvider {
     provider: Box<dyn PaymentProvider>,
-    pace: Pace,
-    /// Queries and refunds wait for `pace` one at a time, so that a confirmation can overtake their backlog.
-    background: Mutex<()>,
-    /// One for each [`Job`].
+    rate_limiter: RateLimiter,
+    /// Queries and refunds wait for the rate limit one at a time, so that a confirmation can overtake their backlog.
+    low_priority_queue: Mutex<()>,
+    /// One for each [`PaymentJob`].
     bulkheads: [Bulkhead; 3],
 }
 
 /// The kinds of work that have their own capacity.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Job {
+pub(super) enum PaymentJob {
     Confirm,
     Query,
     Refund,
 }
 
-/// A provider, with a place among its concurrent jobs.
-pub(super) struct Admitted {
-    entry: Arc<Entry>,
-    job: Job,
-    _place: Option<OwnedSemaphorePermit>,
+/// A provider that one job may call. The job counts towards the provider's concurrency until this is dropped.
+pub(super) struct AdmittedProvider {
+    entry: Arc<LimitedProvider>,
+    job: PaymentJob,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Payments {
@@ -61,10 +61,10 @@ impl Payments {
     /// that a hung one does not block the others.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
         metrics::register(["begun", "decided"].map(|result| metrics::confirms(provider.name(), result)));
-        let entry = Entry {
+        let entry = LimitedProvider {
             provider: Box::new(provider),
-            pace: Pace::new(rate_per_s),
-            background: Mutex::default(),
+            rate_limiter: RateLimiter::new(rate_per_s),
+            low_priority_queue: Mutex::default(),
             bulkheads: std::array::from_fn(|_| Bulkhead::new(JOBS_MAX)),
         };
         self.0.insert(entry.provider.name(), Arc::new(entry));
@@ -76,7 +76,7 @@ impl Payments {
         self.0.is_empty()
     }
 
-    /// Returns the number of handlers that one [`Job`] needs for all providers.
+    /// Returns the number of handlers that one [`PaymentJob`] needs for all providers.
     pub(crate) fn pool_size(&self) -> usize {
         JOBS_MAX * self.0.len().max(1)
     }
@@ -85,32 +85,38 @@ impl Payments {
     ///
     /// An unknown name fails permanently, so that an operator sees it in the dead letters. Another executor might know
     /// the name, but there may be no such executor.
-    pub(super) async fn admit(&self, name: &str, job: Job, delivery: &Delivery) -> Result<Admitted, Outcome> {
+    pub(super) async fn admit(
+        &self,
+        name: &str,
+        job: PaymentJob,
+        delivery: &Delivery,
+    ) -> Result<AdmittedProvider, Outcome> {
         let Some(entry) = self.0.get(name) else {
-            let known: Vec<_> = self.0.keys().copied().collect();
-            return Err(Outcome::fail(format!("provider: one of {known:?} expected, not {name:?}")));
+            let known_names: Vec<_> = self.0.keys().copied().collect();
+            return Err(Outcome::fail(format!("provider: one of {known_names:?} expected, not {name:?}")));
         };
-        let is_full = || delivery.throttled(None, format!("{JOBS_MAX} calls to {name} are already in flight"));
+        let throttled = || delivery.throttled(None, format!("{JOBS_MAX} calls to {name} are already in flight"));
         // A single provider may use the whole pool.
-        let place = match self.0.len() {
+        let permit = match self.0.len() {
             1 => None,
-            _ => Some(entry.bulkheads[job as usize].enter().await.ok_or_else(is_full)?),
+            _ => Some(entry.bulkheads[job as usize].enter().await.ok_or_else(throttled)?),
         };
-        let admitted = Admitted { entry: entry.clone(), job, _place: place };
+        let admitted = AdmittedProvider { entry: entry.clone(), job, _permit: permit };
         admitted.wait_for_rate_limit().await;
         Ok(admitted)
     }
 }
 
-impl Admitted {
+impl AdmittedProvider {
     /// Waits until `rate_per_s` allows one more call.
     pub(super) async fn wait_for_rate_limit(&self) {
-        let _queued = if self.job == Job::Confirm { None } else { Some(self.entry.background.lock().await) };
-        self.entry.pace.turn().await;
+        let _queued =
+            if self.job == PaymentJob::Confirm { None } else { Some(self.entry.low_priority_queue.lock().await) };
+        self.entry.rate_limiter.acquire().await;
     }
 }
 
-impl Deref for Admitted {
+impl Deref for AdmittedProvider {
     type Target = dyn PaymentProvider;
 
     fn deref(&self) -> &Self::Target {
@@ -120,7 +126,7 @@ impl Deref for Admitted {
 
 /// Returns an idempotency key for this delivery alone, so that the provider does not replay an earlier error. Use it
 /// only for requests that cannot take effect twice.
-pub(super) fn delivery_key(prefix: &str, delivery: &Delivery) -> String {
+pub(super) fn per_delivery_key(prefix: &str, delivery: &Delivery) -> String {
     // A requeue restarts the attempt numbers, and a throttle or an interruption repeats one.
     let token = delivery.fencing_token();
     format!("{prefix}/{}/{}/{}.{}", delivery.generation(), delivery.attempt(), token.term, token.counter)
@@ -128,13 +134,13 @@ pub(super) fn delivery_key(prefix: &str, delivery: &Delivery) -> String {
 
 /// Returns whether the trigger fired more than [`CAPTURE_WINDOW`] ago. From then on a throttle counts as a failure,
 /// because an order holds its units, and a gift is not sent, until its payment has a result.
-pub(super) fn is_overdue(delivery: &Delivery) -> bool {
+pub(super) fn is_past_capture_window(delivery: &Delivery) -> bool {
     delivery.fired().elapsed().is_ok_and(|waited| waited > CAPTURE_WINDOW)
 }
 
 /// Formats a provider's error code and message for a report.
-pub(super) fn words(code: &str, message: &str) -> String {
-    cut(format!("{code}: {message}"))
+pub(super) fn format_error(code: &str, message: &str) -> String {
+    truncate_error(format!("{code}: {message}"))
 }
 
 #[cfg(test)]
@@ -169,10 +175,11 @@ mod tests {
     async fn hung_calls_block_only_their_own_provider_and_job() {
         let payments = Payments::new().with(Hung("a"), None).with(Hung("b"), None);
         let delivery = Delivery::from_proto(proto::v1::Delivery::default());
-        let hung = join_all((0..payments.pool_size()).map(|_| payments.admit("a", Job::Refund, &delivery))).await;
+        let hung =
+            join_all((0..payments.pool_size()).map(|_| payments.admit("a", PaymentJob::Refund, &delivery))).await;
         assert_eq!(hung.iter().flatten().count(), payments.pool_size() / 2);
         assert!(delivery.is_snoozed(), "the other half uses no attempt");
-        for (name, job) in [("a", Job::Confirm), ("a", Job::Query), ("b", Job::Refund)] {
+        for (name, job) in [("a", PaymentJob::Confirm), ("a", PaymentJob::Query), ("b", PaymentJob::Refund)] {
             assert!(payments.admit(name, job, &delivery).await.is_ok());
         }
     }
@@ -181,8 +188,8 @@ mod tests {
     async fn a_confirmation_overtakes_refunds_that_wait_for_the_rate_limit() {
         let payments = Payments::new().with(Hung("a"), Some(1));
         let (delivery, begun) = (Delivery::from_proto(proto::v1::Delivery::default()), Instant::now());
-        let refunds = join_all((0..20).map(|_| payments.admit("a", Job::Refund, &delivery)));
-        let confirmation = async { payments.admit("a", Job::Confirm, &delivery).await.map(|_| begun.elapsed()) };
+        let refunds = join_all((0..20).map(|_| payments.admit("a", PaymentJob::Refund, &delivery)));
+        let confirmation = async { payments.admit("a", PaymentJob::Confirm, &delivery).await.map(|_| begun.elapsed()) };
         let (_, waited) = tokio::join!(biased; refunds, confirmation);
         assert_eq!((waited, begun.elapsed()), (Ok(Duration::from_secs(2)), Duration::from_secs(20)));
     }

@@ -6,11 +6,11 @@ use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{Balance, Cancel, Captured, PaymentProvider, QueryOutcome};
 
-use super::confirm::captured;
-use super::payments::{self, Job, Payments};
+use super::confirm::captured_report;
+use super::payments::{self, PaymentJob, Payments};
 use crate::business::report::{self, Report};
 
 /// The attempt from which the provider's "not found" is taken as final.
@@ -18,7 +18,8 @@ const NOT_FOUND_ATTEMPTS: u32 = 4;
 /// The shortest pause between those attempts.
 const NOT_FOUND_PAUSE: Duration = Duration::from_secs(60);
 /// The error for a customer who chose a virtual account.
-const NO_ACCOUNTS: &str = "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
+const VIRTUAL_ACCOUNT_ERROR: &str =
+    "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
 
 /// The handler of `payment.query`. It asks the provider for the state of a payment, and reports a [`PaymentOutcome`].
 /// It moves no money.
@@ -51,73 +52,93 @@ impl QueryPayment {
     }
 
     async fn query(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: PayWork = report::work(&delivery)?;
-        let provider = self.payments.admit(&work.provider, Job::Query, &delivery).await?;
-        let found = provider.query_balance(work.payment_key.clone()).await;
-        if !matches!(&found.outcome, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
-            return Ok(judge(&*provider, &work, &delivery, found));
+        let work: PayWork = report::decode_payload(&delivery)?;
+        let provider = self.payments.admit(&work.provider, PaymentJob::Query, &delivery).await?;
+        let queried = provider.query_balance(work.payment_key.clone()).await;
+        if !matches!(&queried.outcome, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
+            return Ok(outcome_of_response(&*provider, &work, &delivery, queried));
         }
         // The response is ignored, because the next query shows the result.
-        provider.cancel(close(&work, &delivery)).await;
-        let found = provider.query_balance(work.payment_key.clone()).await;
-        Ok(match found.outcome {
-            QueryOutcome::Ended { .. } => declined(&work, NO_ACCOUNTS.to_owned()),
-            _ => judge(&*provider, &work, &delivery, found),
+        provider.cancel(close_virtual_account_request(&work, &delivery)).await;
+        let queried = provider.query_balance(work.payment_key.clone()).await;
+        Ok(match queried.outcome {
+            QueryOutcome::Ended { .. } => declined_report(&work, VIRTUAL_ACCOUNT_ERROR.to_owned()),
+            _ => outcome_of_response(&*provider, &work, &delivery, queried),
         })
     }
 }
 
 report::impl_handler!(QueryPayment::query);
 
-fn close(work: &PayWork, delivery: &Delivery) -> Cancel {
+fn close_virtual_account_request(work: &PayWork, delivery: &Delivery) -> Cancel {
     Cancel {
         payment_key: work.payment_key.clone(),
         reason: "가상계좌로는 결제할 수 없습니다".to_owned(),
         amount_won: work.amount_won,
         balance_won: Some(work.amount_won),
-        idempotency_key: payments::delivery_key(&format!("{}/{}", delivery.namespace(), delivery.id()), delivery),
+        idempotency_key: payments::per_delivery_key(&format!("{}/{}", delivery.namespace(), delivery.id()), delivery),
     }
 }
 
-fn declined(work: &PayWork, error: String) -> Outcome {
+fn declined_report(work: &PayWork, error: String) -> Outcome {
     let payment = work.payment.clone();
-    PaymentOutcome { payment, kind: Kind::Declined.into(), error, ..Default::default() }.report()
+    PaymentOutcome { payment, kind: Kind::Declined.into(), error, ..Default::default() }.to_outcome()
 }
 
-fn judge(provider: &dyn PaymentProvider, work: &PayWork, delivery: &Delivery, response: Balance) -> Outcome {
-    let (payment, whole_refund_only) = (work.payment.clone(), response.whole_refund_only);
+fn outcome_of_response(
+    provider: &dyn PaymentProvider,
+    work: &PayWork,
+    delivery: &Delivery,
+    response: Balance,
+) -> Outcome {
+    let payment = work.payment.clone();
+    let whole_refund_only = response.whole_refund_only;
     let (kind, error) = match response.outcome {
-        QueryOutcome::Done(found) if found.order_id == work.order_id => {
-            return captured(provider, payment, found, whole_refund_only);
+        QueryOutcome::Done(queried) if queried.order_id == work.order_id => {
+            return captured_report(provider, payment, queried, whole_refund_only);
         }
-        QueryOutcome::Cancelled { captured: found, remaining_won, .. } if found.order_id == work.order_id => {
+        QueryOutcome::Cancelled { captured: queried, remaining_won, .. } if queried.order_id == work.order_id => {
             if remaining_won > 0 {
-                return captured(provider, payment, Captured { amount_won: remaining_won, ..found }, whole_refund_only);
+                return captured_report(
+                    provider,
+                    payment,
+                    Captured { amount_won: remaining_won, ..queried },
+                    whole_refund_only,
+                );
             }
-            (Kind::Declined, format!("{} won were captured and have already been refunded", found.amount_won))
+            (Kind::Declined, format!("{} won were captured and have already been refunded", queried.amount_won))
         }
-        QueryOutcome::Done(found) | QueryOutcome::Cancelled { captured: found, .. } => {
-            (Kind::Unknown, format!("the payment belongs to the order {:?}", found.order_id))
+        QueryOutcome::Done(queried) | QueryOutcome::Cancelled { captured: queried, .. } => {
+            (Kind::Unknown, format!("the payment belongs to the order {:?}", queried.order_id))
         }
         QueryOutcome::Open { status } => {
-            let (kind, awaits_capture) = (Kind::Unknown.into(), provider.awaits_capture(&status));
-            return PaymentOutcome { payment, kind, awaits_capture, error: report::cut(status), ..Default::default() }
-                .report();
+            let kind = Kind::Unknown.into();
+            let awaits_capture = provider.awaits_capture(&status);
+            return PaymentOutcome {
+                payment,
+                kind,
+                awaits_capture,
+                error: report::truncate_error(status),
+                ..Default::default()
+            }
+            .to_outcome();
         }
         QueryOutcome::Ended { status } => (Kind::Declined, status),
         QueryOutcome::NotFound if delivery.attempt() < NOT_FOUND_ATTEMPTS => {
             return delivery.retry_at_least(NOT_FOUND_PAUSE, "the provider has not found the payment yet");
         }
         QueryOutcome::NotFound => (Kind::Declined, "the provider does not know the payment".to_owned()),
-        QueryOutcome::Unknown { error } if payments::is_overdue(delivery) => (Kind::Unknown, error),
-        QueryOutcome::Unknown { error } if error.starts_with(THROTTLED) => {
-            return report::wait(delivery, response.retry_after, error);
+        QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => (Kind::Unknown, error),
+        QueryOutcome::Unknown { error } if error.starts_with(THROTTLED_PREFIX) => {
+            return report::retry_or_throttle(delivery, response.retry_after, error);
         }
-        // A report cannot delay the next query, and a used attempt would count as a "not found".
+        // The provider asks for a delay, which a report cannot carry. A plain retry would use one of the attempts that
+        // confirm a "not found". So the error is treated as a throttle.
         QueryOutcome::Unknown { error } if response.retry_after.is_some() => {
-            return report::wait(delivery, response.retry_after, format!("{THROTTLED}{error}"));
+            return report::retry_or_throttle(delivery, response.retry_after, format!("{THROTTLED_PREFIX}{error}"));
         }
         QueryOutcome::Unknown { error } => (Kind::Unknown, error),
     };
-    PaymentOutcome { payment, kind: kind.into(), error: report::cut(error), ..Default::default() }.report()
+    PaymentOutcome { payment, kind: kind.into(), error: report::truncate_error(error), ..Default::default() }
+        .to_outcome()
 }

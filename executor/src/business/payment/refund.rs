@@ -6,7 +6,7 @@ use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::payment::{Balance, Cancel, CancelOutcome, QueryOutcome};
 
-use super::payments::{self, Job, Payments};
+use super::payments::{self, PaymentJob, Payments};
 use crate::business::report::{self, Report};
 
 /// The length limit of a refund's reason at providers.
@@ -34,26 +34,28 @@ impl RefundPayment {
     }
 
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: RefundWork = report::work(&delivery)?;
-        let provider = self.payments.admit(&work.provider, Job::Refund, &delivery).await?;
-        let found = provider.query_balance(work.payment_key.clone()).await;
-        let balance_won = balance(&work, &delivery, &found)?;
+        let work: RefundWork = report::decode_payload(&delivery)?;
+        let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
+        let queried = provider.query_balance(work.payment_key.clone()).await;
+        let balance_won = amount_to_refund(&work, &delivery, &queried)?;
         let request = Cancel {
             payment_key: work.payment_key.clone(),
-            reason: reason(&work.reason),
+            reason: format_reason(&work.reason),
             amount_won: balance_won,
             balance_won: Some(balance_won),
-            idempotency_key: payments::delivery_key(&work.idempotency_key, &delivery),
+            idempotency_key: payments::per_delivery_key(&work.idempotency_key, &delivery),
         };
-        let response = provider.refund(request, found.tax_free_won).await;
+        let response = provider.refund(request, queried.tax_free_won).await;
         match response.outcome {
-            CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(done(&work)),
-            CancelOutcome::Refused { code, message } => Err(refuse(&work, payments::words(&code, &message))),
-            CancelOutcome::Later { after, error } => Err(report::wait(&delivery, after, error)),
+            CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(done_report(&work)),
+            CancelOutcome::Refused { code, message } => {
+                Err(refused_report(&work, payments::format_error(&code, &message)))
+            }
+            CancelOutcome::Later { after, error } => Err(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Unknown { error } => {
                 // The refund may have been made although its response was lost.
-                balance(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await)?;
-                Ok(report::wait(&delivery, response.retry_after, error))
+                amount_to_refund(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await)?;
+                Ok(report::retry_or_throttle(&delivery, response.retry_after, error))
             }
         }
     }
@@ -61,54 +63,71 @@ impl RefundPayment {
 
 report::impl_handler!(RefundPayment::refund);
 
-/// Returns the captured amount and the remaining balance in won, or the outcome to report if no refund can be made now.
-pub(super) fn held(work: &RefundWork, delivery: &Delivery, found: &Balance) -> Result<(u64, u64), Outcome> {
-    Ok(match &found.outcome {
-        QueryOutcome::Done(captured) => (captured.amount_won, captured.amount_won),
-        QueryOutcome::Cancelled { captured, remaining_won, .. } => (captured.amount_won, *remaining_won),
+/// The amounts of a payment according to its provider.
+pub(super) struct ProviderAmounts {
+    captured_won: u64,
+    /// The part that has not been refunded.
+    pub(super) remaining_won: u64,
+}
+
+/// Returns the amounts in the result of a query, or the outcome to report if no refund can be made now.
+pub(super) fn provider_amounts(
+    work: &RefundWork,
+    delivery: &Delivery,
+    queried: &Balance,
+) -> Result<ProviderAmounts, Outcome> {
+    Ok(match &queried.outcome {
+        QueryOutcome::Done(captured) => {
+            ProviderAmounts { captured_won: captured.amount_won, remaining_won: captured.amount_won }
+        }
+        QueryOutcome::Cancelled { captured, remaining_won, .. } => {
+            ProviderAmounts { captured_won: captured.amount_won, remaining_won: *remaining_won }
+        }
         // The ledger has a capture, but the provider has none.
         QueryOutcome::Open { status } | QueryOutcome::Ended { status } => {
-            return Err(refuse(work, format!("the provider reports {status}: nothing was captured")));
+            return Err(refused_report(work, format!("the provider reports {status}: nothing was captured")));
         }
         QueryOutcome::NotFound => return Err(Outcome::retry("the provider does not find the payment")),
-        QueryOutcome::Unknown { error } => return Err(report::wait(delivery, found.retry_after, error.clone())),
+        QueryOutcome::Unknown { error } => {
+            return Err(report::retry_or_throttle(delivery, queried.retry_after, error.clone()));
+        }
     })
 }
 
 /// Returns the amount to refund in won, or the outcome to report if no refund is to be made now.
-fn balance(work: &RefundWork, delivery: &Delivery, found: &Balance) -> Result<u64, Outcome> {
-    let (captured, left) = held(work, delivery, found)?;
-    match left {
-        0 => Err(done(work)),
-        left if left > work.amount_won => {
-            let books = work.amount_won;
-            Err(refuse(work, format!("{left} of {captured} won are left at the provider, {books} in the ledger")))
-        }
-        left => {
-            if left < work.amount_won {
-                tracing::warn!(
-                    payment = work.payment,
-                    left,
-                    "a part was already refunded elsewhere; refunding the rest"
-                );
-            }
-            Ok(left)
-        }
+fn amount_to_refund(work: &RefundWork, delivery: &Delivery, queried: &Balance) -> Result<u64, Outcome> {
+    let ProviderAmounts { captured_won, remaining_won } = provider_amounts(work, delivery, queried)?;
+    let ledger_won = work.amount_won;
+    if remaining_won == 0 {
+        return Err(done_report(work));
     }
+    if remaining_won > ledger_won {
+        let error =
+            format!("{remaining_won} of {captured_won} won are left at the provider, {ledger_won} in the ledger");
+        return Err(refused_report(work, error));
+    }
+    if remaining_won < ledger_won {
+        tracing::warn!(
+            payment = work.payment,
+            left = remaining_won,
+            "a part was already refunded elsewhere; refunding the rest"
+        );
+    }
+    Ok(remaining_won)
 }
 
-pub(super) fn done(work: &RefundWork) -> Outcome {
+pub(super) fn done_report(work: &RefundWork) -> Outcome {
     RefundOutcome { payment: work.payment.clone(), kind: Kind::Done.into(), part: work.part, ..Default::default() }
-        .report()
+        .to_outcome()
 }
 
-pub(super) fn refuse(work: &RefundWork, error: String) -> Outcome {
-    let error = report::cut(error);
-    RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), part: work.part, error }.report()
+pub(super) fn refused_report(work: &RefundWork, error: String) -> Outcome {
+    let error = report::truncate_error(error);
+    RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), part: work.part, error }.to_outcome()
 }
 
 /// Formats a reason as providers require it: one line that is not empty and not too long.
-pub(super) fn reason(text: &str) -> String {
+pub(super) fn format_reason(text: &str) -> String {
     let line = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(REASON_CHARS_MAX);
     let line = line.collect::<String>();
     if line.trim().is_empty() { "refund".to_owned() } else { line }

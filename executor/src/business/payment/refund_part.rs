@@ -1,9 +1,11 @@
 //! `payment.refund-part`: refunds a part of a payment.
+//!
+//! A response is *stored* if the provider replays it for every later request with the same idempotency key.
 
 use proto::payment::v1::RefundWork;
 
-use super::payments::{self, Admitted, Job, Payments};
-use super::refund::{done, held, reason, refuse};
+use super::payments::{self, AdmittedProvider, PaymentJob, Payments};
+use super::refund::{done_report, format_reason, provider_amounts, refused_report};
 use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
@@ -35,48 +37,52 @@ impl RefundPart {
     }
 
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: RefundWork = report::work(&delivery)?;
-        let provider = self.payments.admit(&work.provider, Job::Refund, &delivery).await?;
-        let found = provider.query_balance(work.payment_key.clone()).await;
-        still_owed(&work, &delivery, &found, "")?;
-        let response = Self::request(&work, &provider, found.tax_free_won, delivery.attempt()).await;
-        let (error, is_final) = match response.outcome {
-            CancelOutcome::Done { .. } => return Ok(done(&work)),
-            CancelOutcome::Later { after, error } => return Ok(report::wait(&delivery, after, error)),
-            CancelOutcome::Refused { code, message } => (payments::words(&code, &message), true),
+        let work: RefundWork = report::decode_payload(&delivery)?;
+        let provider = self.payments.admit(&work.provider, PaymentJob::Refund, &delivery).await?;
+        let queried = provider.query_balance(work.payment_key.clone()).await;
+        require_still_owed(&work, &delivery, &queried, "")?;
+        let response = Self::send_refund(&work, &provider, queried.tax_free_won, delivery.attempt()).await;
+        let (error, needs_review) = match response.outcome {
+            CancelOutcome::Done { .. } => return Ok(done_report(&work)),
+            CancelOutcome::Later { after, error } => return Ok(report::retry_or_throttle(&delivery, after, error)),
+            CancelOutcome::Refused { code, message } => (payments::format_error(&code, &message), true),
             CancelOutcome::Unknown { error } if response.is_stored && delivery.attempt() >= REVIEW_FROM_ATTEMPT => {
                 (format!("ask the provider whether it has refunded, before any retry: {error}"), true)
             }
             CancelOutcome::Unknown { error } => (error, false),
             CancelOutcome::AlreadyDone => ("the provider reports that nothing is left".to_owned(), false),
         };
-        still_owed(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await, &error)?;
-        Ok(if is_final { refuse(&work, error) } else { report::wait(&delivery, response.retry_after, error) })
+        require_still_owed(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await, &error)?;
+        Ok(if needs_review {
+            refused_report(&work, error)
+        } else {
+            report::retry_or_throttle(&delivery, response.retry_after, error)
+        })
     }
 
     /// Sends the refund with the first key that has no stored temporary rejection.
-    async fn request(
+    async fn send_refund(
         work: &RefundWork,
-        provider: &Admitted,
+        provider: &AdmittedProvider,
         tax_free_balance_won: u64,
         attempt: u32,
     ) -> RefundResponse {
         let tax_free_won = tax_free_share(work.amount_won, work.balance_won, tax_free_balance_won);
-        let mut number = 1;
+        let mut key_number = 1;
         loop {
             let request = Cancel {
                 payment_key: work.payment_key.clone(),
-                reason: reason(&work.reason),
+                reason: format_reason(&work.reason),
                 amount_won: work.amount_won,
                 balance_won: Some(work.balance_won),
-                idempotency_key: format!("{}/{number}", work.idempotency_key),
+                idempotency_key: format!("{}/{key_number}", work.idempotency_key),
             };
             let response = provider.refund(request, tax_free_won).await;
             let is_rejected = response.is_stored && matches!(response.outcome, CancelOutcome::Later { .. });
-            if !is_rejected || number >= attempt {
+            if !is_rejected || key_number >= attempt {
                 return response;
             }
-            number += 1;
+            key_number += 1;
             // Each further key counts toward the provider's rate limit.
             provider.wait_for_rate_limit().await;
         }
@@ -87,15 +93,22 @@ report::impl_handler!(RefundPart::refund);
 
 /// Succeeds if the balance is still the one before this refund. Otherwise returns the outcome to report, which names
 /// `last_error` if the balance is unexpected.
-fn still_owed(work: &RefundWork, delivery: &Delivery, found: &Balance, last_error: &str) -> Result<(), Outcome> {
-    let (_, left) = held(work, delivery, found)?;
-    match work.balance_won.checked_sub(left) {
+fn require_still_owed(
+    work: &RefundWork,
+    delivery: &Delivery,
+    queried: &Balance,
+    last_error: &str,
+) -> Result<(), Outcome> {
+    let left_won = provider_amounts(work, delivery, queried)?.remaining_won;
+    match work.balance_won.checked_sub(left_won) {
         Some(0) => Ok(()),
-        Some(back) if back == work.amount_won => Err(done(work)),
+        Some(refunded_won) if refunded_won == work.amount_won => Err(done_report(work)),
         _ => {
-            let (books, separator) = (work.balance_won, if last_error.is_empty() { "" } else { "; " });
-            let error = format!("{left} won are left at the provider, {books} in the ledger{separator}{last_error}");
-            Err(refuse(work, error))
+            let ledger_won = work.balance_won;
+            let separator = if last_error.is_empty() { "" } else { "; " };
+            let error =
+                format!("{left_won} won are left at the provider, {ledger_won} in the ledger{separator}{last_error}");
+            Err(refused_report(work, error))
         }
     }
 }

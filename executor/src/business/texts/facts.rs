@@ -21,7 +21,7 @@ const ERASED_NAMES: [&str; 2] = ["A former user", "탈퇴한 회원"];
 
 /// The values of a text, formatted in the reader's language.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct TextValues {
     /// The id of the gift. Only operators see it.
     pub gift: String,
     /// The sender's name. It is empty if there is none.
@@ -54,66 +54,67 @@ pub(crate) struct Facts {
     pub until: String,
 }
 
-impl Facts {
+impl TextValues {
     /// Returns the values of a notification.
-    pub(crate) fn of_notice(notice: &Notice, language: Language) -> Self {
+    pub(crate) fn from_notice(notice: &Notice, language: Language) -> Self {
         let zone = recipient::zone(notice.to.as_ref().unwrap_or(&Default::default()));
-        let send_at = moment(notice.send_at_ms, &zone);
-        let expires_at = moment(notice.expires_at_ms, &zone);
-        Facts {
-            gift: line(&notice.gift, 64),
-            sender: name(&notice.sender_name),
-            recipient: name(&notice.recipient_name),
-            product: line(&notice.product, 100),
-            brand: line(&notice.brand, 60),
-            price: won(notice.price_won, language),
+        let send_at = zoned_time(notice.send_at_ms, &zone);
+        let expires_at = zoned_time(notice.expires_at_ms, &zone);
+        TextValues {
+            gift: single_line(&notice.gift, 64),
+            sender: person_name(&notice.sender_name),
+            recipient: person_name(&notice.recipient_name),
+            product: single_line(&notice.product, 100),
+            brand: single_line(&notice.brand, 60),
+            price: format_won(notice.price_won, language),
             message: String::new(),
-            send_at: date(&send_at, language),
-            send_at_short: short_date(&send_at, language),
-            expires_at: deadline(&expires_at, language, Length::Whole),
-            expires_at_short: deadline(&expires_at, language, Length::Short),
-            reason: line(&notice.reason, 256),
-            shop: line(&notice.shop, 64),
-            terminal: line(&notice.terminal, 64),
-            until: short_date(&moment(notice.until_ms, &zone), language),
+            send_at: format_time(&send_at, language, DateFormat::WithYear),
+            send_at_short: format_time(&send_at, language, DateFormat::WithoutYear),
+            expires_at: format_deadline(&expires_at, language, DateFormat::WithYear),
+            expires_at_short: format_deadline(&expires_at, language, DateFormat::WithoutYear),
+            reason: single_line(&notice.reason, 256),
+            shop: single_line(&notice.shop, 64),
+            terminal: single_line(&notice.terminal, 64),
+            until: format_time(&zoned_time(notice.until_ms, &zone), language, DateFormat::WithoutYear),
         }
     }
 
     /// Returns the values of a gift message.
-    pub(crate) fn of_turn(gift: &str, turn: &BeginSendResponse, language: Language) -> Self {
-        let (no_product, nobody) = (Product::default(), Party::default());
+    pub(crate) fn from_turn(gift: &str, turn: &BeginSendResponse, language: Language) -> Self {
+        let no_product = Product::default();
+        let no_recipient = Party::default();
         let product = turn.product.as_ref().unwrap_or(&no_product);
-        let recipient = turn.recipient.as_ref().unwrap_or(&nobody);
+        let recipient = turn.recipient.as_ref().unwrap_or(&no_recipient);
         let expires_at = turn.expires_at.and_then(|at| {
             let at = Timestamp::new(at.seconds, at.nanos).ok()?;
             Some(at.to_zoned(recipient::zone(recipient)))
         });
-        Facts {
-            gift: line(gift, 64),
-            sender: name(&turn.sender_name),
-            recipient: name(&recipient.name),
-            product: line(&product.name, 100),
-            brand: line(&product.brand, 60),
-            price: won(product.price_won, language),
-            message: lines(&turn.message, 500),
-            expires_at: deadline(&expires_at, language, Length::Whole),
-            expires_at_short: deadline(&expires_at, language, Length::Short),
-            ..Facts::default()
+        TextValues {
+            gift: single_line(gift, 64),
+            sender: person_name(&turn.sender_name),
+            recipient: person_name(&recipient.name),
+            product: single_line(&product.name, 100),
+            brand: single_line(&product.brand, 60),
+            price: format_won(product.price_won, language),
+            message: multi_line(&turn.message, 500),
+            expires_at: format_deadline(&expires_at, language, DateFormat::WithYear),
+            expires_at_short: format_deadline(&expires_at, language, DateFormat::WithoutYear),
+            ..TextValues::default()
         }
     }
 
     /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
     /// such as a single emoji, the person has none, and the product gets a generic one.
-    pub(super) fn shortened(&self, language: Language) -> Self {
-        let named = |name: &str, otherwise: &str, chars| match charset::transliterate(name).trim() {
+    pub(super) fn shortened_for_sms(&self, language: Language) -> Self {
+        let fit_name = |name: &str, otherwise: &str, chars_max| match charset::transliterate(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
             name if name == otherwise => otherwise.to_owned(),
-            name => short(name, chars),
+            name => ellipsize(name, chars_max),
         };
-        Facts {
-            sender: named(&self.sender, "", SHORT_NAME_CHARS),
-            recipient: named(&self.recipient, "", SHORT_NAME_CHARS),
-            product: named(&self.product, something(language), SHORT_PRODUCT_CHARS),
+        TextValues {
+            sender: fit_name(&self.sender, "", SHORT_NAME_CHARS),
+            recipient: fit_name(&self.recipient, "", SHORT_NAME_CHARS),
+            product: fit_name(&self.product, generic_product_name(language), SHORT_PRODUCT_CHARS),
             ..self.clone()
         }
     }
@@ -139,40 +140,41 @@ impl Facts {
     }
 }
 
-fn short(text: &str, chars: usize) -> String {
-    if text.chars().count() <= chars {
+fn ellipsize(text: &str, chars_max: usize) -> String {
+    if text.chars().count() <= chars_max {
         return text.to_owned();
     }
-    let kept = input::text::cut(text, chars - 1);
+    let kept = input::text::cut(text, chars_max - 1);
     format!("{}…", kept.trim_end())
 }
 
 /// Reduces a text to one line of limited length. Users choose their names, which must stay inside our sentences.
-fn line(text: &str, chars: usize) -> String {
-    let words: Vec<_> = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|w| !w.is_empty()).collect();
-    short(&words.join(" "), chars)
+fn single_line(text: &str, chars_max: usize) -> String {
+    let words: Vec<_> =
+        text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()).collect();
+    ellipsize(&words.join(" "), chars_max)
 }
 
 /// Limits the length of a text, and removes all control characters except line breaks.
-fn lines(text: &str, chars: usize) -> String {
+fn multi_line(text: &str, chars_max: usize) -> String {
     let text = input::text::line_feeds(text).replace(|c: char| c != '\n' && c.is_control(), "");
-    short(text.trim(), chars)
+    ellipsize(text.trim(), chars_max)
 }
 
-fn name(text: &str) -> String {
+fn person_name(text: &str) -> String {
     // Release 0.1.0 stored names without normalizing them.
-    if ERASED_NAMES.contains(&text) { String::new() } else { line(&input::text::line(text), 60) }
+    if ERASED_NAMES.contains(&text) { String::new() } else { single_line(&input::text::line(text), 60) }
 }
 
 /// Returns the word for a product without a name.
-fn something(language: Language) -> &'static str {
+fn generic_product_name(language: Language) -> &'static str {
     match language {
         Language::Korean => "상품",
         Language::English => "a gift",
     }
 }
 
-fn won(amount: u64, language: Language) -> String {
+fn format_won(amount: u64, language: Language) -> String {
     let text = grouped(amount);
     match language {
         Language::Korean => format!("{text}원"),
@@ -180,45 +182,44 @@ fn won(amount: u64, language: Language) -> String {
     }
 }
 
-type Moment = Option<jiff::Zoned>;
+type OptionalTime = Option<jiff::Zoned>;
 
-fn moment(ms: u64, zone: &TimeZone) -> Moment {
+fn zoned_time(ms: u64, zone: &TimeZone) -> OptionalTime {
     let ms = i64::try_from(ms).ok().filter(|ms| *ms > 0)?;
     Some(Timestamp::from_millisecond(ms).ok()?.to_zoned(zone.clone()))
 }
 
 /// The format of a date.
 #[derive(Clone, Copy)]
-enum Length {
-    Whole,
-    /// Without the year.
-    Short,
+enum DateFormat {
+    WithYear,
+
+    WithoutYear,
 }
 
-fn date(at: &Moment, language: Language) -> String {
-    at.as_ref().map_or_else(String::new, |at| format!("{} {}", day(at, language, Length::Whole), at.strftime("%H:%M")))
-}
-
-fn short_date(at: &Moment, language: Language) -> String {
-    at.as_ref().map_or_else(String::new, |at| format!("{} {}", day(at, language, Length::Short), at.strftime("%H:%M")))
+fn format_time(at: &OptionalTime, language: Language, date_format: DateFormat) -> String {
+    at.as_ref()
+        .map_or_else(String::new, |at| format!("{} {}", format_day(at, language, date_format), at.strftime("%H:%M")))
 }
 
 /// Formats a deadline. 00:00 is written as 24:00 of the previous day, so that readers do not expect one more day. The
 /// gift's page does the same (`server/pages/src/dates.rs`).
-fn deadline(at: &Moment, language: Language, length: Length) -> String {
+fn format_deadline(at: &OptionalTime, language: Language, date_format: DateFormat) -> String {
     let Some(at) = at else { return String::new() };
     match at.yesterday() {
-        Ok(before) if (at.hour(), at.minute()) == (0, 0) => format!("{} 24:00", day(&before, language, length)),
-        _ => format!("{} {}", day(at, language, length), at.strftime("%H:%M")),
+        Ok(previous_day) if (at.hour(), at.minute()) == (0, 0) => {
+            format!("{} 24:00", format_day(&previous_day, language, date_format))
+        }
+        _ => format!("{} {}", format_day(at, language, date_format), at.strftime("%H:%M")),
     }
 }
 
-fn day(at: &jiff::Zoned, language: Language, length: Length) -> String {
-    let format = match (language, length) {
-        (Language::Korean, Length::Whole) => "%Y년 %-m월 %-d일",
-        (Language::Korean, Length::Short) => "%-m월 %-d일",
-        (Language::English, Length::Whole) => "%-d %B %Y,",
-        (Language::English, Length::Short) => "%-d %b",
+fn format_day(at: &jiff::Zoned, language: Language, date_format: DateFormat) -> String {
+    let format = match (language, date_format) {
+        (Language::Korean, DateFormat::WithYear) => "%Y년 %-m월 %-d일",
+        (Language::Korean, DateFormat::WithoutYear) => "%-m월 %-d일",
+        (Language::English, DateFormat::WithYear) => "%-d %B %Y,",
+        (Language::English, DateFormat::WithoutYear) => "%-d %b",
     };
     at.strftime(format).to_string()
 }
@@ -234,10 +235,10 @@ mod tests {
         for (given, long, brief) in
             [(decomposed, "김보신", "김보신"), (family, family, "보신"), ("\u{3164}\u{200b}\u{2800}", "", "")]
         {
-            let facts = Facts { sender: name(given), ..Facts::default() };
-            assert_eq!((&*facts.sender, &*facts.shortened(Language::Korean).sender), (long, brief));
+            let facts = TextValues { sender: person_name(given), ..TextValues::default() };
+            assert_eq!((&*facts.sender, &*facts.shortened_for_sms(Language::Korean).sender), (long, brief));
         }
-        assert_eq!(short(family, 6), "보신…");
+        assert_eq!(ellipsize(family, 6), "보신…");
     }
     use proto::gift::v1::Party;
 
@@ -253,14 +254,14 @@ mod tests {
 
     #[test]
     fn times_are_in_the_readers_zone() {
-        let read = |zone, language| Facts::of_notice(&notice(zone), language).send_at;
+        let read = |zone, language| TextValues::from_notice(&notice(zone), language).send_at;
         assert_eq!(read("Asia/Seoul", Language::Korean), "2027년 2월 14일 00:00");
         assert_eq!(read("America/New_York", Language::Korean), "2027년 2월 13일 10:00");
         assert_eq!(read("America/New_York", Language::English), "13 February 2027, 10:00");
-        let facts = Facts::of_notice(&notice(""), Language::English);
+        let facts = TextValues::from_notice(&notice(""), Language::English);
         assert_eq!((facts.send_at_short.as_str(), facts.expires_at.as_str()), ("14 Feb 00:00", ""));
         let never = Notice { send_at_ms: u64::MAX, ..notice("") };
-        assert_eq!(Facts::of_notice(&never, Language::Korean).send_at, "");
+        assert_eq!(TextValues::from_notice(&never, Language::Korean).send_at, "");
     }
 
     /// Fails if a message shows a later day than the page that it links to.
@@ -268,33 +269,33 @@ mod tests {
     fn the_last_day_matches_the_gift_page() {
         // 00:00 on 22 February in Seoul, 10:00 the day before in New York.
         let ends = Notice { expires_at_ms: 1_803_222_000_000, ..notice("") };
-        let facts = Facts::of_notice(&ends, Language::Korean);
+        let facts = TextValues::from_notice(&ends, Language::Korean);
         assert_eq!(
             (facts.expires_at.as_str(), facts.expires_at_short.as_str()),
             ("2027년 2월 21일 24:00", "2월 21일 24:00")
         );
-        let facts = Facts::of_notice(&ends, Language::English);
+        let facts = TextValues::from_notice(&ends, Language::English);
         assert_eq!(
             (facts.expires_at.as_str(), facts.expires_at_short.as_str()),
             ("21 February 2027, 24:00", "21 Feb 24:00")
         );
         let away = Notice { to: notice("America/New_York").to, ..ends };
-        assert_eq!(Facts::of_notice(&away, Language::Korean).expires_at, "2027년 2월 21일 10:00");
+        assert_eq!(TextValues::from_notice(&away, Language::Korean).expires_at, "2027년 2월 21일 10:00");
     }
 
     #[test]
     fn amounts_have_separators() {
         for (amount, text) in [(0, "0원"), (999, "999원"), (1_000, "1,000원"), (100_000_000, "100,000,000원")] {
-            assert_eq!(won(amount, Language::Korean), text);
+            assert_eq!(format_won(amount, Language::Korean), text);
         }
-        assert_eq!(won(u64::MAX, Language::English), "KRW 18,446,744,073,709,551,615");
+        assert_eq!(format_won(u64::MAX, Language::English), "KRW 18,446,744,073,709,551,615");
     }
 
     #[test]
     fn names_stay_part_of_a_sentence() {
-        assert_eq!(name(" \n\u{7}"), "");
-        assert_eq!(name("Kim\r\n[은행]\tLee"), "Kim [은행] Lee");
-        assert_eq!(line(&"가".repeat(61), 60).chars().count(), 60);
-        assert_eq!(lines(" 안녕\r\n\u{0}하세요\n", 500), "안녕\n하세요");
+        assert_eq!(person_name(" \n\u{7}"), "");
+        assert_eq!(person_name("Kim\r\n[은행]\tLee"), "Kim [은행] Lee");
+        assert_eq!(single_line(&"가".repeat(61), 60).chars().count(), 60);
+        assert_eq!(multi_line(" 안녕\r\n\u{0}하세요\n", 500), "안녕\n하세요");
     }
 }

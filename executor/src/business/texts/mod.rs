@@ -11,16 +11,16 @@ mod templates;
 
 pub use templates::{TEMPLATE_FIELDS, TemplateConfig, Templates};
 
-pub(super) use facts::Facts;
+pub(super) use facts::TextValues;
 
 use proto::gift::v1::Channel;
 use proto::notification::v1::News;
 
 use crate::providers::charset;
 use crate::providers::message::Language;
-use crate::providers::solapi::text::{SMS_BYTES_MAX, beginning, euc_kr_length};
+use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, longest_prefix};
 
-/// The kind of a message.
+/// The kind of a message: the event that it is about. It is not the subject line of an e-mail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// To the recipient: the gift itself.
@@ -85,7 +85,7 @@ impl Subject {
     }
 
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
-    pub(super) fn of(news: News) -> Option<Self> {
+    pub(super) fn from_news(news: News) -> Option<Self> {
         Some(match news {
             News::Unspecified | News::Withdrawn => return None,
             News::Reserved => Subject::Reserved,
@@ -110,7 +110,7 @@ impl Subject {
 
 /// A text, without the link that goes below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Text {
+pub(super) struct MessageText {
     /// One line, at most 200 characters.
     pub title: String,
     /// At most 2,000 characters; for SMS and KakaoTalk at most 90 bytes of EUC-KR.
@@ -119,49 +119,52 @@ pub(super) struct Text {
     pub label: &'static str,
 }
 
-impl Text {
+impl MessageText {
     /// Puts the seller's name where a customer reads it first. In a text message, the name is cut to the room that is
     /// left, because a longer message costs more and cannot be sent abroad.
-    pub(super) fn with_seller(self, name: &str, channel: Channel) -> Text {
+    pub(super) fn with_seller(self, name: &str, channel: Channel) -> MessageText {
         let prefixed = |name: &str, text: String| if name.is_empty() { text } else { format!("[{name}] {text}") };
         match channel {
             Channel::Operator => self,
             Channel::Sms | Channel::Kakao => {
-                let room = SMS_BYTES_MAX.saturating_sub(euc_kr_length(&self.body) + "[] ".len());
-                Text { body: prefixed(beginning(&charset::transliterate(name), room).trim(), self.body), ..self }
+                let bytes_left = SMS_BYTES_MAX.saturating_sub(euc_kr_length(&self.body) + "[] ".len());
+                MessageText {
+                    body: prefixed(longest_prefix(&charset::transliterate(name), bytes_left).trim(), self.body),
+                    ..self
+                }
             }
-            _ => Text { title: prefixed(name, self.title), ..self },
+            _ => MessageText { title: prefixed(name, self.title), ..self },
         }
     }
 }
 
 /// Returns the text for a subject. SMS and KakaoTalk get the short text: KakaoTalk itself shows its template, and uses
 /// this text only for its fallback to SMS.
-pub(super) fn words(subject: Subject, facts: &Facts, language: Language, channel: Channel) -> Text {
-    let mut words = match (language, channel) {
-        (Language::Korean, Channel::Sms | Channel::Kakao) => ko::short(subject, &facts.shortened(language)),
-        (Language::Korean, _) => ko::long(subject, facts),
-        (Language::English, Channel::Sms | Channel::Kakao) => en::short(subject, &facts.shortened(language)),
-        (Language::English, _) => en::long(subject, facts),
+pub(super) fn render(subject: Subject, values: &TextValues, language: Language, channel: Channel) -> MessageText {
+    let mut text = match (language, channel) {
+        (Language::Korean, Channel::Sms | Channel::Kakao) => ko::short(subject, &values.shortened_for_sms(language)),
+        (Language::Korean, _) => ko::long(subject, values),
+        (Language::English, Channel::Sms | Channel::Kakao) => en::short(subject, &values.shortened_for_sms(language)),
+        (Language::English, _) => en::long(subject, values),
     };
     if !subject.has_link() {
-        words.label = "";
+        text.label = "";
     }
-    words
+    text
 }
 
 /// Returns the text for a recipient whose link no longer works. It has no [`Subject`], because that released enum
 /// cannot grow.
-pub(super) fn withdrawal(facts: &Facts, language: Language, channel: Channel) -> Text {
+pub(super) fn withdrawal(values: &TextValues, language: Language, channel: Channel) -> MessageText {
     let is_short = matches!(channel, Channel::Sms | Channel::Kakao);
-    let facts = if is_short { facts.shortened(language) } else { facts.clone() };
+    let values = if is_short { values.shortened_for_sms(language) } else { values.clone() };
     match language {
-        Language::Korean => ko::withdrawal(&facts, is_short),
-        Language::English => en::withdrawal(&facts, is_short),
+        Language::Korean => ko::withdrawal(&values, is_short),
+        Language::English => en::withdrawal(&values, is_short),
     }
 }
 
-fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
+fn non_empty_or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
     if text.is_empty() { otherwise } else { text }
 }
 

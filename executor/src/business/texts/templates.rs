@@ -1,12 +1,14 @@
 //! The approved KakaoTalk templates, and the values of their placeholders.
+//!
+//! There is one template for each language and [`Subject`], which is the kind of a message, such as "gift reserved".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::providers::message::{Language, Template};
 
-use super::facts::Facts;
-use super::{Subject, or};
+use super::facts::TextValues;
+use super::{Subject, non_empty_or};
 
 /// The fields that the placeholders of a template can be mapped to.
 pub const TEMPLATE_FIELDS: [&str; 8] =
@@ -41,28 +43,33 @@ impl Templates {
         if !(1..=100).contains(&template.id.chars().count()) {
             return Err("id: 1 to 100 characters expected".to_owned());
         }
-        for (gap, field) in &template.variables {
+        for (placeholder, field) in &template.variables {
             if !TEMPLATE_FIELDS.contains(&field.as_str()) {
-                return Err(format!("variables.{gap}: one of {} expected, not {field:?}", TEMPLATE_FIELDS.join(", ")));
+                return Err(format!(
+                    "variables.{placeholder}: one of {} expected, not {field:?}",
+                    TEMPLATE_FIELDS.join(", ")
+                ));
             }
         }
         Arc::make_mut(&mut self.0).insert((subject, language), template);
         Ok(self)
     }
 
-    pub(crate) fn fill(&self, subject: Subject, language: Language, facts: &Facts) -> Option<Template> {
+    pub(crate) fn fill(&self, subject: Subject, language: Language, values: &TextValues) -> Option<Template> {
         let template = self.0.get(&(subject, language))?;
-        let variables = template.variables.iter().map(|(gap, field)| {
+        let variables = template.variables.iter().map(|(placeholder, field)| {
             // Kakao rejects a message with an empty value.
-            let value = or(facts.field(field).unwrap_or_default(), filler(field, subject, language));
-            (gap.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
+            let value = non_empty_or(values.field(field).unwrap_or_default(), default_value(field, subject, language));
+            (placeholder.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })
     }
 }
 
-/// Returns the value of an empty field. A Korean template adds an honorific to a name, so the word must take one.
-fn filler(field: &str, subject: Subject, language: Language) -> &'static str {
+/// Returns the value of an empty field: "Customer" for the reader's name, and "Someone" for the other person's. A
+/// Korean template appends an honorific to each name, so the Korean words must read well with one.
+fn default_value(field: &str, subject: Subject, language: Language) -> &'static str {
+    // These messages go to the gift's holder. `Arrived` announces a gift that was transferred to them.
     let greets_recipient = matches!(subject, Subject::Gift | Subject::Arrived | Subject::ExpiresSoon);
     let (korean, english) = match (field, greets_recipient) {
         ("recipient", true) | ("sender", false) => ("고객", "Customer"),

@@ -64,8 +64,8 @@ fn euc_kr_bytes(text: &str) -> usize {
 #[test]
 fn nothing_is_left_to_fill_in() {
     each(|subject, language, channel| {
-        let facts = Facts::of_notice(&notice("김보신"), language);
-        let words = words(subject, &facts, language, channel);
+        let values = TextValues::from_notice(&notice("김보신"), language);
+        let words = render(subject, &values, language, channel);
         let all = format!("{}\n{}", words.title, words.body);
         for sign in ["{", "}", "#{", "None", "()", "Some(", "  ", "\u{0}"] {
             assert!(!all.contains(sign), "{sign:?} in {subject:?} {language:?} {channel:?}: {all}");
@@ -81,8 +81,8 @@ fn nothing_is_left_to_fill_in() {
 #[test]
 fn texts_reveal_only_the_name_of_a_person() {
     each(|subject, language, channel| {
-        let facts = Facts::of_notice(&notice("김보신"), language);
-        let words = words(subject, &facts, language, channel);
+        let values = TextValues::from_notice(&notice("김보신"), language);
+        let words = render(subject, &values, language, channel);
         let all = format!("{}\n{}", words.title, words.body);
         for secret in ["98765432", "7421", "private@", "Seoul"] {
             assert!(!all.contains(secret), "{secret} in {subject:?}: {all}");
@@ -105,8 +105,8 @@ fn text_messages_are_short() {
             if !matches!(channel, Channel::Sms | Channel::Kakao) {
                 return;
             }
-            let facts = Facts::of_notice(&notice(filler), language);
-            let words = words(subject, &facts, language, channel);
+            let values = TextValues::from_notice(&notice(filler), language);
+            let words = render(subject, &values, language, channel);
             let words = words.with_seller(&"달빛 상점".repeat(12), channel);
             assert!(words.body.starts_with("[달빛"), "{}", words.body);
             let bytes = euc_kr_bytes(&words.body);
@@ -118,7 +118,7 @@ fn text_messages_are_short() {
 #[test]
 fn customers_read_the_name_of_the_seller_and_no_other() {
     each(|subject, language, channel| {
-        let plain = words(subject, &Facts::of_notice(&notice("김"), language), language, channel);
+        let plain = render(subject, &TextValues::from_notice(&notice("김"), language), language, channel);
         assert!(!format!("{plain:?}").contains('['), "{plain:?}");
         assert_eq!(plain.clone().with_seller("", channel), plain);
         let named = plain.clone().with_seller("Café", channel);
@@ -137,8 +137,8 @@ fn operators_read_whether_a_gift_or_an_order_needs_review() {
         ("bell=order-1", Language::English, "Order bell=order-1: "),
         ("bell=order-1", Language::Korean, "주문 bell=order-1: "),
     ] {
-        let facts = Facts::of_notice(&Notice { gift: id.into(), ..notice("김") }, language);
-        let body = words(Subject::Attention, &facts, language, Channel::Operator).body;
+        let values = TextValues::from_notice(&Notice { gift: id.into(), ..notice("김") }, language);
+        let body = render(Subject::Attention, &values, language, Channel::Operator).body;
         assert!(body.starts_with(expected), "{body}");
     }
 }
@@ -146,9 +146,9 @@ fn operators_read_whether_a_gift_or_an_order_needs_review() {
 #[test]
 fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
     for language in LANGUAGES {
-        let long = withdrawal(&Facts::of_notice(&notice("김보신"), language), language, Channel::Email);
+        let long = withdrawal(&TextValues::from_notice(&notice("김보신"), language), language, Channel::Email);
         assert!(long.body.contains("김보신") && !long.body.contains("SOLAPI") && long.label.is_empty(), "{long:?}");
-        let short = withdrawal(&Facts::of_notice(&notice("가"), language), language, Channel::Sms);
+        let short = withdrawal(&TextValues::from_notice(&notice("가"), language), language, Channel::Sms);
         assert!(euc_kr_bytes(&short.body) <= 90, "{short:?}");
     }
 }
@@ -156,8 +156,8 @@ fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
 #[test]
 fn each_text_contains_the_values_of_its_subject() {
     for language in LANGUAGES {
-        let facts = Facts::of_notice(&notice("김보신"), language);
-        let body_of = |subject, channel| words(subject, &facts, language, channel).body;
+        let values = TextValues::from_notice(&notice("김보신"), language);
+        let body_of = |subject, channel| render(subject, &values, language, channel).body;
         for channel in [Channel::Email, Channel::Push] {
             let reserved = body_of(Subject::Reserved, channel);
             let (price, at) = match language {
@@ -196,16 +196,16 @@ fn the_gift_carries_the_senders_words() {
         expires_at: Some(prost_types::Timestamp { seconds: 1_805_122_800, nanos: 0 }),
         ..BeginSendResponse::default()
     };
-    let facts = Facts::of_turn("gift-1", &turn, Language::Korean);
-    let text = words(Subject::Gift, &facts, Language::Korean, Channel::Email);
+    let values = TextValues::from_turn("gift-1", &turn, Language::Korean);
+    let text = render(Subject::Gift, &values, Language::Korean, Channel::Email);
     assert_eq!(text.title, "박선물님이 보낸 선물이 도착했어요");
     assert_eq!(
         text.body,
         "이받음님, 박선물님이 선물을 보냈어요.\n\n“생일 축하해 🎂\n항상 고마워”\n\n상품: 보신 커피 아메리카노\n사용 기한: 2027년 3월 15일 11:00까지"
     );
-    let short = words(Subject::Gift, &facts, Language::Korean, Channel::Sms);
+    let short = render(Subject::Gift, &values, Language::Korean, Channel::Sms);
     assert_eq!(short.body, "박선물님의 선물 아메리카노. 3월 15일 11:00까지");
-    assert_eq!(words(Subject::Gift, &facts, Language::Korean, Channel::Kakao), short, "it may have to replace it");
+    assert_eq!(render(Subject::Gift, &values, Language::Korean, Channel::Kakao), short, "it may have to replace it");
 }
 
 /// Fails if a name without any supported character leaves a gap in a sentence.
@@ -213,7 +213,7 @@ fn the_gift_carries_the_senders_words() {
 fn names_without_supported_characters_are_replaced() {
     let of = |name: &str, language, channel| {
         let notice = Notice { sender_name: name.into(), product: name.into(), ..notice("김보신") };
-        words(Subject::Arrived, &Facts::of_notice(&notice, language), language, channel).body
+        render(Subject::Arrived, &TextValues::from_notice(&notice, language), language, channel).body
     };
     let short = |name, language| of(name, language, Channel::Sms);
     assert!(short("민지💕", Language::Korean).starts_with("민지님의 선물 민지."));
@@ -227,15 +227,16 @@ fn people_without_a_name_get_no_honorific_and_fit_a_text_message() {
     for sender in ["", "탈퇴한 회원", "A former user"] {
         let notice = Notice { sender_name: sender.into(), recipient_name: String::new(), ..notice("x") };
         each(|subject, language, channel| {
-            let Text { title, body, .. } = words(subject, &Facts::of_notice(&notice, language), language, channel);
+            let MessageText { title, body, .. } =
+                render(subject, &TextValues::from_notice(&notice, language), language, channel);
             let text = format!("{title} / {body}");
             for wrong in ["님", "Dear", "탈퇴", "former", "  ", " ."] {
                 assert!(!text.contains(wrong), "{text}");
             }
             assert!(channel != Channel::Sms || euc_kr_bytes(&body) <= 90, "{body}");
         });
-        let facts = Facts::of_notice(&notice, Language::Korean);
-        let body = words(Subject::Gift, &facts, Language::Korean, Channel::Email).body;
+        let values = TextValues::from_notice(&notice, Language::Korean);
+        let body = render(Subject::Gift, &values, Language::Korean, Channel::Email).body;
         assert!(body.starts_with("누군가 선물을 보냈어요."), "{body}");
     }
 }
@@ -249,17 +250,17 @@ fn templates_are_filled_by_placeholder_name() {
     };
     let templates =
         Templates::new().with(Subject::Received, Language::Korean, template.clone()).expect("fields there are");
-    let facts = Facts { sender: "김".into(), product: "커피".into(), ..Facts::default() };
-    let filled = templates.fill(Subject::Received, Language::Korean, &facts).expect("a template");
+    let values = TextValues { sender: "김".into(), product: "커피".into(), ..TextValues::default() };
+    let filled = templates.fill(Subject::Received, Language::Korean, &values).expect("a template");
     let expected = [("보낸사람", "김"), ("상품", "커피"), ("내용", "-")];
     assert_eq!(filled.variables, expected.map(|(gap, value)| (gap.to_owned(), value.to_owned())).into());
-    assert_eq!(templates.fill(Subject::Received, Language::English, &facts), None);
-    assert_eq!(templates.fill(Subject::Sent, Language::Korean, &facts), None);
+    assert_eq!(templates.fill(Subject::Received, Language::English, &values), None);
+    assert_eq!(templates.fill(Subject::Sent, Language::Korean, &values), None);
 
     let wrong = TemplateConfig { variables: BTreeMap::from([("코드".into(), "code".into())]), ..template };
     let error = Templates::new().with(Subject::Gift, Language::Korean, wrong).expect_err("no such field");
     assert!(error.starts_with("variables.코드: one of sender, ") && error.ends_with("not \"code\""), "{error}");
     for field in TEMPLATE_FIELDS {
-        assert!(Facts::default().field(field).is_some(), "{field}");
+        assert!(TextValues::default().field(field).is_some(), "{field}");
     }
 }

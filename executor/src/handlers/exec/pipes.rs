@@ -16,23 +16,23 @@ const TAIL_BYTES: usize = 2_048;
 /// The usual capacity of a pipe, so that one read empties it.
 const CHUNK_BYTES: usize = 65_536;
 /// How long the pipe is still read after the command has ended. A filter such as `tee` may have the last lines.
-const GRACE: Duration = Duration::from_millis(200);
+const READ_AFTER_EXIT: Duration = Duration::from_millis(200);
 
 /// Copies standard error to that of the executor, and returns its end.
-pub(super) async fn relay(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
-    let keep_tail = |kept: &mut Vec<u8>| drop(kept.drain(..kept.len().saturating_sub(TAIL_BYTES)));
+pub(super) async fn relay_stderr(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
+    let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(TAIL_BYTES)));
     copy(pipe, tokio::io::stderr(), command_ended, keep_tail).await
 }
 
 /// Returns standard output. If it is too large, this notifies `too_large`, and keeps one byte more than the limit.
-pub(super) async fn collect(
+pub(super) async fn collect_stdout(
     pipe: Option<ChildStdout>,
     command_ended: impl Future,
     too_large: &Notify,
 ) -> Option<Vec<u8>> {
-    let shorten = |kept: &mut Vec<u8>| {
-        if kept.len() > OUTPUT_BYTES_MAX {
-            kept.truncate(OUTPUT_BYTES_MAX + 1);
+    let shorten = |captured: &mut Vec<u8>| {
+        if captured.len() > OUTPUT_BYTES_MAX {
+            captured.truncate(OUTPUT_BYTES_MAX + 1);
             too_large.notify_one();
         }
     };
@@ -48,17 +48,19 @@ async fn copy(
 ) -> Vec<u8> {
     let grace = async {
         command_ended.await;
-        tokio::time::sleep(GRACE).await;
+        tokio::time::sleep(READ_AFTER_EXIT).await;
     };
     tokio::pin!(grace);
-    let (mut chunk, mut kept) = (Vec::with_capacity(CHUNK_BYTES), Vec::new());
-    let (mut is_open, mut is_over) = (true, false);
-    while is_open && !is_over {
+    let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+    let mut captured = Vec::new();
+    let mut is_open = true;
+    let mut is_grace_over = false;
+    while is_open && !is_grace_over {
         chunk.clear();
         let read = tokio::select! {
             biased;
             () = &mut grace => {
-                is_over = true;
+                is_grace_over = true;
                 // If the executor's standard error is slow, the command's last lines are still in the pipe.
                 pipe.read_buf(&mut chunk).now_or_never()
             }
@@ -66,22 +68,22 @@ async fn copy(
         };
         is_open = !matches!(read, Some(Ok(0) | Err(_)));
         if !chunk.is_empty() {
-            kept.extend_from_slice(&chunk);
-            shorten(&mut kept);
+            captured.extend_from_slice(&chunk);
+            shorten(&mut captured);
             // The command must not fail because the executor's standard error is closed.
             let _ = output.write_all(&chunk).await;
             let _ = output.flush().await;
         }
     }
-    if is_open && let Err(error) = pipe.try_into().and_then(hand_over) {
+    if is_open && let Err(error) = pipe.try_into().and_then(spawn_background_reader) {
         tracing::warn!(%error, "could not keep a pipe open for the background programs of a command");
     }
-    kept
+    captured
 }
 
 /// Passes the pipe to a process that copies it until the last background program has closed it. Without a reader, such
 /// a program would die of SIGPIPE. A task is not enough, because the program may outlive the executor.
-fn hand_over(input: Stdio) -> io::Result<()> {
+fn spawn_background_reader(input: Stdio) -> io::Result<()> {
     Command::new("sh")
         // The second `cat` takes over when the executor's standard error no longer has a reader.
         .args(["-c", "cat >&2 || exec cat 2>/dev/null"])

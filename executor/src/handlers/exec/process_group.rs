@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, test_kill_pr
 use tokio::process::Child;
 
 /// The interval at which a group that got a signal is checked for remaining processes.
-const POLL: Duration = Duration::from_millis(20);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait after SIGKILL. A zombie that no parent reaps, or a process that hangs in the kernel, stays longer.
 const KILL_WAIT: Duration = Duration::from_secs(1);
 
@@ -46,7 +46,7 @@ impl ProcessGroup {
         let Some(id) = self.id else { return };
         for (signal, wait) in [(Signal::TERM, grace), (Signal::KILL, KILL_WAIT)] {
             let _ = kill_process_group(id, signal);
-            if tokio::time::timeout(wait, self.all_exited(id)).await.is_ok() {
+            if tokio::time::timeout(wait, self.wait_until_all_exited(id)).await.is_ok() {
                 break;
             }
         }
@@ -56,11 +56,11 @@ impl ProcessGroup {
         }
     }
 
-    async fn all_exited(&mut self, id: Pid) {
+    async fn wait_until_all_exited(&mut self, id: Pid) {
         let _ = self.leader.wait().await;
         // A shell exits at once, while the program that it started may still be cleaning up.
         while reap(id) || test_kill_process_group(id).is_ok() {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
         }
     }
 }

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::*;
-use crate::delivery::Guard;
+use crate::delivery::JobHandle;
 use crate::handlers::describe;
 
 fn delivery(payload: &str) -> Delivery {
@@ -191,7 +191,7 @@ async fn exit_code_75_with_a_delay_snoozes() {
     }
 }
 
-impl Guard for mpsc::Sender<()> {}
+impl JobHandle for mpsc::Sender<()> {}
 
 /// The inner shell outlives the group's leader, writes to standard error, and never exits by itself. Fails if the
 /// delivery is dropped earlier than the command dies: the executor would report the job, or start it again.
@@ -201,7 +201,7 @@ async fn a_stopped_command_gets_sigterm_and_sigkill_before_its_job_ends() {
     let inner = r#"trap "echo bye >&2; touch cleaned" TERM; echo $$ >pid; while :; do sleep 1; done"#;
     let line = format!("cd {}; sh -c '{inner}'; true", directory.path().display());
     let (guard, mut job_ended) = mpsc::channel::<()>(1);
-    let mut work = Exec::shell(line).handle(delivery("").with_guard(Arc::new(guard)));
+    let mut work = Exec::shell(line).handle(delivery("").with_job_handle(Arc::new(guard)));
     let pid = written_pid(&mut work, &directory.path().join("pid")).await;
     drop(work);
     job_ended.recv().await;
@@ -214,7 +214,7 @@ async fn a_stopped_command_gets_sigterm_and_sigkill_before_its_job_ends() {
 #[derive(Debug)]
 struct Draining;
 
-impl Guard for Draining {
+impl JobHandle for Draining {
     fn is_draining(&self) -> bool {
         true
     }
@@ -225,7 +225,7 @@ impl Guard for Draining {
 async fn a_command_that_is_terminated_during_a_shutdown_is_interrupted() {
     use proto::v1::delivery_outcome::Outcome as Report;
     for (line, is_interrupted) in [("kill $$", true), ("exit 143", true), ("kill -9 $$", false), ("exit 1", false)] {
-        let delivery = delivery("").with_guard(Arc::new(Draining));
+        let delivery = delivery("").with_job_handle(Arc::new(Draining));
         let report = delivery.report(Exec::shell(line).handle(delivery.clone()).await);
         let cause = if let Report::Snooze(snooze) = &report { Some(snooze.cause()) } else { None };
         assert_eq!(cause, is_interrupted.then_some(proto::v1::SnoozeCause::Interrupted), "{line}");

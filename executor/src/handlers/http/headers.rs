@@ -4,7 +4,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde::de::IgnoredAny;
 
 use crate::delivery::Delivery;
-use crate::handlers::{links, token_text};
+use crate::handlers::{format_fencing_token, links};
 use crate::outbound::rfc3339;
 
 /// The headers that control the HTTP connection or framing.
@@ -19,7 +19,7 @@ const DEPENDENCIES_BYTES_MAX: usize = 4 << 10;
 pub struct HeaderError(String);
 
 /// Validates a header that the user configured.
-pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
+pub(super) fn parse_custom(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
     let parsed: HeaderName = name.trim().parse().map_err(|_| {
         HeaderError(format!("{name:?} is not a valid header name; use letters, digits and hyphens, as in X-Api-Key"))
     })?;
@@ -35,8 +35,8 @@ pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), 
 }
 
 /// Returns the headers of the request for a delivery. Fails if the label `content-type` is not a valid header value.
-pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, String> {
-    let mut headers = own.clone();
+pub(super) fn for_delivery(delivery: &Delivery, custom_headers: &HeaderMap) -> Result<HeaderMap, String> {
+    let mut headers = custom_headers.clone();
     if let Some(label) = delivery.labels().get("content-type") {
         let value = HeaderValue::from_bytes(label.as_bytes())
             .map_err(|_| format!("label content-type: {label:?} cannot be sent as a header"))?;
@@ -51,7 +51,9 @@ pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, Stri
         links::dependencies(delivery, DEPENDENCIES_BYTES_MAX).map(|list| ("bosingak-dependencies", list));
     let counts = links::child_counts(delivery).map(|counts| ("bosingak-child-counts", counts));
     let created = delivery.created().map(|created| ("bosingak-created", rfc3339(created)));
-    for (name, value) in facts(delivery).into_iter().chain(created).chain(trace).chain(dependencies).chain(counts) {
+    for (name, value) in
+        metadata_headers(delivery).into_iter().chain(created).chain(trace).chain(dependencies).chain(counts)
+    {
         // The protocol allows only printable ASCII in ids. If a server sends anything else, the header is left out.
         if let Ok(value) = value.parse() {
             headers.insert(HeaderName::from_static(name), value);
@@ -65,7 +67,7 @@ fn is_json(payload: &[u8]) -> bool {
     std::str::from_utf8(payload).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
 }
 
-fn facts(delivery: &Delivery) -> [(&'static str, String); 10] {
+fn metadata_headers(delivery: &Delivery) -> [(&'static str, String); 10] {
     [
         ("bosingak-namespace", delivery.namespace().to_owned()),
         ("bosingak-id", delivery.id().to_owned()),
@@ -75,7 +77,7 @@ fn facts(delivery: &Delivery) -> [(&'static str, String); 10] {
         ("bosingak-attempt", delivery.attempt().to_string()),
         ("bosingak-due", rfc3339(delivery.due())),
         ("bosingak-fired", rfc3339(delivery.fired())),
-        ("bosingak-fencing-token", token_text(delivery.fencing_token())),
+        ("bosingak-fencing-token", format_fencing_token(delivery.fencing_token())),
         ("idempotency-key", delivery.idempotency_key()),
     ]
 }
@@ -103,8 +105,9 @@ mod tests {
             labels.extend(label.map(|label: &str| ("content-type".to_owned(), label.to_owned())));
             let delivery =
                 Delivery::from_proto(proto::v1::Delivery { payload: payload.into(), labels, ..Default::default() });
-            let given = HeaderMap::from_iter(given.map(|given: &str| own("Content-Type", given).expect("a header")));
-            let headers = of(&delivery, &given).expect("headers");
+            let given =
+                HeaderMap::from_iter(given.map(|given: &str| parse_custom("Content-Type", given).expect("a header")));
+            let headers = for_delivery(&delivery, &given).expect("headers");
             let kind = headers.get(CONTENT_TYPE).map(|kind| kind.to_str().expect("text"));
             assert_eq!(kind, expected, "{}", String::from_utf8_lossy(payload));
         }
@@ -120,21 +123,24 @@ mod tests {
             ("Bosingak-Id", "hush", "bosingak-id is set by the executor"),
             ("Idempotency-Key", "hush", "idempotency-key is set by the executor"),
         ] {
-            let error = own(name, value).expect_err(name).to_string();
+            let error = parse_custom(name, value).expect_err(name).to_string();
             assert!(error.starts_with(expected) && !error.contains("hush"), "{error}");
         }
-        let (name, value) = own(" Authorization", " Bearer hush ").expect("a header");
+        let (name, value) = parse_custom(" Authorization", " Bearer hush ").expect("a header");
         assert_eq!((name.as_str(), value.as_bytes()), ("authorization", &b"Bearer hush"[..]));
         assert!(!format!("{value:?}").contains("hush"));
     }
 
     #[test]
     fn korean_header_values_are_sent_as_utf_8() {
-        assert_eq!(own("X-Shop", "보신각").expect("a header").1.as_bytes(), "보신각".as_bytes());
+        assert_eq!(parse_custom("X-Shop", "보신각").expect("a header").1.as_bytes(), "보신각".as_bytes());
         let kind = "text/plain; name=선물";
         let labels = BTreeMap::from([("content-type".to_owned(), kind.to_owned())]);
         let delivery = Delivery::from_proto(proto::v1::Delivery { labels, ..Default::default() });
-        assert_eq!(of(&delivery, &HeaderMap::new()).expect("headers")[CONTENT_TYPE].as_bytes(), kind.as_bytes());
+        assert_eq!(
+            for_delivery(&delivery, &HeaderMap::new()).expect("headers")[CONTENT_TYPE].as_bytes(),
+            kind.as_bytes()
+        );
     }
 
     #[test]
@@ -142,7 +148,10 @@ mod tests {
         for (given, sent) in [("", "shop/x/9"), ("shop/x/4", "shop/x/4")] {
             let (namespace, id, idempotency_key) = ("shop".into(), "x".into(), given.into());
             let facts = proto::v1::Delivery { namespace, id, generation: 9, idempotency_key, ..Default::default() };
-            assert_eq!(of(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers")["idempotency-key"], sent);
+            assert_eq!(
+                for_delivery(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers")["idempotency-key"],
+                sent
+            );
         }
     }
 
@@ -151,7 +160,7 @@ mod tests {
         let time = prost_types::Timestamp { seconds: 1_800_000_000, nanos: 7_000_000 };
         for (created, sent) in [(None, None), (Some(time), Some("2027-01-15T08:00:00.007Z"))] {
             let delivery = Delivery::from_proto(proto::v1::Delivery { created, ..Default::default() });
-            let header = of(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-created");
+            let header = for_delivery(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-created");
             assert_eq!(header, sent.map(HeaderValue::from_static));
         }
     }
@@ -161,20 +170,24 @@ mod tests {
         for (given, sent) in [("", None), ("00-1-2-01", Some(HeaderValue::from_static("00-1-2-01")))] {
             let delivery =
                 Delivery::from_proto(proto::v1::Delivery { traceparent: given.into(), ..Default::default() });
-            assert_eq!(of(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-traceparent"), sent);
+            assert_eq!(
+                for_delivery(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-traceparent"),
+                sent
+            );
         }
     }
 
     #[test]
     fn outputs_that_do_not_fit_into_the_header_are_marked() {
-        let plain = of(&Delivery::from_proto(proto::v1::Delivery::default()), &HeaderMap::new()).expect("headers");
+        let plain =
+            for_delivery(&Delivery::from_proto(proto::v1::Delivery::default()), &HeaderMap::new()).expect("headers");
         assert!(!plain.contains_key("bosingak-dependencies") && !plain.contains_key("bosingak-child-counts"));
         let dependencies = [(2_100, false), (2_100, false), (3, false), (0, true)].map(|(bytes, output_omitted)| {
             proto::v1::Dependency { output: vec![0; bytes].into(), output_omitted, ..Default::default() }
         });
         let child_counts = Some(proto::v1::ChildCounts { total: 2, failed: 2, ..Default::default() });
         let facts = proto::v1::Delivery { dependencies: dependencies.into(), child_counts, ..Default::default() };
-        let headers = of(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers");
+        let headers = for_delivery(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers");
         let json = |name: &str| serde_json::from_slice::<serde_json::Value>(headers[name].as_bytes()).expect(name);
         let list = json("bosingak-dependencies");
         let seen =
@@ -188,7 +201,7 @@ mod tests {
     fn the_docs_name_every_header() {
         let page = include_str!("../../../../docs/guides/http-delivery.md");
         let delivery = Delivery::from_proto(proto::v1::Delivery::default());
-        for (name, _) in facts(&delivery) {
+        for (name, _) in metadata_headers(&delivery) {
             assert!(page.to_lowercase().contains(&format!("`{name}")), "{name}");
         }
     }

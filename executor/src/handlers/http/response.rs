@@ -33,7 +33,7 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
     if !status.is_redirection() {
         return Redirect::None;
     }
-    let refuse = |why: &str| Redirect::Refuse(format!("HTTP {status}: {why}"));
+    let refuse = |reason: &str| Redirect::Refuse(format!("HTTP {status}: {reason}"));
     if !matches!(status.as_u16(), 301 | 302 | 307 | 308) {
         return refuse("2xx expected from a receiver that has done the work");
     }
@@ -42,11 +42,11 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
         return refuse("the Location header is missing or invalid");
     };
     let same_server = (from.host(), from.port()) == (to.host(), to.port());
-    let upgraded = same_server && (from.scheme(), to.scheme()) == ("http", "https");
-    if from.origin() != to.origin() && !upgraded {
+    let is_https_upgrade = same_server && (from.scheme(), to.scheme()) == ("http", "https");
+    if from.origin() != to.origin() && !is_https_upgrade {
         // The rest of the URL is left out, because it may contain a secret.
-        let place = to.origin().ascii_serialization();
-        return refuse(&format!("not followed to {place}, which is another server; post to its URL if that is right"));
+        let origin = to.origin().ascii_serialization();
+        return refuse(&format!("not followed to {origin}, which is another server; post to its URL if that is right"));
     }
     if from.path().trim_end_matches('/') != to.path().trim_end_matches('/') || from.query() != to.query() {
         // The query is left out, because it may contain a secret.
@@ -64,23 +64,23 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
 }
 
 /// Returns the outcome for a response that is not a redirect.
-pub(super) async fn outcome(delivery: &Delivery, response: Response, retried: &Statuses) -> Outcome {
+pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_statuses: &Statuses) -> Outcome {
     let status = response.status();
     if status.is_success() {
         return Outcome::Success;
     }
-    let after = delay(response.headers());
+    let after = requested_delay(response.headers());
     // The receiver is still working on an earlier request with this idempotency key. That request has used an attempt
     // already, and waiting for it must not use up the others.
     let in_progress = status == StatusCode::CONFLICT && response.headers().contains_key(RETRY_AFTER);
-    let (body, _) = beginning(response, BODY_BYTES_MAX).await;
+    let (body, _) = read_body_prefix(response, BODY_BYTES_MAX).await;
     let error = match String::from_utf8_lossy(&body).trim() {
         "" => format!("HTTP {status}"),
         body => format!("HTTP {status}: {body}"),
     };
     if status == StatusCode::TOO_MANY_REQUESTS || in_progress {
         delivery.throttled(after, error)
-    } else if retried.contains(status) {
+    } else if retried_statuses.contains(status) {
         retry(delivery, after, error)
     } else {
         Outcome::Fail { error }
@@ -88,7 +88,7 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried: &S
 }
 
 /// Returns the delay that a response asks for.
-pub(super) fn delay(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn requested_delay(headers: &HeaderMap) -> Option<Duration> {
     retry_after(headers, SystemTime::now())
 }
 
@@ -101,7 +101,7 @@ pub(super) fn retry(delivery: &Delivery, after: Option<Duration>, error: String)
 }
 
 /// Returns up to `bytes_max` bytes of the body, and the error if it broke off before that.
-pub(super) async fn beginning(mut response: Response, bytes_max: usize) -> (Vec<u8>, Option<reqwest::Error>) {
+pub(super) async fn read_body_prefix(mut response: Response, bytes_max: usize) -> (Vec<u8>, Option<reqwest::Error>) {
     let mut bytes = Vec::new();
     while bytes.len() < bytes_max {
         match response.chunk().await {

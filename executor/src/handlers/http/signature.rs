@@ -10,7 +10,7 @@ use ring::hmac;
 use crate::delivery::Delivery;
 
 /// The prefix of a base64 key in the Standard Webhooks specification.
-const PREFIX: &str = "whsec_";
+const BASE64_KEY_PREFIX: &str = "whsec_";
 /// The keys in one file: the old and the new one.
 const KEYS_MAX: usize = 2;
 
@@ -18,19 +18,21 @@ const KEYS_MAX: usize = 2;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Signer {
     /// The key of `bosingak-signature`: the first key, never decoded.
-    legacy: Option<hmac::Key>,
+    legacy_key: Option<hmac::Key>,
     /// The keys of `webhook-signature`.
-    standard: Vec<hmac::Key>,
+    standard_keys: Vec<hmac::Key>,
 }
 
 impl Signer {
     pub fn add_key(&mut self, key: &[u8]) {
-        self.legacy.get_or_insert_with(|| hmac::Key::new(hmac::HMAC_SHA256, key));
-        let decoded = decode(key);
-        if decoded.is_none() && key.starts_with(PREFIX.as_bytes()) {
-            tracing::warn!("a signing key starts with {PREFIX} but is not base64, so it is used as plain text");
+        self.legacy_key.get_or_insert_with(|| hmac::Key::new(hmac::HMAC_SHA256, key));
+        let decoded = decode_key(key);
+        if decoded.is_none() && key.starts_with(BASE64_KEY_PREFIX.as_bytes()) {
+            tracing::warn!(
+                "a signing key starts with {BASE64_KEY_PREFIX} but is not base64, so it is used as plain text"
+            );
         }
-        self.standard.push(hmac::Key::new(hmac::HMAC_SHA256, decoded.as_deref().unwrap_or(key)));
+        self.standard_keys.push(hmac::Key::new(hmac::HMAC_SHA256, decoded.as_deref().unwrap_or(key)));
     }
 
     /// Adds the signature headers to a request that is sent now.
@@ -44,14 +46,14 @@ impl Signer {
     }
 
     fn headers(&self, idempotency_key: &str, seconds: u64, body: &[u8]) -> Option<[(&'static str, String); 4]> {
-        let legacy = mac(self.legacy.as_ref()?, &format!("{seconds}."), body);
+        let legacy_mac = mac(self.legacy_key.as_ref()?, &format!("{seconds}."), body);
         // Dots separate the signed fields, so a dot in the id would let one signature fit two requests.
         let id = idempotency_key.replace('%', "%25").replace('.', "%2E");
         let prefix = format!("{id}.{seconds}.");
         let signatures: Vec<String> =
-            self.standard.iter().map(|key| format!("v1,{}", STANDARD.encode(mac(key, &prefix, body)))).collect();
+            self.standard_keys.iter().map(|key| format!("v1,{}", STANDARD.encode(mac(key, &prefix, body)))).collect();
         Some([
-            ("bosingak-signature", format!("t={seconds},v1={}", hex::encode(legacy))),
+            ("bosingak-signature", format!("t={seconds},v1={}", hex::encode(legacy_mac))),
             ("webhook-id", id),
             ("webhook-timestamp", seconds.to_string()),
             ("webhook-signature", signatures.join(" ")),
@@ -63,7 +65,7 @@ impl Signer {
 /// key together, because a plain key may contain line breaks.
 pub(crate) fn signing_keys(text: &str) -> Result<Vec<String>, String> {
     let lines: Vec<&str> = text.lines().collect();
-    let is_plain = |line: &str| !line.trim_start().starts_with(PREFIX);
+    let is_plain = |line: &str| !line.trim_start().starts_with(BASE64_KEY_PREFIX);
     let keys = lines.chunk_by(|a, b| is_plain(a) && is_plain(b)).map(|lines| lines.join("\n").trim().to_owned());
     let keys: Vec<String> = keys.filter(|key| !key.is_empty()).collect();
     if keys.len() > KEYS_MAX {
@@ -72,8 +74,8 @@ pub(crate) fn signing_keys(text: &str) -> Result<Vec<String>, String> {
     Ok(keys)
 }
 
-fn decode(key: &[u8]) -> Option<Vec<u8>> {
-    let encoded = std::str::from_utf8(key).ok()?.strip_prefix(PREFIX)?;
+fn decode_key(key: &[u8]) -> Option<Vec<u8>> {
+    let encoded = std::str::from_utf8(key).ok()?.strip_prefix(BASE64_KEY_PREFIX)?;
     STANDARD_NO_PAD.decode(encoded.trim_end_matches('=')).ok().filter(|decoded| !decoded.is_empty())
 }
 

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use reqwest::StatusCode;
 
 /// The statuses that report an error.
-const ERRORS: RangeInclusive<u16> = 400..=599;
+const ERROR_STATUSES: RangeInclusive<u16> = 400..=599;
 
 /// The error for a status that [`Http`](super::Http) cannot retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +19,7 @@ pub struct StatusError(String);
 pub(crate) struct Statuses(BTreeSet<u16>);
 
 impl Statuses {
-    /// Returns the statuses that describe the receiver rather than the work.
+    /// Returns the statuses that are retried by default, because the receiver is at fault and not the job.
     pub fn transient() -> Self {
         let busy = (500..=599).chain([408, 425]);
         let not_set_up = [401, 403, 404, 405, 407, 413, 415, 421, 422];
@@ -28,7 +28,7 @@ impl Statuses {
 
     /// Returns the statuses from `first` to `last`, inclusive.
     pub fn range(first: u16, last: u16) -> Result<Self, StatusError> {
-        if let Some(status) = [first, last].into_iter().find(|status| !ERRORS.contains(status)) {
+        if let Some(status) = [first, last].into_iter().find(|status| !ERROR_STATUSES.contains(status)) {
             return Err(StatusError(format!("{status} is not an error status: expected 400 to 599")));
         }
         if first > last {
@@ -53,21 +53,21 @@ impl FromStr for Statuses {
     fn from_str(text: &str) -> Result<Self, StatusError> {
         let text = input::text::plain(text).to_lowercase();
         let text = text.split(['-', '~']).map(str::trim).collect::<Vec<_>>().join("-");
-        let mut all = Statuses::default();
+        let mut statuses = Statuses::default();
         for item in text.split([',', ';', ' ']).filter(|item| !item.is_empty()) {
-            let (first, last) = bounds(item).ok_or_else(|| unreadable(item))?;
-            all.add(&Statuses::range(first, last)?);
+            let (first, last) = parse_range(item).ok_or_else(|| syntax_error(item))?;
+            statuses.add(&Statuses::range(first, last)?);
         }
-        if all.0.is_empty() { Err(unreadable(&text)) } else { Ok(all) }
+        if statuses.0.is_empty() { Err(syntax_error(&text)) } else { Ok(statuses) }
     }
 }
 
-fn bounds(item: &str) -> Option<(u16, u16)> {
+fn parse_range(item: &str) -> Option<(u16, u16)> {
     let (first, last) = item.split_once('-').unwrap_or((item, item));
     Some((first.replace("xx", "00").parse().ok()?, last.replace("xx", "99").parse().ok()?))
 }
 
-fn unreadable(item: &str) -> StatusError {
+fn syntax_error(item: &str) -> StatusError {
     StatusError(format!("{item:?} is not a status: expected a list such as 409,410, a range such as 409-412, or 4xx"))
 }
 

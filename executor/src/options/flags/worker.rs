@@ -86,7 +86,7 @@ mod tests {
             ("--topic t --exec true", Some(16)),
         ] {
             let builder = WorkerOptions::parse(line).expect(line).builder(client.clone(), "default");
-            assert_eq!(builder.chosen_concurrency(), expected, "{line}");
+            assert_eq!(builder.explicit_concurrency(), expected, "{line}");
         }
     }
 

@@ -18,14 +18,14 @@ use tokio::time::Instant;
 
 use crate::providers::Error;
 use crate::providers::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
-const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 /// The longest lifetime that Google allows for an assertion.
-const ASSERTION_LIFE: Duration = Duration::from_secs(3_600);
+const ASSERTION_LIFETIME: Duration = Duration::from_secs(3_600);
 /// A token is replaced this long before it expires, so that requests in flight can still use it.
-const MARGIN: Duration = Duration::from_secs(300);
+const EXPIRY_MARGIN: Duration = Duration::from_secs(300);
 
 /// The parsed file of a service account.
 pub(super) struct ServiceAccount {
@@ -48,20 +48,20 @@ struct File {
 
 impl ServiceAccount {
     pub(super) fn from_file(path: &Path) -> Result<Self, Error> {
-        let wrong = |what: String| Error::new("service_account_file", format!("{}: {what}", path.display()));
-        let text = input::file::read(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
+        let invalid = |problem: String| Error::new("service_account_file", format!("{}: {problem}", path.display()));
+        let text = input::file::read(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
         // The errors below do not reveal the key: serde reports only a position and a kind, and key errors are
         // discarded.
-        let file: File =
-            serde_json::from_str(&text).map_err(|error| wrong(format!("not a valid service account file: {error}")))?;
-        let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
-        if file.project_id.is_empty() || !file.project_id.bytes().all(plain) {
-            return Err(wrong("project_id: letters, digits and hyphens are expected".into()));
+        let file: File = serde_json::from_str(&text)
+            .map_err(|error| invalid(format!("not a valid service account file: {error}")))?;
+        let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte);
+        if file.project_id.is_empty() || !file.project_id.bytes().all(is_valid) {
+            return Err(invalid("project_id: letters, digits and hyphens are expected".into()));
         }
         let der = PrivatePkcs8KeyDer::from_pem_slice(file.private_key.as_bytes())
-            .map_err(|_| wrong("private_key: a key in PEM (PKCS #8) is expected".into()))?;
+            .map_err(|_| invalid("private_key: a key in PEM (PKCS #8) is expected".into()))?;
         let key = RsaKeyPair::from_pkcs8(der.secret_pkcs8_der())
-            .map_err(|_| wrong("private_key: an RSA key of 2,048 bits or more is expected".into()))?;
+            .map_err(|_| invalid("private_key: an RSA key of 2,048 bits or more is expected".into()))?;
         let File { project_id, client_email, private_key_id, token_uri, .. } = file;
         Ok(ServiceAccount { project_id, client_email, key_id: private_key_id, token_uri, key })
     }
@@ -72,14 +72,14 @@ impl ServiceAccount {
 
     /// Returns the signed JWT that is exchanged for a token.
     fn assertion(&self, now: SystemTime) -> Result<String, String> {
-        let issued = now.duration_since(UNIX_EPOCH).map_err(|_| "the clock is before 1970".to_owned())?.as_secs();
+        let issued_at = now.duration_since(UNIX_EPOCH).map_err(|_| "the clock is before 1970".to_owned())?.as_secs();
         let header = json!({ "alg": "RS256", "typ": "JWT", "kid": self.key_id });
         let claims = json!({
             "iss": self.client_email,
             "scope": SCOPE,
             "aud": self.token_uri,
-            "iat": issued,
-            "exp": issued + ASSERTION_LIFE.as_secs(),
+            "iat": issued_at,
+            "exp": issued_at + ASSERTION_LIFETIME.as_secs(),
         });
         let encode = |value: serde_json::Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let signed = format!("{}.{}", encode(header), encode(claims));
@@ -124,71 +124,71 @@ pub(super) enum TokenError {
 
 /// A cache of the current token. One call fetches a new token while the others wait.
 #[derive(Debug)]
-pub(super) struct Tokens {
+pub(super) struct TokenCache {
     endpoint: Endpoint,
     account: ServiceAccount,
-    cache: Mutex<Cache>,
+    cache: Mutex<CacheState>,
 }
 
 #[derive(Debug, Default)]
-struct Cache {
+struct CacheState {
     /// The token, and the time at which it is replaced.
     current: Option<(Token, Instant)>,
     /// The latest failure to fetch a token, and its time.
     failure: Option<(TokenError, Instant)>,
 }
 
-impl Tokens {
+impl TokenCache {
     /// Creates an empty cache. It uses the API's `settings` with the token address of `account`.
     pub(super) fn new(settings: &EndpointConfig, account: ServiceAccount) -> Result<Self, Error> {
         let settings = EndpointConfig { base_url: account.token_uri.clone(), ..settings.clone() };
-        let wrong = |error: Error| Error::new("service_account_file", format!("token_uri: {}", error.message));
-        let endpoint = Endpoint::new(&settings).map_err(wrong)?;
-        Ok(Tokens { endpoint, account, cache: Mutex::default() })
+        let invalid = |error: Error| Error::new("service_account_file", format!("token_uri: {}", error.message));
+        let endpoint = Endpoint::new(&settings).map_err(invalid)?;
+        Ok(TokenCache { endpoint, account, cache: Mutex::default() })
     }
 
     /// Returns a token that is not about to expire, and fetches a new one if necessary.
     pub(super) async fn get(&self) -> Result<Token, TokenError> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let mut cache = self.cache.lock().await;
-        if let Some((token, until)) = &cache.current
-            && Instant::now() < *until
+        if let Some((token, replace_at)) = &cache.current
+            && Instant::now() < *replace_at
         {
             return Ok(token.clone());
         }
         // Calls that waited for a fetch share its failure. Otherwise each would wait for the timeouts of all before it.
-        if let Some((error, failed)) = &cache.failure
-            && asked < *failed
+        if let Some((error, failed_at)) = &cache.failure
+            && requested_at < *failed_at
         {
             return Err(error.clone());
         }
-        let (token, life) =
+        let (token, lifetime) =
             self.fetch().await.inspect_err(|error| cache.failure = Some((error.clone(), Instant::now())))?;
-        cache.current = Some((token.clone(), Instant::now() + usable(life)));
+        cache.current = Some((token.clone(), Instant::now() + usable_lifetime(lifetime)));
         Ok(token)
     }
 
     /// Discards a token that was rejected, unless it has already been replaced.
-    pub(super) async fn forget(&self, refused: &Token) {
-        self.cache.lock().await.current.take_if(|(token, _)| token == refused);
+    pub(super) async fn forget(&self, rejected_token: &Token) {
+        self.cache.lock().await.current.take_if(|(token, _)| token == rejected_token);
     }
 
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
         let later = |error| TokenError::Later { after: None, error };
         let assertion = self.account.assertion(SystemTime::now()).map_err(later)?;
         // Only the colons in these two values need form encoding.
-        let body = format!("grant_type={}&assertion={assertion}", GRANT.replace(':', "%3A"));
+        let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
         let request = self.endpoint.post(&[]).header("content-type", "application/x-www-form-urlencoded");
         match self.endpoint.send(request.body(body)).await {
-            Ok(answer) => judge(&answer),
+            Ok(response) => interpret_response(&response),
             // Fetching a token twice is harmless, so an unknown outcome is simply retried.
             Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(later(format!("no token: {error}"))),
         }
     }
 }
 
-fn usable(life: Duration) -> Duration {
-    life.saturating_sub(MARGIN.min(life / 2))
+fn usable_lifetime(lifetime: Duration) -> Duration {
+    lifetime.saturating_sub(EXPIRY_MARGIN.min(lifetime / 2))
 }
 
 #[derive(Default, Deserialize)]
@@ -201,21 +201,21 @@ struct TokenResponse {
 }
 
 /// Interprets the response to a token request. Errors never quote its body, which could contain a token.
-fn judge(answer: &HttpResponse) -> Result<(Token, Duration), TokenError> {
-    let HttpResponse { status, retry_after, body } = answer;
-    let facts: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
-    let plain = facts.access_token.bytes().all(|b| b.is_ascii_graphic());
+fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), TokenError> {
+    let HttpResponse { status, retry_after, body } = response;
+    let parsed: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
+    let is_valid = parsed.access_token.bytes().all(|byte| byte.is_ascii_graphic());
     match status {
-        200 if !facts.access_token.is_empty() && plain => {
-            Ok((Token(facts.access_token.into()), Duration::from_secs(facts.expires_in.min(86_400))))
+        200 if !parsed.access_token.is_empty() && is_valid => {
+            Ok((Token(parsed.access_token.into()), Duration::from_secs(parsed.expires_in.min(86_400))))
         }
         400 | 401 | 403 => Err(TokenError::Refused {
-            code: facts.error.unwrap_or_else(|| format!("HTTP {status}")),
-            message: format!("no token: {}", facts.error_description.as_deref().unwrap_or("refused")),
+            code: parsed.error.unwrap_or_else(|| format!("HTTP {status}")),
+            message: format!("no token: {}", parsed.error_description.as_deref().unwrap_or("refused")),
         }),
         429 => Err(TokenError::Later {
             after: retry_after.or(Some(super::QUOTA_WAIT)),
-            error: format!("{THROTTLED}no token: HTTP {status}"),
+            error: format!("{THROTTLED_PREFIX}no token: HTTP {status}"),
         }),
         _ => Err(TokenError::Later { after: *retry_after, error: format!("no token: HTTP {status}") }),
     }
@@ -227,24 +227,26 @@ mod tests {
 
     #[test]
     fn responses_are_classified() {
-        let judge =
-            |status, body: &str| judge(&HttpResponse { status, retry_after: None, body: body.as_bytes().to_vec() });
-        let (token, life) = judge(200, r#"{"access_token":"ya29.x","expires_in":3599}"#).expect("a token");
+        let interpret_response = |status, body: &str| {
+            interpret_response(&HttpResponse { status, retry_after: None, body: body.as_bytes().to_vec() })
+        };
+        let (token, life) = interpret_response(200, r#"{"access_token":"ya29.x","expires_in":3599}"#).expect("a token");
         assert_eq!((token.as_str(), life), ("ya29.x", Duration::from_secs(3_599)));
         assert!(!format!("{token:?}").contains("ya29"));
-        let refused = judge(400, r#"{"error":"invalid_grant","error_description":"Invalid JWT Signature."}"#);
+        let refused =
+            interpret_response(400, r#"{"error":"invalid_grant","error_description":"Invalid JWT Signature."}"#);
         assert!(matches!(refused, Err(TokenError::Refused { code, .. }) if code == "invalid_grant"));
         for (status, body) in [(200, "{}"), (200, r#"{"access_token":"a\nb"}"#), (500, ""), (429, ""), (404, "<html>")]
         {
-            assert!(matches!(judge(status, body), Err(TokenError::Later { .. })), "{status} {body}");
+            assert!(matches!(interpret_response(status, body), Err(TokenError::Later { .. })), "{status} {body}");
         }
     }
 
     #[test]
     fn tokens_are_replaced_before_they_expire() {
-        assert_eq!(usable(Duration::from_secs(3_600)), Duration::from_secs(3_300));
-        assert_eq!(usable(Duration::from_secs(60)), Duration::from_secs(30));
-        assert_eq!(usable(Duration::ZERO), Duration::ZERO);
+        assert_eq!(usable_lifetime(Duration::from_secs(3_600)), Duration::from_secs(3_300));
+        assert_eq!(usable_lifetime(Duration::from_secs(60)), Duration::from_secs(30));
+        assert_eq!(usable_lifetime(Duration::ZERO), Duration::ZERO);
     }
 
     #[test]

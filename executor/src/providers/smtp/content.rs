@@ -19,8 +19,8 @@ impl Content {
         let to = recipient(message)?;
         // The id is the same for every attempt, so that a mailbox can recognize a duplicate.
         let message_id = format!("<{}@{}>", tag(&message.idempotency_key), sender.email.domain());
-        let plain = SinglePart::builder().header(ContentType::TEXT_PLAIN).body(plain(message));
-        let html = SinglePart::builder().header(ContentType::TEXT_HTML).body(html(message));
+        let plain = SinglePart::builder().header(ContentType::TEXT_PLAIN).body(plain_text_body(message));
+        let html = SinglePart::builder().header(ContentType::TEXT_HTML).body(html_body(message));
         let email = lettre::Message::builder()
             .from(sender.clone())
             .to(Mailbox::new(None, to.clone()))
@@ -34,14 +34,14 @@ impl Content {
     }
 }
 
-fn plain(message: &Message) -> String {
+fn plain_text_body(message: &Message) -> String {
     match &message.link {
         Some(link) => format!("{}\n\n{}: {}\n", message.body, link.label, link.url),
         None => format!("{}\n", message.body),
     }
 }
 
-fn html(message: &Message) -> String {
+fn html_body(message: &Message) -> String {
     let body = escape(&message.body).replace('\n', "<br>\n");
     let button = message.link.as_ref().map_or_else(String::new, |link| {
         let style = "display:inline-block;padding:12px 20px;border-radius:8px;background:#1f4e5f;color:#ffffff;\
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn nothing_in_a_text_is_markup() {
-        let html = html(&message());
+        let html = html_body(&message());
         assert!(html.contains("&lt;b&gt;1 &amp; 2&lt;/b&gt;<br>"), "{html}");
         assert!(html.contains("href=\"https://gift.example/?a=1&amp;b=&quot;2&quot;\""), "{html}");
     }

@@ -9,17 +9,17 @@ use crate::providers::address::Address;
 use crate::providers::message::{SendOutcome, sanitize};
 
 /// The delay before a retry at a mailbox that uses greylisting. Most block an unknown sender for this long.
-const GREYLISTED: Duration = Duration::from_secs(300);
+const GREYLIST_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// The wait after a temporary rejection of the account. A rejection with a wait uses none of a gift's retries.
 const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.
-pub(super) const NOT_ADMITTED: &str = "not_admitted";
+pub(super) const ACCOUNT_REJECTED: &str = "not_admitted";
 
 /// The step that a session has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum SessionStage {
     Connect,
     LogIn,
     Sender,
@@ -28,15 +28,15 @@ pub(super) enum Stage {
     Content,
 }
 
-impl Stage {
+impl SessionStage {
     fn name(self) -> &'static str {
         match self {
-            Stage::Connect => "connecting",
-            Stage::LogIn => "logging in",
-            Stage::Sender => "naming the sender",
-            Stage::Recipient => "naming the recipient",
-            Stage::Data => "announcing the content",
-            Stage::Content => "sending the content",
+            SessionStage::Connect => "connecting",
+            SessionStage::LogIn => "logging in",
+            SessionStage::Sender => "naming the sender",
+            SessionStage::Recipient => "naming the recipient",
+            SessionStage::Data => "announcing the content",
+            SessionStage::Content => "sending the content",
         }
     }
 }
@@ -44,14 +44,14 @@ impl Stage {
 /// The failure of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SessionError {
-    stage: Stage,
+    stage: SessionStage,
     /// The three-digit reply code, if the relay sent one.
     code: Option<u16>,
     text: String,
 }
 
 impl SessionError {
-    pub(super) fn of(stage: Stage, error: &Error) -> Self {
+    pub(super) fn from_smtp(stage: SessionStage, error: &Error) -> Self {
         let code = error.status().map(u16::from);
         let text = match (code, error.source()) {
             // With a reply code, the source is the text of the relay's reply.
@@ -67,33 +67,34 @@ impl SessionError {
         SessionError { stage, code, text }
     }
 
-    pub(super) fn out_of_time(stage: Stage) -> Self {
+    pub(super) fn timed_out(stage: SessionStage) -> Self {
         SessionError { stage, code: None, text: "timed out".to_owned() }
     }
 }
 
-pub(super) fn judge(failure: SessionError, to: &Address) -> SendOutcome {
+pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcome {
     let SessionError { stage, code, text } = failure;
     let text = sanitize(&text, to);
     match code {
-        Some(code @ 500..=599) if !is_about_message(stage, code, &text) => {
-            SendOutcome::Rejected { code: NOT_ADMITTED.to_owned(), message: format!("{}: {code} {text}", stage.name()) }
-        }
-        Some(500..=599) if stage == Stage::Recipient && is_unknown_mailbox(&text) => SendOutcome::Unregistered,
+        Some(code @ 500..=599) if !is_about_message(stage, code, &text) => SendOutcome::Rejected {
+            code: ACCOUNT_REJECTED.to_owned(),
+            message: format!("{}: {code} {text}", stage.name()),
+        },
+        Some(500..=599) if stage == SessionStage::Recipient && is_unknown_mailbox(&text) => SendOutcome::Unregistered,
         Some(code @ 500..=599) => {
             SendOutcome::Rejected { code: code.to_string(), message: format!("{}: {text}", stage.name()) }
         }
         Some(code) if is_throttle(&text) => {
             // A mailbox that limits its own rate may use the codes of greylisting.
-            let after = if is_greylisted(stage, code, &text) { GREYLISTED } else { ACCOUNT_RETRY_AFTER };
+            let after = if is_greylisted(stage, code, &text) { GREYLIST_RETRY_AFTER } else { ACCOUNT_RETRY_AFTER };
             SendOutcome::throttled(Some(after), format!("{}: {code} {text}", stage.name()))
         }
         Some(code) => {
-            let after = is_greylisted(stage, code, &text).then_some(GREYLISTED);
-            let after = after.or((code == 454 || names_account(&text)).then_some(ACCOUNT_RETRY_AFTER));
+            let after = is_greylisted(stage, code, &text).then_some(GREYLIST_RETRY_AFTER);
+            let after = after.or((code == 454 || mentions_account(&text)).then_some(ACCOUNT_RETRY_AFTER));
             SendOutcome::Later { after, error: format!("{}: {code} {text}", stage.name()) }
         }
-        None if stage == Stage::Content => SendOutcome::Unknown { error: format!("{}: {text}", stage.name()) },
+        None if stage == SessionStage::Content => SendOutcome::Unknown { error: format!("{}: {text}", stage.name()) },
         None => SendOutcome::Later { after: None, error: format!("{}: {text}", stage.name()) },
     }
 }
@@ -101,9 +102,11 @@ pub(super) fn judge(failure: SessionError, to: &Address) -> SendOutcome {
 /// Returns whether a permanent rejection clearly concerns this recipient or this message.
 ///
 /// Relays report a rejected account at any stage and with many codes, so every other rejection counts as the account's.
-/// A mistake in this direction delays one refund by a day. One in the other direction refunds every gift.
-fn is_about_message(stage: Stage, code: u16, text: &str) -> bool {
-    if matches!(stage, Stage::Connect | Stage::LogIn | Stage::Sender) || text.to_lowercase().contains("sender address")
+/// Blaming the account by mistake delays the refund of one gift by a day. Blaming the message by mistake would fail and
+/// refund every gift.
+fn is_about_message(stage: SessionStage, code: u16, text: &str) -> bool {
+    if matches!(stage, SessionStage::Connect | SessionStage::LogIn | SessionStage::Sender)
+        || text.to_lowercase().contains("sender address")
     {
         return false;
     }
@@ -115,9 +118,9 @@ fn is_about_message(stage: Stage, code: u16, text: &str) -> bool {
         Some(status) => {
             matches!(status, "1.2" | "1.3" | "1.4" | "2.2" | "2.3" | "3.4" | "4.1" | "4.4") || status.starts_with("6.")
         }
-        None => code == 552 || stage == Stage::Recipient && matches!(code, 501 | 550 | 551 | 553),
+        None => code == 552 || stage == SessionStage::Recipient && matches!(code, 501 | 550 | 551 | 553),
     };
-    has_message_code && !names_account(text)
+    has_message_code && !mentions_account(text)
 }
 
 /// Returns whether a temporary rejection is about the rate of messages, which has no code of its own.
@@ -127,7 +130,7 @@ fn is_throttle(text: &str) -> bool {
 }
 
 /// Returns whether a reply mentions the sending side.
-fn names_account(text: &str) -> bool {
+fn mentions_account(text: &str) -> bool {
     let text = text.to_lowercase();
     ["sender", "sending", "submission", "from address", "relay", "authenticat", "daily"]
         .iter()
@@ -144,9 +147,9 @@ fn is_unknown_mailbox(text: &str) -> bool {
 /// Returns whether a reply looks like greylisting, which has no code of its own. Relays use 450 or 451, mostly with
 /// 4.7.x. They use the same replies for a full mailbox (4.2.2) and for their own problems (4.3.x), so those are
 /// excluded.
-fn is_greylisted(stage: Stage, code: u16, text: &str) -> bool {
-    let is_of_mail_box = matches!(stage, Stage::Recipient | Stage::Data | Stage::Content);
-    is_of_mail_box && matches!(code, 450 | 451) && !text.starts_with("4.2.2") && !text.starts_with("4.3.")
+fn is_greylisted(stage: SessionStage, code: u16, text: &str) -> bool {
+    let concerns_mailbox = matches!(stage, SessionStage::Recipient | SessionStage::Data | SessionStage::Content);
+    concerns_mailbox && matches!(code, 450 | 451) && !text.starts_with("4.2.2") && !text.starts_with("4.3.")
 }
 
 #[cfg(test)]
@@ -158,46 +161,61 @@ mod tests {
         let to = Address::email("kim@example.com").expect("an address");
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
         let later = || SendOutcome::Later { after: None, error: String::new() };
-        let greylisted = || SendOutcome::Later { after: Some(GREYLISTED), error: String::new() };
+        let greylisted = || SendOutcome::Later { after: Some(GREYLIST_RETRY_AFTER), error: String::new() };
         let throttled = || SendOutcome::Later { after: Some(ACCOUNT_RETRY_AFTER), error: String::new() };
         let unknown = || SendOutcome::Unknown { error: String::new() };
         for (stage, code, text, expected) in [
-            (Stage::Connect, None, "refused", later()),
-            (Stage::Connect, Some(554), "no service", rejected(NOT_ADMITTED)),
-            (Stage::Connect, Some(421), "busy", later()),
-            (Stage::LogIn, Some(535), "5.7.8 wrong password", rejected(NOT_ADMITTED)),
-            (Stage::Sender, Some(553), "5.7.1 not yours", rejected(NOT_ADMITTED)),
-            (Stage::Sender, Some(452), "4.3.1 full", later()),
-            (Stage::Recipient, Some(450), "4.2.0 greylisted", greylisted()),
-            (Stage::Content, Some(451), "4.7.1 please come back", greylisted()),
-            (Stage::Recipient, Some(450), "try again", greylisted()),
-            (Stage::Recipient, Some(450), "4.2.2 full", later()),
-            (Stage::Recipient, Some(452), "4.2.2 full", later()),
-            (Stage::Sender, Some(450), "4.7.1 too many", later()),
-            (Stage::Recipient, Some(550), "5.1.1 <kim@example.com> unknown", SendOutcome::Unregistered),
-            (Stage::Recipient, Some(550), "5.7.1 relaying denied", rejected(NOT_ADMITTED)),
-            (Stage::Recipient, Some(550), "relay not permitted", rejected(NOT_ADMITTED)),
-            (Stage::Recipient, Some(554), "5.7.1 Recipient address rejected: Access denied", rejected(NOT_ADMITTED)),
-            (Stage::Recipient, Some(550), "5.1.1 Sender address rejected: User unknown", rejected(NOT_ADMITTED)),
-            (Stage::Recipient, Some(530), "log in first", rejected(NOT_ADMITTED)),
-            (Stage::Recipient, Some(550), "5.1.1 unknown in relay recipient table", SendOutcome::Unregistered),
-            (Stage::Recipient, Some(550), "no such user", rejected("550")),
-            (Stage::Recipient, Some(552), "5.2.2 mailbox full", rejected("552")),
-            (Stage::Data, Some(550), "5.4.5 Daily user sending quota exceeded", rejected(NOT_ADMITTED)),
-            (Stage::Content, Some(554), "Message rejected: Email address is not verified", rejected(NOT_ADMITTED)),
-            (Stage::Content, Some(554), "5.2.2 Submission quota exceeded", rejected(NOT_ADMITTED)),
-            (Stage::Content, Some(554), "5.6.0 malformed header", rejected("554")),
-            (Stage::Content, Some(454), "Throttling failure", throttled()),
-            (Stage::Recipient, None, "reset", later()),
-            (Stage::Data, None, "reset", later()),
-            (Stage::Content, Some(552), "5.3.4 too big", rejected("552")),
-            (Stage::Content, Some(550), "5.1.1 odd place", rejected("550")),
-            (Stage::Content, Some(451), "4.3.0 try again", later()),
-            (Stage::Content, None, "reset", unknown()),
-            (Stage::Content, None, "timed out", unknown()),
+            (SessionStage::Connect, None, "refused", later()),
+            (SessionStage::Connect, Some(554), "no service", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Connect, Some(421), "busy", later()),
+            (SessionStage::LogIn, Some(535), "5.7.8 wrong password", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Sender, Some(553), "5.7.1 not yours", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Sender, Some(452), "4.3.1 full", later()),
+            (SessionStage::Recipient, Some(450), "4.2.0 greylisted", greylisted()),
+            (SessionStage::Content, Some(451), "4.7.1 please come back", greylisted()),
+            (SessionStage::Recipient, Some(450), "try again", greylisted()),
+            (SessionStage::Recipient, Some(450), "4.2.2 full", later()),
+            (SessionStage::Recipient, Some(452), "4.2.2 full", later()),
+            (SessionStage::Sender, Some(450), "4.7.1 too many", later()),
+            (SessionStage::Recipient, Some(550), "5.1.1 <kim@example.com> unknown", SendOutcome::Unregistered),
+            (SessionStage::Recipient, Some(550), "5.7.1 relaying denied", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Recipient, Some(550), "relay not permitted", rejected(ACCOUNT_REJECTED)),
+            (
+                SessionStage::Recipient,
+                Some(554),
+                "5.7.1 Recipient address rejected: Access denied",
+                rejected(ACCOUNT_REJECTED),
+            ),
+            (
+                SessionStage::Recipient,
+                Some(550),
+                "5.1.1 Sender address rejected: User unknown",
+                rejected(ACCOUNT_REJECTED),
+            ),
+            (SessionStage::Recipient, Some(530), "log in first", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Recipient, Some(550), "5.1.1 unknown in relay recipient table", SendOutcome::Unregistered),
+            (SessionStage::Recipient, Some(550), "no such user", rejected("550")),
+            (SessionStage::Recipient, Some(552), "5.2.2 mailbox full", rejected("552")),
+            (SessionStage::Data, Some(550), "5.4.5 Daily user sending quota exceeded", rejected(ACCOUNT_REJECTED)),
+            (
+                SessionStage::Content,
+                Some(554),
+                "Message rejected: Email address is not verified",
+                rejected(ACCOUNT_REJECTED),
+            ),
+            (SessionStage::Content, Some(554), "5.2.2 Submission quota exceeded", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Content, Some(554), "5.6.0 malformed header", rejected("554")),
+            (SessionStage::Content, Some(454), "Throttling failure", throttled()),
+            (SessionStage::Recipient, None, "reset", later()),
+            (SessionStage::Data, None, "reset", later()),
+            (SessionStage::Content, Some(552), "5.3.4 too big", rejected("552")),
+            (SessionStage::Content, Some(550), "5.1.1 odd place", rejected("550")),
+            (SessionStage::Content, Some(451), "4.3.0 try again", later()),
+            (SessionStage::Content, None, "reset", unknown()),
+            (SessionStage::Content, None, "timed out", unknown()),
         ] {
             let failure = SessionError { stage, code, text: text.to_owned() };
-            let outcome = judge(failure, &to);
+            let outcome = failure_outcome(failure, &to);
             assert_eq!(outcome.is_throttled(), text == "Throttling failure", "{text}");
             let outcome = match outcome {
                 SendOutcome::Rejected { code, message } => {

@@ -5,14 +5,14 @@ use serde::Serialize;
 /// One message of a send request. Absent fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Body {
+pub(super) struct MessageBody {
     /// The recipient's number, without the country code.
     pub(super) to: String,
     /// The country code of a number outside Korea.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) country: Option<String>,
     pub(super) from: String,
-    /// `ATA`, `SMS` or `LMS`.
+    /// `ATA` for a KakaoTalk notification (AlimTalk), `SMS` for a short text message, or `LMS` for a long one.
     #[serde(rename = "type")]
     pub(super) kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -23,7 +23,7 @@ pub(super) struct Body {
     pub(super) kakao_options: Option<KakaoOptions>,
     /// The message to send if this one is not delivered. There is at most one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) replacements: Vec<Body>,
+    pub(super) replacements: Vec<MessageBody>,
     /// The tag by which the message can be found.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) custom_fields: Option<CustomFields>,
@@ -52,6 +52,7 @@ pub(super) struct KakaoOptions {
 pub(super) struct Button {
     pub(super) button_type: &'static str,
     pub(super) button_name: String,
+    /// The URL for mobile devices.
     pub(super) link_mo: String,
     pub(super) link_pc: String,
 }
@@ -63,12 +64,12 @@ pub(super) struct CustomFields {
     pub(super) tag: String,
 }
 
-impl Body {
+impl MessageBody {
     /// Sets the tag of the message and of its replacement.
-    pub(super) fn mark(&mut self, tag: &str) {
+    pub(super) fn set_tag(&mut self, tag: &str) {
         self.custom_fields = Some(CustomFields { tag: tag.to_owned() });
         for replacement in &mut self.replacements {
-            replacement.mark(tag);
+            replacement.set_tag(tag);
         }
     }
 }

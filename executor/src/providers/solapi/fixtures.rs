@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::body::Body;
+use super::body::MessageBody;
 use super::{Config, Solapi};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
@@ -30,7 +30,7 @@ pub(super) fn message() -> Message {
 }
 
 /// Returns the JSON that SOLAPI receives.
-pub(super) fn sent(body: Body) -> Value {
+pub(super) fn sent(body: MessageBody) -> Value {
     serde_json::to_value(body).expect("JSON")
 }
 

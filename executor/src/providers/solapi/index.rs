@@ -1,5 +1,15 @@
 //! A local index of the tags in the account's message list, and the passes over the list that fill it. It does no I/O.
 //!
+//! SOLAPI cannot search by *tag*, the hash of a message's idempotency key, but it can list the messages that were
+//! created in a period. A *pass* reads all pages of such a list.
+//!
+//! ```text
+//! time of creation ---------------------------------------------------->
+//! pass 1   |=========================| began
+//! pass 2               |<- listing ->|=================| began
+//!                           delay
+//! ```
+//!
 //! # Why "not found" is true
 //!
 //! A complete pass has seen every message of its period that was listed when the pass began. It proves nothing about
@@ -17,41 +27,42 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use super::list::{Found, Page, Tag};
-use super::status::Progress;
+use super::list::{ListedMessage, Page, Tag};
+use super::status::DeliveryState;
 
 /// The maximum number of messages in an index, which then takes about 100 MB.
 const MESSAGES_MAX: usize = 500_000;
 /// A period starts this much earlier, because the provider's clock may be behind ours.
 const CLOCK_MARGIN: Duration = Duration::from_secs(600);
 /// A period ends this far in the future. The list requires an end date, and no message may lie after it.
-const LISTED_AHEAD: Duration = Duration::from_secs(24 * 3_600);
+const PERIOD_END_AHEAD: Duration = Duration::from_secs(24 * 3_600);
 /// A pass begins this much earlier than it must, so that it also serves searches that are slightly older.
-const SLACK: Duration = Duration::from_secs(60);
+const PERIOD_SLACK: Duration = Duration::from_secs(60);
 
 /// The messages that a search looks for.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct TagSearch {
     pub(super) tags: Vec<Tag>,
     /// The period in which they may have been created.
     pub(super) from: SystemTime,
     pub(super) until: SystemTime,
-    /// The earliest beginning of a pass that proves their absence.
+    /// Only a pass that began at this time or later proves that the messages do not exist.
     pub(super) as_of: Instant,
     pub(super) listing_delay: Duration,
     pub(super) includes_kakao: bool,
 }
 
-impl Wanted {
+impl TagSearch {
     pub(super) fn new(tags: Vec<Tag>, not_before: SystemTime, as_of: Instant) -> Self {
         // The clock of the executor that first sent the message may be ahead of ours.
-        let until = later(not_before.max(SystemTime::now()), LISTED_AHEAD);
-        let from = earlier(not_before, CLOCK_MARGIN);
-        Wanted { tags, from, until, as_of, listing_delay: Duration::ZERO, includes_kakao: true }
+        let until = saturating_later(not_before.max(SystemTime::now()), PERIOD_END_AHEAD);
+        let from = saturating_earlier(not_before, CLOCK_MARGIN);
+        TagSearch { tags, from, until, as_of, listing_delay: Duration::ZERO, includes_kakao: true }
     }
 }
 
-/// The part of the list that an index has completely.
+/// The part of the list that an index has completely: the messages that were created between `from` and `until`, and
+/// were listed at `as_of`.
 #[derive(Clone, Copy, Debug)]
 struct Coverage {
     from: SystemTime,
@@ -63,7 +74,7 @@ struct Coverage {
 
 /// A reading of all pages of a period.
 #[derive(Clone, Debug)]
-pub(super) struct Pass {
+pub(super) struct ListPass {
     pub(super) from: SystemTime,
     pub(super) until: SystemTime,
     /// The key of the next page, or `None` for the first.
@@ -71,105 +82,128 @@ pub(super) struct Pass {
     /// The number of pages that were read.
     pub(super) pages: usize,
     /// The coverage of the index once the pass is complete.
-    result: Coverage,
+    coverage_when_done: Coverage,
 }
 
 /// The tagged messages that passes have seen.
 #[derive(Debug)]
-pub(super) struct Index {
-    messages: HashMap<Tag, Vec<Found>>,
+pub(super) struct TagIndex {
+    messages: HashMap<Tag, Vec<ListedMessage>>,
     /// The number of messages that may still be added.
-    room: usize,
+    capacity_left: usize,
     /// If set, the index has only these tags.
-    only: Option<HashSet<Tag>>,
+    tag_filter: Option<HashSet<Tag>>,
     /// The longest time from the creation of a message until it is listed.
     listing_delay: Duration,
     coverage: Option<Coverage>,
-    pass: Option<Pass>,
+    pass: Option<ListPass>,
 }
 
-impl Index {
+impl TagIndex {
     pub(super) fn new(listing_delay: Duration) -> Self {
-        Index { messages: HashMap::new(), room: MESSAGES_MAX, only: None, listing_delay, coverage: None, pass: None }
+        TagIndex {
+            messages: HashMap::new(),
+            capacity_left: MESSAGES_MAX,
+            tag_filter: None,
+            listing_delay,
+            coverage: None,
+            pass: None,
+        }
     }
 
     /// Returns the messages of a search, or `None` if a further pass could change its outcome.
-    pub(super) fn answer(&self, wanted: &Wanted) -> Option<Vec<Found>> {
-        let found = wanted.tags.iter().filter_map(|tag| self.messages.get(tag)).flatten();
-        let found: Vec<Found> = found.filter(|found| wanted.includes_kakao || !found.is_kakao).cloned().collect();
-        (found.iter().any(|found| found.progress == Progress::Delivered) || self.covers(wanted)).then_some(found)
+    pub(super) fn lookup(&self, search: &TagSearch) -> Option<Vec<ListedMessage>> {
+        let found = search.tags.iter().filter_map(|tag| self.messages.get(tag)).flatten();
+        let found: Vec<ListedMessage> =
+            found.filter(|found| search.includes_kakao || !found.is_kakao).cloned().collect();
+        (found.iter().any(|found| found.delivery_state == DeliveryState::Delivered) || self.covers(search))
+            .then_some(found)
     }
 
-    fn covers(&self, wanted: &Wanted) -> bool {
-        self.coverage.is_some_and(|it| it.from <= wanted.from && it.as_of >= wanted.as_of) && self.can_serve(wanted)
+    fn covers(&self, search: &TagSearch) -> bool {
+        self.coverage.is_some_and(|coverage| coverage.from <= search.from && coverage.as_of >= search.as_of)
+            && self.can_serve(search)
     }
 
     /// Returns whether further passes can make this index cover the search.
-    fn can_serve(&self, wanted: &Wanted) -> bool {
-        wanted.listing_delay <= self.listing_delay
-            && self.coverage.is_some_and(|coverage| wanted.until <= coverage.until)
-            && self.only.as_ref().is_none_or(|only| wanted.tags.iter().all(|tag| only.contains(tag)))
+    fn can_serve(&self, search: &TagSearch) -> bool {
+        search.listing_delay <= self.listing_delay
+            && self.coverage.is_some_and(|coverage| search.until <= coverage.until)
+            && self.tag_filter.as_ref().is_none_or(|tag_filter| search.tags.iter().all(|tag| tag_filter.contains(tag)))
     }
 
-    pub(super) fn pass(&self) -> Option<&Pass> {
+    pub(super) fn pass(&self) -> Option<&ListPass> {
         self.pass.as_ref()
     }
 
     /// Begins a pass for these searches, which reaches back to `from`. If it only adds an older period, a search may
     /// need a second pass.
-    pub(super) fn begin_pass(&mut self, searches: &[&Wanted], from: SystemTime, now: Instant, wall: SystemTime) {
-        let is_usable = searches.iter().all(|wanted| self.can_serve(wanted));
-        let known = self.coverage.map(|old| (old, self.complete_until(&old, now, wall)));
-        let (from, until, result) = match known {
+    pub(super) fn begin_pass(
+        &mut self,
+        searches: &[&TagSearch],
+        from: SystemTime,
+        now: Instant,
+        wall_time: SystemTime,
+    ) {
+        let is_usable = searches.iter().all(|search| self.can_serve(search));
+        let existing = self.coverage.map(|old| (old, self.complete_until(&old, now, wall_time)));
+        let (from, until, coverage_when_done) = match existing {
+            // Extend the index into the past.
             Some((old, _)) if is_usable && from < old.from => {
-                let from = earlier(from, SLACK);
-                (from, later(old.from, Duration::from_secs(1)), Coverage { from, ..old })
+                let from = saturating_earlier(from, PERIOD_SLACK);
+                (from, saturating_later(old.from, Duration::from_secs(1)), Coverage { from, ..old })
             }
+            // Read what the previous pass can have missed.
             Some((old, complete_until)) if is_usable && from <= complete_until => {
-                let provider_time = old.provider_time.map(|time| later(time, now - old.as_of));
+                let provider_time = old.provider_time.map(|time| saturating_later(time, now - old.as_of));
                 (complete_until, old.until, Coverage { as_of: now, provider_time, ..old })
             }
+            // Start again with an empty index.
             _ => {
-                let delays = searches.iter().map(|wanted| wanted.listing_delay);
-                *self = Index::new(delays.fold(self.listing_delay, Duration::max));
+                let delays = searches.iter().map(|search| search.listing_delay);
+                *self = TagIndex::new(delays.fold(self.listing_delay, Duration::max));
                 // The surplus lets the index serve later searches too.
-                let until = later(searches.iter().map(|wanted| wanted.until).fold(wall, Ord::max), LISTED_AHEAD);
-                let from = earlier(from, SLACK);
+                let until = saturating_later(
+                    searches.iter().map(|search| search.until).fold(wall_time, Ord::max),
+                    PERIOD_END_AHEAD,
+                );
+                let from = saturating_earlier(from, PERIOD_SLACK);
                 (from, until, Coverage { from, until, as_of: now, provider_time: None })
             }
         };
-        self.pass = Some(Pass { from, until, start_key: None, pages: 0, result });
+        self.pass = Some(ListPass { from, until, start_key: None, pages: 0, coverage_when_done });
     }
 
     /// Returns a time of creation, by SOLAPI's clock, before which the index lacks no message of its period.
-    fn complete_until(&self, coverage: &Coverage, now: Instant, wall: SystemTime) -> SystemTime {
+    fn complete_until(&self, coverage: &Coverage, now: Instant, wall_time: SystemTime) -> SystemTime {
         let Some(provider_time) = coverage.provider_time else { return coverage.from };
         // A single wrong date in the future must not hide messages.
-        let began = provider_time.min(earlier(wall, now - coverage.as_of));
-        earlier(began, self.listing_delay).max(coverage.from)
+        let began = provider_time.min(saturating_earlier(wall_time, now - coverage.as_of));
+        saturating_earlier(began, self.listing_delay).max(coverage.from)
     }
 
     /// Adds the next page of the pass, which arrived at `now` or earlier. If the index is full, it keeps only the tags
     /// of `searches` from then on. Returns an error if the list does not advance.
-    pub(super) fn add<'a>(
+    pub(super) fn add_page<'a>(
         &mut self,
         page: &Page,
         now: Instant,
-        searches: impl Iterator<Item = &'a Wanted>,
+        searches: impl Iterator<Item = &'a TagSearch>,
     ) -> Result<(), String> {
         let Some(mut pass) = self.pass.take() else { return Ok(()) };
-        if self.room == 0 && self.only.is_none() {
+        if self.capacity_left == 0 && self.tag_filter.is_none() {
             self.keep_only(searches);
         }
-        for (tag, found) in page.tagged() {
+        for (tag, found) in page.tagged_messages() {
             self.insert(tag, found);
         }
-        let provider_time = page.newest().map(|newest| earlier(newest, now - pass.result.as_of));
-        pass.result.provider_time = pass.result.provider_time.max(provider_time);
+        let provider_time =
+            page.newest_creation_time().map(|newest| saturating_earlier(newest, now - pass.coverage_when_done.as_of));
+        pass.coverage_when_done.provider_time = pass.coverage_when_done.provider_time.max(provider_time);
         match &page.next_key {
-            None => self.coverage = Some(pass.result),
+            None => self.coverage = Some(pass.coverage_when_done),
             key if *key == pass.start_key => return Err("the message list repeats a page".to_owned()),
-            key => self.pass = Some(Pass { start_key: key.clone(), pages: pass.pages + 1, ..pass }),
+            key => self.pass = Some(ListPass { start_key: key.clone(), pages: pass.pages + 1, ..pass }),
         }
         Ok(())
     }
@@ -180,15 +214,15 @@ impl Index {
     }
 
     /// Drops and ignores all tags that none of these searches wants.
-    pub(super) fn keep_only<'a>(&mut self, searches: impl Iterator<Item = &'a Wanted>) {
-        let only: HashSet<Tag> = searches.flat_map(|wanted| wanted.tags.iter().copied()).collect();
-        self.messages.retain(|tag, _| only.contains(tag));
+    pub(super) fn keep_only<'a>(&mut self, searches: impl Iterator<Item = &'a TagSearch>) {
+        let tag_filter: HashSet<Tag> = searches.flat_map(|search| search.tags.iter().copied()).collect();
+        self.messages.retain(|tag, _| tag_filter.contains(tag));
         self.messages.shrink_to_fit();
-        self.only = Some(only);
+        self.tag_filter = Some(tag_filter);
     }
 
-    fn insert(&mut self, tag: Tag, found: Found) {
-        if self.only.as_ref().is_some_and(|only| !only.contains(&tag)) {
+    fn insert(&mut self, tag: Tag, found: ListedMessage) {
+        if self.tag_filter.as_ref().is_some_and(|tag_filter| !tag_filter.contains(&tag)) {
             return;
         }
         let copies = self.messages.entry(tag).or_insert_with(|| Vec::with_capacity(1));
@@ -196,17 +230,17 @@ impl Index {
             Some(copy) => *copy = found,
             None => {
                 copies.push(found);
-                self.room = self.room.saturating_sub(1);
+                self.capacity_left = self.capacity_left.saturating_sub(1);
             }
         }
     }
 }
 
-fn earlier(time: SystemTime, by: Duration) -> SystemTime {
+fn saturating_earlier(time: SystemTime, by: Duration) -> SystemTime {
     time.checked_sub(by).unwrap_or(time).max(SystemTime::UNIX_EPOCH)
 }
 
-fn later(time: SystemTime, by: Duration) -> SystemTime {
+fn saturating_later(time: SystemTime, by: Duration) -> SystemTime {
     time.checked_add(by).unwrap_or(time)
 }
 
@@ -241,11 +275,11 @@ mod tests {
             (self.start.0 + elapsed, self.start.1 + elapsed)
         }
 
-        fn wanted(&self, tag: usize, not_before_s: u64) -> Wanted {
-            Wanted::new(vec![tag as Tag], self.at(not_before_s).1, self.at(self.now_s).0)
+        fn wanted(&self, tag: usize, not_before_s: u64) -> TagSearch {
+            TagSearch::new(vec![tag as Tag], self.at(not_before_s).1, self.at(self.now_s).0)
         }
 
-        fn page(&self, pass: &Pass) -> Page {
+        fn page(&self, pass: &ListPass) -> Page {
             let first = pass.start_key.as_ref().map_or(0, |key| key.parse().expect("a key"));
             let listed = self.messages.iter().enumerate().skip(first).filter_map(|(tag, (created_s, late_s))| {
                 let created = self.at(*created_s).1 - Duration::from_secs(self.behind_s);
@@ -260,9 +294,9 @@ mod tests {
         }
 
         /// Reads a page a second until the index answers. Returns whether it found the message, and the pages read.
-        fn search(&mut self, index: &mut Index, wanted: &Wanted) -> (bool, usize) {
+        fn search(&mut self, index: &mut TagIndex, wanted: &TagSearch) -> (bool, usize) {
             for pages in 0..1_000 {
-                if let Some(found) = index.answer(wanted) {
+                if let Some(found) = index.lookup(wanted) {
                     return (!found.is_empty(), pages);
                 }
                 let (now, wall) = self.at(self.now_s);
@@ -271,14 +305,14 @@ mod tests {
                 }
                 let page = self.page(index.pass().expect("a pass"));
                 self.now_s += 1;
-                index.add(&page, self.at(self.now_s).0, [wanted].into_iter()).expect("the list advances");
+                index.add_page(&page, self.at(self.now_s).0, [wanted].into_iter()).expect("the list advances");
             }
             panic!("no answer");
         }
     }
 
-    fn index() -> Index {
-        Index::new(Duration::from_secs(DELAY_S))
+    fn index() -> TagIndex {
+        TagIndex::new(Duration::from_secs(DELAY_S))
     }
 
     #[test]
@@ -300,7 +334,7 @@ mod tests {
         let mut index = index();
         let (last, other) = (list.wanted(29, 0), list.wanted(1, 0));
         index.begin_pass(&[&last], last.from, list.start.0, list.start.1);
-        index.room = 5;
+        index.capacity_left = 5;
         assert_eq!(list.search(&mut index, &last), (true, 10));
         assert_eq!(index.messages.len(), 1);
         assert_eq!(list.search(&mut index, &other), (true, 10));
@@ -312,7 +346,7 @@ mod tests {
         let wanted = list.wanted(29, 0);
         index.begin_pass(&[&wanted], wanted.from, list.start.0, list.start.1);
         let page = list.page(index.pass().expect("a pass"));
-        assert_eq!([(); 2].map(|()| index.add(&page, list.start.0, std::iter::empty()).is_ok()), [true, false]);
+        assert_eq!([(); 2].map(|()| index.add_page(&page, list.start.0, std::iter::empty()).is_ok()), [true, false]);
     }
 
     proptest! {

@@ -1,7 +1,7 @@
 //! The provider of KakaoTalk notifications.
 
 use super::Solapi;
-use super::body::{Body, Button, KakaoOptions};
+use super::body::{Button, KakaoOptions, MessageBody};
 use crate::providers::message::{InvalidMessage, Link, Message};
 
 /// A provider of KakaoTalk notifications (AlimTalk, type `ATA`) to Korean numbers.
@@ -31,7 +31,7 @@ pub struct Kakao {
 }
 
 impl Kakao {
-    pub(super) fn prepare(&self, message: &Message) -> Result<Body, InvalidMessage> {
+    pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let to = message.to.as_korean_phone().ok_or_else(|| {
             InvalidMessage::new("to", format!("a Korean phone number is expected, not {}", message.to.kind()))
@@ -46,33 +46,40 @@ impl Kakao {
             }
             variables.push((format!("#{{{name}}}"), value.clone()));
         }
-        let button = |link: &Link| {
-            if link.label.chars().count() > 14 {
-                return Err(InvalidMessage::new("link.label", "at most 14 characters are expected for KakaoTalk"));
-            }
-            if link.url.len() > 100 {
-                return Err(InvalidMessage::new("link.url", "at most 100 bytes are expected for KakaoTalk"));
-            }
-            let (button_name, url) = (link.label.clone(), &link.url);
-            Ok([Button { button_type: "WL", button_name, link_mo: url.clone(), link_pc: url.clone() }])
-        };
+
         let options = KakaoOptions {
             pf_id: self.pf_id.clone(),
             template_id: template.id.clone(),
             disable_sms: false,
             variables,
-            buttons: message.link.as_ref().map(button).transpose()?,
+            buttons: message.link.as_ref().map(link_buttons).transpose()?,
         };
-        Ok(Body {
+        Ok(MessageBody {
             to,
             from: self.account.0.sender.clone(),
             kind: "ATA",
             kakao_options: Some(options),
             // If the text is too long, there is no replacement, and SOLAPI uses the template's text.
             replacements: self.account.sms().prepare(message).into_iter().collect(),
-            ..Body::default()
+            ..MessageBody::default()
         })
     }
+}
+
+/// Returns the single button that opens a link. `WL` is Kakao's type for a web link.
+fn link_buttons(link: &Link) -> Result<[Button; 1], InvalidMessage> {
+    if link.label.chars().count() > 14 {
+        return Err(InvalidMessage::new("link.label", "at most 14 characters are expected for KakaoTalk"));
+    }
+    if link.url.len() > 100 {
+        return Err(InvalidMessage::new("link.url", "at most 100 bytes are expected for KakaoTalk"));
+    }
+    Ok([Button {
+        button_type: "WL",
+        button_name: link.label.clone(),
+        link_mo: link.url.clone(),
+        link_pc: link.url.clone(),
+    }])
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::providers::Error;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::pace::Pace;
+use crate::providers::pace::RateLimiter;
 
 /// The time over which SOLAPI counts calls.
 const WINDOW: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const SEND_CALLS_MIN: u32 = 5;
 /// The wait after a 429 that gives no delay.
 const WAIT_DEFAULT: Duration = Duration::from_secs(1);
 /// How often one operation repeats a call after a 429.
-const REPEATS_MAX: u32 = 5;
+const RETRIES_MAX: u32 = 5;
 
 /// The number of calls that one process may make within five seconds. Processes that share an account must divide its
 /// limits between them.
@@ -41,34 +41,34 @@ impl Limits {
         Limits { send_calls_per_5s, read_calls_per_5s }
     }
 
-    /// Returns the paces of sends and of reads.
-    pub(super) fn paces(self) -> Result<(Pace, Pace), Error> {
-        let pace = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
-            true => Ok(Pace::every(PACED_WINDOW / calls)),
+    /// Returns the rate limiters of sends and of reads.
+    pub(super) fn rate_limiters(self) -> Result<(RateLimiter, RateLimiter), Error> {
+        let rate_limiter = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
+            true => Ok(RateLimiter::every(PACED_WINDOW / calls)),
             false => Err(Error::new(field, format!("expected {min} to {CALLS_MAX}, not {calls}"))),
         };
-        let sends = pace("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;
-        Ok((sends, pace("read_calls_per_5s", self.read_calls_per_5s, 1)?))
+        let send_limiter = rate_limiter("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;
+        Ok((send_limiter, rate_limiter("read_calls_per_5s", self.read_calls_per_5s, 1)?))
     }
 }
 
 /// Counts the repeats of one operation after HTTP 429.
 #[derive(Default)]
-pub(super) struct Backoff {
-    repeats: u32,
+pub(super) struct ThrottleRetries {
+    retries: u32,
 }
 
-impl Backoff {
-    /// Pauses `pace` if the response asks for a short wait, and returns whether to repeat the call. A longer wait is
-    /// left to the cluster, so that it holds no handler.
-    pub(super) fn repeats_after(&mut self, answer: &HttpResponse, pace: &Pace) -> bool {
-        let wait = answer.retry_after.unwrap_or(WAIT_DEFAULT);
-        if answer.status != 429 || wait > WINDOW {
+impl ThrottleRetries {
+    /// Returns whether to repeat a call that got this response. After a 429 with a short delay, it pauses the rate
+    /// limiter for that delay. A longer wait is left to the cluster, so that it occupies no handler.
+    pub(super) fn should_retry(&mut self, response: &HttpResponse, rate_limiter: &RateLimiter) -> bool {
+        let wait = response.retry_after.unwrap_or(WAIT_DEFAULT);
+        if response.status != 429 || wait > WINDOW {
             return false;
         }
-        pace.pause(wait);
-        self.repeats += 1;
-        self.repeats <= REPEATS_MAX
+        rate_limiter.pause(wait);
+        self.retries += 1;
+        self.retries <= RETRIES_MAX
     }
 }
 
@@ -80,17 +80,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_short_wait_is_kept_a_few_times() {
-        for (status, asked_s, repeats, waited_s) in
+        for (status, asked_s, retries, waited_s) in
             [(429, Some(2), 5, 10), (429, None, 5, 5), (429, Some(7), 0, 0), (503, Some(1), 0, 0)]
         {
-            let (pace, mut backoff, began) = (Pace::new(Some(1_000)), Backoff::default(), Instant::now());
+            let (rate_limiter, mut backoff, began) =
+                (RateLimiter::new(Some(1_000)), ThrottleRetries::default(), Instant::now());
             let answer = HttpResponse { status, retry_after: asked_s.map(Duration::from_secs), body: Vec::new() };
             let mut count = 0;
-            while backoff.repeats_after(&answer, &pace) {
-                pace.turn().await;
+            while backoff.should_retry(&answer, &rate_limiter) {
+                rate_limiter.acquire().await;
                 count += 1;
             }
-            assert_eq!((count, began.elapsed().as_secs()), (repeats, waited_s), "{answer:?}");
+            assert_eq!((count, began.elapsed().as_secs()), (retries, waited_s), "{answer:?}");
         }
     }
 }

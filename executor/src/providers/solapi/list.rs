@@ -1,4 +1,7 @@
 //! Parses the account's message list, and derives the status of a message from it. No input causes a panic.
+//!
+//! An *AlimTalk* (type `ATA`) is a KakaoTalk notification. If it fails, SOLAPI *replaces* it with a text message that
+//! has the same tag. A *group* consists of the messages of one send call, and can fail as a whole.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -7,10 +10,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::status::{Progress, QUEUED, is_about_account, progress_of, server_error, was_accepted};
+use super::status::{DeliveryState, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::{THROTTLED, sanitize};
+use crate::providers::message::{THROTTLED_PREFIX, sanitize};
 
 /// A [`tag`](crate::providers::message::tag) as a number.
 pub(super) type Tag = u128;
@@ -37,14 +40,14 @@ pub(super) struct StoredMessage {
 }
 
 impl StoredMessage {
-    pub(super) fn progress(&self) -> Progress {
-        self.status_code.as_deref().map_or(Progress::Open, progress_of)
+    pub(super) fn delivery_state(&self) -> DeliveryState {
+        self.status_code.as_deref().map_or(DeliveryState::Pending, delivery_state_of)
     }
 
     /// Returns whether it failed because of the account or of SOLAPI, and nothing replaces it.
     fn is_account_failure(&self) -> bool {
         let code = self.status_code.as_deref().unwrap_or_default();
-        !self.is_replaced() && (is_about_account(code) || server_error(code))
+        !self.is_replaced() && (is_about_account(code) || is_server_error(code))
     }
 
     /// Returns the recipient's number. The messages of this adapter have only one.
@@ -61,16 +64,17 @@ impl StoredMessage {
     }
 
     /// Returns its group while it has not left SOLAPI. Only the group shows whether it ever will.
-    fn queued_in(&self) -> Option<&str> {
+    fn queued_group(&self) -> Option<&str> {
         self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
     }
 
     /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
     pub(super) fn is_replaced(&self) -> bool {
         let options = self.kakao_options.as_ref();
-        let is_off = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
-        let has_failed = self.progress() == Progress::Failed && self.status_code.as_deref().is_some_and(was_accepted);
-        self.kind.as_deref() == Some("ATA") && has_failed && is_off != Some(true)
+        let is_fallback_disabled = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
+        let has_failed =
+            self.delivery_state() == DeliveryState::Failed && self.status_code.as_deref().is_some_and(was_accepted);
+        self.kind.as_deref() == Some("ATA") && has_failed && is_fallback_disabled != Some(true)
     }
 }
 
@@ -85,9 +89,9 @@ pub(super) struct Page {
 
 /// The status of a message that was looked up by its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status<'a> {
+pub(super) enum MessageStatus<'a> {
     /// The message has this status.
-    Is(Progress),
+    Plain(DeliveryState),
     /// It failed because of the account or of SOLAPI.
     AccountFailure,
     /// It has not left SOLAPI, and never will if this group has failed.
@@ -96,42 +100,44 @@ pub(super) enum Status<'a> {
     Replaced { to: &'a str, tag: Tag, since: SystemTime },
 }
 
-/// A message that a search by tag has found. Messages are ordered by their progress.
+/// A message that a search by tag has found. Messages are ordered by their delivery state.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Found {
-    pub(super) progress: Progress,
+pub(super) struct ListedMessage {
+    pub(super) delivery_state: DeliveryState,
     pub(super) message_id: String,
     is_replaced: bool,
     is_text: bool,
     /// A message that was just accepted may be listed without a type, and is then neither a text nor an AlimTalk.
     pub(super) is_kakao: bool,
     /// Its group, while it has not left SOLAPI.
-    pub(super) queued_in: Option<String>,
+    pub(super) queued_group: Option<String>,
     /// It failed because of the account or of SOLAPI, and nothing replaces it.
     pub(super) is_account_failure: bool,
 }
 
 impl Page {
     /// Returns the status of the message with this id, or `None` if it is not listed.
-    pub(super) fn result_of(&self, id: &str) -> Option<Status<'_>> {
+    pub(super) fn status_of(&self, id: &str) -> Option<MessageStatus<'_>> {
         let message = self.message_list.get(id)?;
         Some(match (message.number(), message.tag(), message.created()) {
-            (Some(to), Some(tag), Some(since)) if message.is_replaced() => Status::Replaced { to, tag, since },
-            _ if message.is_account_failure() => Status::AccountFailure,
-            _ => message.queued_in().map_or(Status::Is(message.progress()), |group| Status::Queued { group }),
+            (Some(to), Some(tag), Some(since)) if message.is_replaced() => MessageStatus::Replaced { to, tag, since },
+            _ if message.is_account_failure() => MessageStatus::AccountFailure,
+            _ => message
+                .queued_group()
+                .map_or(MessageStatus::Plain(message.delivery_state()), |group| MessageStatus::Queued { group }),
         })
     }
 
     /// Returns the messages that have a tag.
-    pub(super) fn tagged(&self) -> impl Iterator<Item = (Tag, Found)> {
+    pub(super) fn tagged_messages(&self) -> impl Iterator<Item = (Tag, ListedMessage)> {
         self.message_list.iter().filter_map(|(id, message)| {
-            let found = Found {
-                progress: message.progress(),
+            let found = ListedMessage {
+                delivery_state: message.delivery_state(),
                 message_id: message.message_id.clone().unwrap_or_else(|| id.clone()),
                 is_replaced: message.is_replaced(),
                 is_text: matches!(message.kind.as_deref(), Some("SMS" | "LMS")),
                 is_kakao: message.kind.as_deref() == Some("ATA"),
-                queued_in: message.queued_in().map(str::to_owned),
+                queued_group: message.queued_group().map(str::to_owned),
                 is_account_failure: message.is_account_failure(),
             };
             Some((message.tag()?, found))
@@ -139,7 +145,7 @@ impl Page {
     }
 
     /// Returns the latest time of creation on this page, by SOLAPI's clock.
-    pub(super) fn newest(&self) -> Option<SystemTime> {
+    pub(super) fn newest_creation_time(&self) -> Option<SystemTime> {
         self.message_list.values().filter_map(StoredMessage::created).max()
     }
 }
@@ -150,22 +156,23 @@ impl Page {
 /// If a message was sent twice, the copy with the best status counts. A failed AlimTalk counts as pending until the
 /// text message that replaces it is listed too. SOLAPI does not publish how long that takes, and a caller that saw a
 /// failure meanwhile would send a second text message.
-pub(super) fn combined_status(listed: Vec<Found>) -> Option<(String, Progress)> {
+pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, DeliveryState)> {
     let replaced = listed.iter().filter(|found| found.is_replaced).count();
     let replacements = listed.iter().filter(|found| found.is_text).count();
     let best = listed.into_iter().max()?;
-    let progress = if replaced > replacements { best.progress.max(Progress::Open) } else { best.progress };
-    Some((best.message_id, progress))
+    let delivery_state =
+        if replaced > replacements { best.delivery_state.max(DeliveryState::Pending) } else { best.delivery_state };
+    Some((best.message_id, delivery_state))
 }
 
-pub(super) fn read_page(answer: &HttpResponse, to: &Address) -> Result<Page, String> {
-    if answer.status != 200 {
-        let prefix = if answer.status == 429 { THROTTLED } else { "" };
-        let text = sanitize(&String::from_utf8_lossy(&answer.body), to);
-        return Err(format!("{prefix}HTTP {}: {text}", answer.status));
+pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, String> {
+    if response.status != 200 {
+        let prefix = if response.status == 429 { THROTTLED_PREFIX } else { "" };
+        let text = sanitize(&String::from_utf8_lossy(&response.body), to);
+        return Err(format!("{prefix}HTTP {}: {text}", response.status));
     }
     let mut page: Page =
-        serde_json::from_slice(&answer.body).map_err(|error| format!("unreadable message list: {error}"))?;
+        serde_json::from_slice(&response.body).map_err(|error| format!("unreadable message list: {error}"))?;
     page.next_key = page.next_key.filter(|key| !key.is_empty());
     Ok(page)
 }
@@ -175,12 +182,12 @@ mod tests {
     use super::super::fixtures::{answer, to};
     use super::*;
 
-    fn listed(messages: &[String], tag: Tag) -> Option<(String, Option<bool>)> {
+    fn search_list(messages: &[String], tag: Tag) -> Option<(String, Option<bool>)> {
         let entries: Vec<_> = messages.iter().enumerate().map(|(i, message)| format!("\"M{i}\":{message}")).collect();
         let body = format!(r#"{{"startKey":null,"limit":20,"messageList":{{{}}}}}"#, entries.join(","));
-        let page = read_page(&answer(200, None, &body), &to()).expect("a page");
-        let found = page.tagged().filter(|(its, _)| *its == tag).map(|(_, found)| found);
-        combined_status(found.collect()).map(|(id, progress)| (id, progress.delivered()))
+        let page = parse_page(&answer(200, None, &body), &to()).expect("a page");
+        let found = page.tagged_messages().filter(|(its, _)| *its == tag).map(|(_, found)| found);
+        combined_status(found.collect()).map(|(id, delivery_state)| (id, delivery_state.delivered()))
     }
 
     fn message(kind: &str, code: &str, tag: &str) -> String {
@@ -191,17 +198,17 @@ mod tests {
     #[test]
     fn a_search_matches_the_tag_and_returns_the_best_status() {
         let messages = [message("SMS", "3104", "a"), message("SMS", "4000", "a"), message("SMS", "2000", "a")];
-        assert_eq!(listed(&messages, 0xa), Some(("SMS4000".into(), Some(true))));
-        assert_eq!(listed(&messages, 0xb), None);
-        assert_eq!(listed(&[], 0xa), None);
+        assert_eq!(search_list(&messages, 0xa), Some(("SMS4000".into(), Some(true))));
+        assert_eq!(search_list(&messages, 0xb), None);
+        assert_eq!(search_list(&[], 0xa), None);
         let untyped = r#"{"type":null,"statusCode":null,"customFields":{"bosingakTag":"a"}}"#.to_owned();
-        assert_eq!(listed(&[untyped], 0xa), Some(("M0".into(), None)));
+        assert_eq!(search_list(&[untyped], 0xa), Some(("M0".into(), None)));
         assert!(
-            read_page(&answer(500, None, "to 010-1234-5678"), &to())
+            parse_page(&answer(500, None, "to 010-1234-5678"), &to())
                 .is_err_and(|error| error == "HTTP 500: to (address)")
         );
-        assert!(read_page(&answer(429, None, ""), &to()).is_err_and(|error| error.starts_with(THROTTLED)));
-        assert!(read_page(&answer(200, None, "[]"), &to()).is_err());
+        assert!(parse_page(&answer(429, None, ""), &to()).is_err_and(|error| error.starts_with(THROTTLED_PREFIX)));
+        assert!(parse_page(&answer(200, None, "[]"), &to()).is_err());
     }
 
     /// Fails if an AlimTalk counts as failed while a text message replaces it.
@@ -209,7 +216,7 @@ mod tests {
     fn an_alimtalk_that_failed_is_where_its_replacement_is() {
         let combined_status = |codes: &[(&str, &str)]| {
             let messages: Vec<_> = codes.iter().map(|(kind, code)| message(kind, code, "a")).collect();
-            listed(&messages, 0xa).expect("found").1
+            search_list(&messages, 0xa).expect("found").1
         };
         assert_eq!(combined_status(&[("ATA", "3104")]), None);
         assert_eq!(combined_status(&[("ATA", "3104"), ("LMS", "3000")]), None);
@@ -223,7 +230,7 @@ mod tests {
         assert_eq!(combined_status(&[("ATA", "3104"), ("SMS", "3047"), ("ATA", "3104")]), None);
         let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"bosingakTag":"a"},
                         "kakaoOptions":{"disableSms":true}}"#;
-        assert_eq!(listed(&[alone.to_owned()], 0xa), Some(("M0".into(), Some(false))));
+        assert_eq!(search_list(&[alone.to_owned()], 0xa), Some(("M0".into(), Some(false))));
     }
 
     /// Other programs may use the account, and one unreadable message would fail every search.
@@ -231,7 +238,7 @@ mod tests {
     fn the_recipient_may_be_an_array() {
         let body =
             r#"{"messageList":{"M0":{"to":["0101","0102"]},"M1":{"to":[]},"M2":{"to":null},"M3":{"to":"0103"}}}"#;
-        let page = read_page(&answer(200, None, body), &to()).expect("a page");
+        let page = parse_page(&answer(200, None, body), &to()).expect("a page");
         let numbers: Vec<_> = page.message_list.values().map(StoredMessage::number).collect();
         assert_eq!(numbers, [Some("0101"), None, None, Some("0103")]);
     }
@@ -245,17 +252,17 @@ mod tests {
                 "M1":{{"type":"ATA","statusCode":"3104",{rest}}}, "M2":{{"type":"SMS","statusCode":"3104",{rest}}},
                 "M3":{{"type":"ATA","statusCode":"4000",{rest}}}, "M4":{{"type":"SMS","statusCode":"3000",{rest}}}}}}}"#
         );
-        let page = read_page(&answer(200, None, &body), &to()).expect("a page");
+        let page = parse_page(&answer(200, None, &body), &to()).expect("a page");
         let since = "2027-02-13T15:00:00Z".parse::<jiff::Timestamp>().expect("a time").into();
-        let replaced = Status::Replaced { to: "01012345678", tag: 0xa, since };
+        let replaced = MessageStatus::Replaced { to: "01012345678", tag: 0xa, since };
         for (id, expected) in [
             ("M1", Some(replaced)),
-            ("M2", Some(Status::Is(Progress::Failed))),
-            ("M3", Some(Status::Is(Progress::Delivered))),
-            ("M4", Some(Status::Is(Progress::Open))),
+            ("M2", Some(MessageStatus::Plain(DeliveryState::Failed))),
+            ("M3", Some(MessageStatus::Plain(DeliveryState::Delivered))),
+            ("M4", Some(MessageStatus::Plain(DeliveryState::Pending))),
             ("M5", None),
         ] {
-            assert_eq!(page.result_of(id), expected, "{id}");
+            assert_eq!(page.status_of(id), expected, "{id}");
         }
     }
 }

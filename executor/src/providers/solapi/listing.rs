@@ -1,7 +1,13 @@
-//! Serves all searches of an account with as few reads as possible.
+//! Serves all searches of an account with as few reads as possible, because SOLAPI allows only a few per second.
 //!
-//! A few searches read the messages to their numbers, which takes one call each. Many share a listing of their period,
-//! whose [`Index`] then serves later searches too. One task makes the reads, one after the other.
+//! There are two ways to find a message:
+//!
+//! - A *read by number* lists the messages to one phone number. It usually takes one call, and suits a few searches.
+//! - A *listing*, or pass, reads all messages of a period into a [`TagIndex`]. It can take hundreds of calls, but
+//!   serves any number of searches, including later ones.
+//!
+//! A search is *due* at its `as_of`, the time by which SOLAPI must have listed its message. One task makes the reads,
+//! one after the other.
 
 use std::time::{Duration, SystemTime};
 
@@ -10,164 +16,170 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::Solapi;
-use super::index::{Index, Pass, Wanted};
-use super::list::{self, Found, Page};
+use super::index::{ListPass, TagIndex, TagSearch};
+use super::list::{self, ListedMessage, Page};
 use crate::outbound::rfc3339;
 use crate::providers::address::Address;
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 
 /// The number of messages per page of the list.
-const PAGE: &str = "500";
+const PAGE_SIZE: &str = "500";
 /// Up to this many waiting searches read by number, because a listing can take hundreds of pages.
-const FEW: usize = 8;
+const FEW_SEARCHES: usize = 8;
 /// More reads by number than this within [`BY_NUMBER_WINDOW`] also justify a listing.
 const BY_NUMBER_MAX: usize = 32;
 const BY_NUMBER_WINDOW: Duration = Duration::from_secs(60);
-/// A listing that has taken more pages than there are searches lets one of them read by number after this many pages.
-const PAGES_PER_NUMBER: usize = 3;
+/// A long listing must not hold up a small number of searches. Once it has read as many pages as there are searches,
+/// one search is read by number after every this many pages.
+const PAGES_BETWEEN_NUMBER_READS: usize = 3;
 /// A listing waits this long for further searches to become due, which would otherwise need the next one.
-const GATHER: Duration = Duration::from_secs(3);
+const GATHER_WINDOW: Duration = Duration::from_secs(3);
 /// How often a page of a listing is tried. Thousands of searches can depend on it.
-const TRIES_MAX: u32 = 3;
+const PAGE_TRIES_MAX: u32 = 3;
 /// The lifetime of an index. It limits the age of a status.
-const INDEX_KEPT: Duration = Duration::from_secs(1_200);
+const INDEX_LIFETIME: Duration = Duration::from_secs(1_200);
 
-type Answer = Result<Vec<Found>, String>;
+type SearchResult = Result<Vec<ListedMessage>, String>;
 
 /// The waiting searches of an account, and their index.
 #[derive(Debug)]
-pub(super) struct Listing {
-    state: Mutex<State>,
+pub(super) struct SearchQueue {
+    state: Mutex<QueueState>,
     has_new_search: Notify,
 }
 
 #[derive(Debug)]
-struct State {
-    waiting: Vec<Waiter>,
-    index: Index,
+struct QueueState {
+    waiting: Vec<WaitingSearch>,
+    index: TagIndex,
     /// The end of the index's lifetime, unless it is empty.
-    expires: Option<Instant>,
+    index_expires_at: Option<Instant>,
     listing_delay: Duration,
     /// The times of the latest reads by number.
-    by_number: Vec<Instant>,
+    number_read_times: Vec<Instant>,
     pages_since_number: usize,
     /// Whether a task is serving the searches.
-    is_served: bool,
+    has_task: bool,
 }
 
 #[derive(Debug)]
-struct Waiter {
-    wanted: Wanted,
-    /// The recipient as SOLAPI lists it, and as errors must not show it.
+struct WaitingSearch {
+    search: TagSearch,
+    /// The recipient's number in SOLAPI's format.
     number: String,
+    /// The recipient, for redaction from error texts.
     to: Address,
-    answer: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<SearchResult>,
 }
 
 /// The next step of the task.
-enum Next {
-    Page(Pass),
+enum NextRead {
+    ReadPage(ListPass),
     /// Reads the messages to the number that these searches share.
-    Number(Vec<Waiter>),
+    ReadByNumber(Vec<WaitingSearch>),
     Wait(Instant),
     End,
 }
 
-impl Listing {
+impl SearchQueue {
     /// `listing_delay` is the longest time until SOLAPI lists a message, unless a search expects more.
     pub(super) fn new(listing_delay: Duration) -> Self {
-        let state = State {
+        let state = QueueState {
             waiting: Vec::new(),
-            index: Index::new(listing_delay),
-            expires: None,
+            index: TagIndex::new(listing_delay),
+            index_expires_at: None,
             listing_delay,
-            by_number: Vec::new(),
+            number_read_times: Vec::new(),
             pages_since_number: 0,
-            is_served: false,
+            has_task: false,
         };
-        Listing { state: Mutex::new(state), has_new_search: Notify::new() }
+        SearchQueue { state: Mutex::new(state), has_new_search: Notify::new() }
     }
 
     /// Returns whether a further search would be read by number.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn has_few_searches(&self) -> bool {
         let mut state = self.state.lock();
-        state.waiting.len() < FEW && state.may_read_by_number(Instant::now())
+        state.waiting.len() < FEW_SEARCHES && state.may_read_by_number(Instant::now())
     }
 }
 
-impl State {
-    fn next(&mut self, now: Instant) -> Next {
-        if self.expires.take_if(|expires| *expires <= now).is_some() {
-            self.index = Index::new(self.listing_delay);
+impl QueueState {
+    /// Answers the searches that the index covers, and chooses the next read for the others.
+    fn next(&mut self, now: Instant) -> NextRead {
+        if self.index_expires_at.take_if(|index_expires_at| *index_expires_at <= now).is_some() {
+            self.index = TagIndex::new(self.listing_delay);
         }
         self.answer_from_index();
-        let Some(first) = self.waiting.iter().map(|one| one.wanted.as_of).min() else {
-            self.is_served = self.expires.is_some();
-            return self.expires.map_or(Next::End, Next::Wait);
+        let Some(first_due) = self.waiting.iter().map(|waiter| waiter.search.as_of).min() else {
+            self.has_task = self.index_expires_at.is_some();
+            return self.index_expires_at.map_or(NextRead::End, NextRead::Wait);
         };
-        if first > now {
-            return Next::Wait(first);
+        if first_due > now {
+            return NextRead::Wait(first_due);
         }
-        let times = self.waiting.iter().map(|one| one.wanted.as_of);
-        let soon: Vec<Instant> = times.filter(|as_of| *as_of <= now.max(first + GATHER)).collect();
+        let due_times = self.waiting.iter().map(|waiter| waiter.search.as_of);
+        let due_soon: Vec<Instant> = due_times.filter(|as_of| *as_of <= now.max(first_due + GATHER_WINDOW)).collect();
         let by_number = match self.index.pass().map(|pass| pass.pages) {
-            _ if soon.len() <= FEW && self.may_read_by_number(now) => true,
-            Some(pages) => pages >= soon.len() && self.pages_since_number >= PAGES_PER_NUMBER,
+            _ if due_soon.len() <= FEW_SEARCHES && self.may_read_by_number(now) => true,
+            Some(pages) => pages >= due_soon.len() && self.pages_since_number >= PAGES_BETWEEN_NUMBER_READS,
             None => false,
         };
         if by_number {
-            return Next::Number(self.take_one_number(now));
+            return NextRead::ReadByNumber(self.take_one_number(now));
         }
         if self.index.pass().is_none() {
-            match soon.into_iter().max() {
-                Some(last) if last > now => return Next::Wait(last),
+            match due_soon.into_iter().max() {
+                Some(last_due) if last_due > now => return NextRead::Wait(last_due),
                 _ => self.begin_pass(now),
             }
         }
         self.pages_since_number += 1;
-        self.index.pass().cloned().map_or(Next::Wait(now), Next::Page)
+        self.index.pass().cloned().map_or(NextRead::Wait(now), NextRead::ReadPage)
     }
 
     fn answer_from_index(&mut self) {
         for waiter in std::mem::take(&mut self.waiting) {
-            match self.index.answer(&waiter.wanted) {
-                Some(found) => waiter.answer.send(Ok(found)).unwrap_or(()),
-                None if waiter.answer.is_closed() => {}
+            match self.index.lookup(&waiter.search) {
+                Some(found) => waiter.reply.send(Ok(found)).unwrap_or(()),
+                None if waiter.reply.is_closed() => {}
                 None => self.waiting.push(waiter),
             }
         }
     }
 
     fn may_read_by_number(&mut self, now: Instant) -> bool {
-        self.by_number.retain(|at| now - *at < BY_NUMBER_WINDOW);
-        self.by_number.len() < BY_NUMBER_MAX
+        self.number_read_times.retain(|at| now - *at < BY_NUMBER_WINDOW);
+        self.number_read_times.len() < BY_NUMBER_MAX
     }
 
     /// Takes the longest waiting search that is due, and the other due ones for its number.
-    fn take_one_number(&mut self, now: Instant) -> Vec<Waiter> {
+    fn take_one_number(&mut self, now: Instant) -> Vec<WaitingSearch> {
         if self.may_read_by_number(now) {
-            self.by_number.push(now);
+            self.number_read_times.push(now);
         }
         self.pages_since_number = 0;
-        let number = self.waiting.iter().find(|one| one.wanted.as_of <= now).map(|one| one.number.clone());
-        self.waiting.extract_if(.., |one| one.wanted.as_of <= now && Some(&one.number) == number.as_ref()).collect()
+        let number = self.waiting.iter().find(|waiter| waiter.search.as_of <= now).map(|waiter| waiter.number.clone());
+        self.waiting
+            .extract_if(.., |waiter| waiter.search.as_of <= now && Some(&waiter.number) == number.as_ref())
+            .collect()
     }
 
     fn begin_pass(&mut self, now: Instant) {
-        let mut due: Vec<&Wanted> = self.waiting.iter().map(|one| &one.wanted).filter(|it| it.as_of <= now).collect();
-        due.sort_by_key(|wanted| wanted.from);
+        let mut due: Vec<&TagSearch> =
+            self.waiting.iter().map(|waiter| &waiter.search).filter(|search| search.as_of <= now).collect();
+        due.sort_by_key(|search| search.from);
         // A few old searches must not lengthen the listing for all others. If it misses them, they read by number.
-        let Some(oldest) = due.get(FEW).or(due.last()) else { return };
+        let Some(oldest) = due.get(FEW_SEARCHES).or(due.last()) else { return };
         self.index.begin_pass(&due, oldest.from, now, SystemTime::now());
-        self.expires.get_or_insert(now + INDEX_KEPT);
+        self.index_expires_at.get_or_insert(now + INDEX_LIFETIME);
     }
 
-    fn add(&mut self, page: Result<Page, String>, now: Instant) {
-        let searches = self.waiting.iter().map(|one| &one.wanted);
-        if let Err(reason) = page.and_then(|page| self.index.add(&page, now, searches)) {
+    fn add_page(&mut self, page: Result<Page, String>, now: Instant) {
+        let searches = self.waiting.iter().map(|waiter| &waiter.search);
+        if let Err(reason) = page.and_then(|page| self.index.add_page(&page, now, searches)) {
             self.index.abort_pass();
-            for waiter in self.waiting.extract_if(.., |one| one.wanted.as_of <= now) {
-                let _ = waiter.answer.send(Err(reason.clone()));
+            for waiter in self.waiting.extract_if(.., |waiter| waiter.search.as_of <= now) {
+                let _ = waiter.reply.send(Err(reason.clone()));
             }
         }
     }
@@ -175,18 +187,19 @@ impl State {
 
 impl Solapi {
     /// Returns the listed messages that a search wants. `number` is `to` in SOLAPI's format.
-    pub(super) async fn listed(&self, wanted: Wanted, number: &str, to: &Address) -> Answer {
-        let (listing, (answer, result)) = (&self.0.listing, oneshot::channel());
-        let is_served = {
-            let mut state = listing.state.lock();
-            if let Some(found) = state.index.answer(&wanted) {
+    pub(super) async fn search_list(&self, search: TagSearch, number: &str, to: &Address) -> SearchResult {
+        let search_queue = &self.0.search_queue;
+        let (reply, result) = oneshot::channel();
+        let has_task = {
+            let mut state = search_queue.state.lock();
+            if let Some(found) = state.index.lookup(&search) {
                 return Ok(found);
             }
-            state.waiting.push(Waiter { wanted, number: number.to_owned(), to: to.clone(), answer });
-            std::mem::replace(&mut state.is_served, true)
+            state.waiting.push(WaitingSearch { search, number: number.to_owned(), to: to.clone(), reply });
+            std::mem::replace(&mut state.has_task, true)
         };
-        if is_served {
-            listing.has_new_search.notify_one();
+        if has_task {
+            search_queue.has_new_search.notify_one();
         } else {
             tokio::spawn(self.clone().serve_searches());
         }
@@ -195,64 +208,66 @@ impl Solapi {
 
     /// Serves searches until none waits and the index has expired.
     async fn serve_searches(self) {
-        let listing = &self.0.listing;
+        let search_queue = &self.0.search_queue;
         loop {
-            let next = listing.state.lock().next(Instant::now());
+            let next = search_queue.state.lock().next(Instant::now());
             match next {
-                Next::Page(pass) => {
+                NextRead::ReadPage(pass) => {
                     let page = self.page_of_listing(&pass).await;
-                    listing.state.lock().add(page, Instant::now());
+                    search_queue.state.lock().add_page(page, Instant::now());
                 }
-                Next::Number(waiters) => {
+                NextRead::ReadByNumber(waiters) => {
                     let index = self.read_number(&waiters).await;
-                    for Waiter { wanted, answer, .. } in waiters {
-                        let found = index.as_ref().map_err(Clone::clone).map(|index| index.answer(&wanted));
+                    for WaitingSearch { search, reply, .. } in waiters {
+                        let found = index.as_ref().map_err(Clone::clone).map(|index| index.lookup(&search));
                         // A complete pass answers every search for which it began.
-                        let _ = answer.send(found.and_then(|found| found.ok_or("the list is incomplete".to_owned())));
+                        let _ = reply.send(found.and_then(|found| found.ok_or("the list is incomplete".to_owned())));
                     }
                 }
-                Next::Wait(until) => {
-                    let _ = tokio::time::timeout_at(until, listing.has_new_search.notified()).await;
+                NextRead::Wait(until) => {
+                    let _ = tokio::time::timeout_at(until, search_queue.has_new_search.notified()).await;
                 }
-                Next::End => return,
+                NextRead::End => return,
             }
         }
     }
 
-    async fn page_of_listing(&self, pass: &Pass) -> Result<Page, String> {
-        for _ in 1..TRIES_MAX {
-            match self.page(pass, None).await {
-                Err(reason) if !reason.starts_with(THROTTLED) => {}
+    async fn page_of_listing(&self, pass: &ListPass) -> Result<Page, String> {
+        for _ in 1..PAGE_TRIES_MAX {
+            match self.fetch_page(pass, None).await {
+                Err(reason) if !reason.starts_with(THROTTLED_PREFIX) => {}
                 page => return page,
             }
         }
-        self.page(pass, None).await
+        self.fetch_page(pass, None).await
     }
 
     /// Reads the messages to the number of these searches, until all of them have an answer.
-    async fn read_number(&self, waiters: &[Waiter]) -> Result<Index, String> {
-        let searches: Vec<&Wanted> = waiters.iter().map(|one| &one.wanted).collect();
-        let (mut index, wall) = (Index::new(Duration::ZERO), SystemTime::now());
-        let from = searches.iter().map(|wanted| wanted.from).min().unwrap_or(wall);
-        index.begin_pass(&searches, from, Instant::now(), wall);
+    async fn read_number(&self, waiters: &[WaitingSearch]) -> Result<TagIndex, String> {
+        let searches: Vec<&TagSearch> = waiters.iter().map(|waiter| &waiter.search).collect();
+        let mut index = TagIndex::new(Duration::ZERO);
+        let wall_time = SystemTime::now();
+        let from = searches.iter().map(|search| search.from).min().unwrap_or(wall_time);
+        index.begin_pass(&searches, from, Instant::now(), wall_time);
         index.keep_only(searches.iter().copied());
         while let Some(pass) = index.pass()
-            && searches.iter().any(|wanted| index.answer(wanted).is_none())
+            && searches.iter().any(|search| index.lookup(search).is_none())
         {
-            let page = self.page(pass, waiters.first()).await?;
-            index.add(&page, Instant::now(), std::iter::empty())?;
+            let page = self.fetch_page(pass, waiters.first()).await?;
+            index.add_page(&page, Instant::now(), std::iter::empty())?;
         }
         Ok(index)
     }
 
     /// Reads the next page of a pass, with all messages or with those to the number of one search.
-    async fn page(&self, pass: &Pass, only: Option<&Waiter>) -> Result<Page, String> {
-        let (from, until) = (rfc3339(pass.from), rfc3339(pass.until));
-        let mut query = vec![("dateType", "CREATED"), ("startDate", &from), ("endDate", &until), ("limit", PAGE)];
-        query.extend(only.map(|one| ("to", one.number.as_str())));
+    async fn fetch_page(&self, pass: &ListPass, recipient_filter: Option<&WaitingSearch>) -> Result<Page, String> {
+        let from = rfc3339(pass.from);
+        let until = rfc3339(pass.until);
+        let mut query = vec![("dateType", "CREATED"), ("startDate", &from), ("endDate", &until), ("limit", PAGE_SIZE)];
+        query.extend(recipient_filter.map(|waiter| ("to", waiter.number.as_str())));
         query.extend(pass.start_key.as_deref().map(|key| ("startKey", key)));
         let response = self.read(&["list"], &query).await?;
-        list::read_page(&response, &only.map_or_else(Address::operators, |one| one.to.clone()))
+        list::parse_page(&response, &recipient_filter.map_or_else(Address::operators, |waiter| waiter.to.clone()))
     }
 }
 
@@ -262,11 +277,16 @@ mod tests {
     use super::*;
 
     /// Adds searches for different numbers, and returns the receivers that keep them waiting.
-    fn add(state: &mut State, count: usize, not_before: SystemTime, as_of: Instant) -> Vec<oneshot::Receiver<Answer>> {
+    fn add_page(
+        state: &mut QueueState,
+        count: usize,
+        not_before: SystemTime,
+        as_of: Instant,
+    ) -> Vec<oneshot::Receiver<SearchResult>> {
         let add = |_| {
-            let (place, (answer, result)) = (state.waiting.len(), oneshot::channel());
-            let wanted = Wanted::new(vec![place as u128], not_before, as_of);
-            state.waiting.push(Waiter { wanted, number: place.to_string(), to: to(), answer });
+            let (place, (reply, result)) = (state.waiting.len(), oneshot::channel());
+            let search = TagSearch::new(vec![place as u128], not_before, as_of);
+            state.waiting.push(WaitingSearch { search, number: place.to_string(), to: to(), reply });
             result
         };
         (0..count).map(add).collect()
@@ -279,31 +299,31 @@ mod tests {
 
     #[test]
     fn a_listing_waits_for_searches_that_are_nearly_due_and_leaves_out_a_few_old_ones() {
-        let (listing, now, wall) = (Listing::new(Duration::ZERO), Instant::now(), SystemTime::now());
-        let state = &mut *listing.state.lock();
-        let (soon, hour) = (now + GATHER / 2, Duration::from_secs(3_600));
-        let _old = add(state, 1, wall - 24 * hour, now);
-        let mut recent = add(state, 100, wall, soon);
-        let mut distant = add(state, 1, wall, now + hour);
-        assert!(matches!(state.next(now), Next::Wait(until) if until == soon));
-        assert!(matches!(state.next(soon), Next::Page(pass) if pass.from > wall - hour));
-        state.add(page(None), soon);
-        assert!(matches!(state.next(soon), Next::Number(old) if old[0].number == "0"));
+        let (search_queue, now, wall) = (SearchQueue::new(Duration::ZERO), Instant::now(), SystemTime::now());
+        let state = &mut *search_queue.state.lock();
+        let (soon, hour) = (now + GATHER_WINDOW / 2, Duration::from_secs(3_600));
+        let _old = add_page(state, 1, wall - 24 * hour, now);
+        let mut recent = add_page(state, 100, wall, soon);
+        let mut distant = add_page(state, 1, wall, now + hour);
+        assert!(matches!(state.next(now), NextRead::Wait(until) if until == soon));
+        assert!(matches!(state.next(soon), NextRead::ReadPage(pass) if pass.from > wall - hour));
+        state.add_page(page(None), soon);
+        assert!(matches!(state.next(soon), NextRead::ReadByNumber(old) if old[0].number == "0"));
         assert!(recent.iter_mut().all(|result| result.try_recv() == Ok(Ok(Vec::new()))));
         assert!(distant[0].try_recv().is_err(), "the listing began before its message had to be listed");
     }
 
     #[test]
     fn an_endless_listing_does_not_starve_its_searches() {
-        let (listing, now) = (Listing::new(Duration::ZERO), Instant::now());
-        let state = &mut *listing.state.lock();
-        let _results = add(state, 20, SystemTime::now(), now);
+        let (search_queue, now) = (SearchQueue::new(Duration::ZERO), Instant::now());
+        let state = &mut *search_queue.state.lock();
+        let _results = add_page(state, 20, SystemTime::now(), now);
         for read in 0..100 {
-            if let Next::Page(_) = state.next(now) {
-                state.add(page(Some(read)), now);
+            if let NextRead::ReadPage(_) = state.next(now) {
+                state.add_page(page(Some(read)), now);
             }
         }
         assert!(state.waiting.is_empty());
-        assert!(matches!(state.next(now + INDEX_KEPT), Next::End));
+        assert!(matches!(state.next(now + INDEX_LIFETIME), NextRead::End));
     }
 }

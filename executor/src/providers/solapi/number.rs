@@ -20,19 +20,19 @@ pub(super) struct Number {
 
 impl Number {
     /// Returns `None` if the address is not a phone number.
-    pub(super) fn of(address: &Address) -> Option<Self> {
+    pub(super) fn from_address(address: &Address) -> Option<Self> {
         if let Some(to) = address.as_korean_phone() {
             return Some(Number { to, country: None });
         }
         let digits = address.as_phone()?;
-        let (country, to) = digits.split_at(country_length(digits));
+        let (country, to) = digits.split_at(country_code_length(digits));
         Some(Number { to: to.to_owned(), country: Some(country.to_owned()) })
     }
 }
 
 /// Returns the length of the country code at the start of a number, according to ITU-T E.164. The first two digits
 /// determine it, because no code is a prefix of another.
-fn country_length(digits: &str) -> usize {
+fn country_code_length(digits: &str) -> usize {
     if digits.starts_with('1') {
         return if NANP_CODES.iter().any(|code| digits.starts_with(code)) { 4 } else { 1 };
     }
@@ -64,10 +64,10 @@ mod tests {
             ("+358 40 1234567", Some("358"), "401234567"),
             ("+971 50 123 4567", Some("971"), "501234567"),
         ] {
-            let number = Number::of(&Address::phone(text).expect(text)).expect("a number");
+            let number = Number::from_address(&Address::phone(text).expect(text)).expect("a number");
             assert_eq!((number.country.as_deref(), number.to.as_str()), (country, to), "{text}");
         }
-        assert_eq!(Number::of(&Address::operators()), None);
+        assert_eq!(Number::from_address(&Address::operators()), None);
     }
 
     proptest! {
@@ -75,7 +75,7 @@ mod tests {
         fn nothing_of_a_number_is_lost(digits in "[1-9][0-9]{7,14}") {
             // A 0 after 82 is removed, which can make the number too short.
             let Ok(address) = Address::phone(&format!("+{digits}")) else { return Ok(()) };
-            let number = Number::of(&address).expect("a number");
+            let number = Number::from_address(&address).expect("a number");
             match number.country {
                 Some(country) => prop_assert_eq!(format!("{country}{}", number.to), address.as_phone().expect("a number")),
                 None => prop_assert_eq!(Some(number.to), address.as_korean_phone()),

@@ -69,11 +69,11 @@ macro_rules! message_provider {
             }
 
             fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
-                Box::pin(async move { self.account.result(provider_id).await.outcome })
+                Box::pin(async move { self.account.delivery_status(provider_id).await.outcome })
             }
 
             fn delivery_status<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, DeliveryStatus> {
-                Box::pin(self.account.result(provider_id))
+                Box::pin(self.account.delivery_status(provider_id))
             }
 
             fn is_about_account(&self, code: &str) -> bool {

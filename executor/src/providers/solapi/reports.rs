@@ -24,19 +24,20 @@ pub struct Report {
 pub fn parse_reports(body: &[u8]) -> Result<Vec<Report>, String> {
     let messages: Vec<StoredMessage> =
         serde_json::from_slice(body).map_err(|error| format!("an array of messages is expected: {error}"))?;
-    let report = |message: StoredMessage| {
-        let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(super::TAG_FIELD));
-        let tag = tag.and_then(|tag| tag.as_str()).map(str::to_owned);
-        let delivered = message.progress().delivered().filter(|_| !message.is_replaced());
-        let status_code = message.status_code.ok_or("statusCode: four digits are expected")?;
-        Ok(Report {
-            provider_id: message.message_id.filter(|id| !id.is_empty()).ok_or("messageId: a text is expected")?,
-            tag,
-            delivered,
-            status_code,
-        })
-    };
-    messages.into_iter().map(report).collect()
+    messages.into_iter().map(to_report).collect()
+}
+
+fn to_report(message: StoredMessage) -> Result<Report, String> {
+    let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(super::TAG_FIELD));
+    let tag = tag.and_then(|tag| tag.as_str()).map(str::to_owned);
+    let delivered = message.delivery_state().delivered().filter(|_| !message.is_replaced());
+    let status_code = message.status_code.ok_or("statusCode: four digits are expected")?;
+    Ok(Report {
+        provider_id: message.message_id.filter(|id| !id.is_empty()).ok_or("messageId: a text is expected")?,
+        tag,
+        delivered,
+        status_code,
+    })
 }
 
 #[cfg(test)]

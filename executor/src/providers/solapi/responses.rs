@@ -1,4 +1,7 @@
 //! Maps the response to a send request to an outcome for each of its messages. No input causes a panic.
+//!
+//! A *group* consists of the messages of one call, and can fail as a whole. A message is recognized in the response by
+//! its *tag*, the hash of its idempotency key.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,11 +10,13 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::batch::Ready;
-use super::status::{GROUP_FAILED, Progress, QUEUED, is_about_account, progress_of, server_error, was_accepted};
+use super::batch::PreparedMessage;
+use super::status::{
+    DeliveryState, GROUP_FAILED, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted,
+};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::{SendOutcome, first_of, sanitize};
+use crate::providers::message::{SendOutcome, first_non_blank, sanitize};
 
 /// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
@@ -29,14 +34,16 @@ pub(super) enum Fallback {
     Text,
 }
 
-fn judge_error(answer: &HttpResponse, to: &Address) -> SendOutcome {
-    let (status, after, body) = (answer.status, answer.retry_after, String::from_utf8_lossy(&answer.body));
+fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
+    let status = response.status;
+    let after = response.retry_after;
+    let body = String::from_utf8_lossy(&response.body);
     // If the body cannot be parsed, the HTTP status decides alone.
-    let answer: ErrorBody = serde_json::from_str(&body).unwrap_or_default();
-    let text = first_of(&[answer.error_message.as_deref(), Some(&body)], "no text");
+    let error_body: ErrorBody = serde_json::from_str(&body).unwrap_or_default();
+    let text = first_non_blank(&[error_body.error_message.as_deref(), Some(&body)], "no text");
     let text = sanitize(&text, to);
     let error = format!("HTTP {status}: {text}");
-    let code = || match answer.error_code.clone() {
+    let code = || match error_body.error_code.clone() {
         // The status shows that it is about the account, even if the code is unknown.
         Some(code) if (401..=403).contains(&status) && !is_about_account(&code) => format!("HTTP {status} {code}"),
         Some(code) => code,
@@ -46,7 +53,7 @@ fn judge_error(answer: &HttpResponse, to: &Address) -> SendOutcome {
         // The request was not processed. A retry gets a new signature.
         408 | 425 => SendOutcome::Later { after, error },
         429 => SendOutcome::throttled(after, error),
-        403 if matches!(answer.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
+        403 if matches!(error_body.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
             SendOutcome::Later { after, error }
         }
         400..=499 => SendOutcome::Rejected { code: code(), message: text },
@@ -62,20 +69,23 @@ fn group_failure(group: &Value) -> Option<&str> {
 }
 
 /// Returns whether the response to a read of a group reports that it failed.
-pub(super) fn is_failed_group(answer: &HttpResponse) -> bool {
-    answer.status == 200 && serde_json::from_slice::<Value>(&answer.body).is_ok_and(|it| group_failure(&it).is_some())
+pub(super) fn is_failed_group(response: &HttpResponse) -> bool {
+    response.status == 200
+        && serde_json::from_slice::<Value>(&response.body).is_ok_and(|group| group_failure(&group).is_some())
 }
 
 /// Returns the outcome for the status that a message has in the response to its send request.
-fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
-    match progress_of(code) {
+fn status_outcome(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
+    match delivery_state_of(code) {
         // SOLAPI sends a text message instead, and a query will find it.
-        Progress::Failed if fallback == Fallback::Text && was_accepted(code) => {
+        DeliveryState::Failed if fallback == Fallback::Text && was_accepted(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
-        Progress::Failed if server_error(code) => SendOutcome::Later { after, error: format!("{code}: {text}") },
-        Progress::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
-        Progress::Open | Progress::Delivered => SendOutcome::Accepted { provider_id: id.to_owned() },
+        DeliveryState::Failed if is_server_error(code) => {
+            SendOutcome::Later { after, error: format!("{code}: {text}") }
+        }
+        DeliveryState::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
+        DeliveryState::Pending | DeliveryState::Delivered => SendOutcome::Accepted { provider_id: id.to_owned() },
     }
 }
 
@@ -106,13 +116,13 @@ impl MessageResult {
         self.custom_fields.as_ref()?.get(TAG_FIELD)?.as_str()
     }
 
-    fn judge(&self, message: &Ready, after: Option<Duration>) -> SendOutcome {
+    fn to_outcome(&self, message: &PreparedMessage, after: Option<Duration>) -> SendOutcome {
         let text = sanitize(self.status_message.as_deref().unwrap_or("no text"), &message.to);
         match (self.message_id.as_deref(), self.status_code.as_deref()) {
-            (Some(id), Some(code)) if !id.is_empty() => judge_status(code, id, text, after, message.fallback),
+            (Some(id), Some(code)) if !id.is_empty() => status_outcome(code, id, text, after, message.fallback),
             // A rejected message needs no id.
-            (_, Some(code)) if progress_of(code) == Progress::Failed => {
-                judge_status(code, "", text, after, message.fallback)
+            (_, Some(code)) if delivery_state_of(code) == DeliveryState::Failed => {
+                status_outcome(code, "", text, after, message.fallback)
             }
             _ => SendOutcome::Unknown { error: format!("the result has no message id or no status: {text}") },
         }
@@ -121,29 +131,30 @@ impl MessageResult {
 
 /// Returns the outcome of each message of a call, in order. Returns `None` if SOLAPI rejected a call of several
 /// messages for what may be the fault of one.
-pub(super) fn judge_many(answer: &HttpResponse, messages: &[&Ready]) -> Option<Vec<SendOutcome>> {
+pub(super) fn batch_outcomes(response: &HttpResponse, messages: &[&PreparedMessage]) -> Option<Vec<SendOutcome>> {
     let unknown = |error: String| Some(vec![SendOutcome::Unknown { error }; messages.len()]);
-    if !(200..=299).contains(&answer.status) {
-        let outcomes: Vec<_> = messages.iter().map(|message| judge_error(answer, &message.to)).collect();
-        let is_about_one =
+    if !(200..=299).contains(&response.status) {
+        let outcomes: Vec<_> = messages.iter().map(|message| error_outcome(response, &message.to)).collect();
+        let may_concern_one_message =
             matches!(&outcomes[..], [SendOutcome::Rejected { code, .. }, _, ..] if !is_about_account(code));
-        return (!is_about_one).then_some(outcomes);
+        return (!may_concern_one_message).then_some(outcomes);
     }
-    let many: SendResponse = match serde_json::from_slice(&answer.body) {
-        Ok(many) => many,
+    let parsed: SendResponse = match serde_json::from_slice(&response.body) {
+        Ok(parsed) => parsed,
         Err(error) => return unknown(format!("unreadable response: {error}")),
     };
-    let (taken, refused) = (by_tag(&many.message_list), by_tag(&many.failed_message_list));
-    let outcome = |message: &Ready| {
+    let accepted = by_tag(&parsed.message_list);
+    let rejected = by_tag(&parsed.failed_message_list);
+    let outcome = |message: &PreparedMessage| {
         let tag = message.tag.as_str();
-        let reported = refused.get(tag).or_else(|| taken.get(tag)).copied();
-        let reported = reported.or_else(|| many.refused_without_tag(message, messages));
-        let is_queued = reported.is_none_or(|one| one.status_code.as_deref() == Some(QUEUED));
-        match (group_failure(&many.group_info), reported) {
+        let reported = rejected.get(tag).or_else(|| accepted.get(tag)).copied();
+        let reported = reported.or_else(|| parsed.rejected_without_tag(message, messages));
+        let is_queued = reported.is_none_or(|result| result.status_code.as_deref() == Some(QUEUED));
+        match (group_failure(&parsed.group_info), reported) {
             (Some(reason), _) if is_queued => {
                 SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: sanitize(reason, &message.to) }
             }
-            (_, Some(one)) => one.judge(message, answer.retry_after),
+            (_, Some(result)) => result.to_outcome(message, response.retry_after),
             (_, None) => SendOutcome::Unknown { error: "the response has no result for this message".to_owned() },
         }
     };
@@ -151,37 +162,39 @@ pub(super) fn judge_many(answer: &HttpResponse, messages: &[&Ready]) -> Option<V
 }
 
 fn by_tag(reported: &[MessageResult]) -> BTreeMap<&str, &MessageResult> {
-    reported.iter().filter_map(|one| Some((one.tag()?, one))).collect()
+    reported.iter().filter_map(|result| Some((result.tag()?, result))).collect()
 }
 
 impl SendResponse {
     /// Finds a rejected message that is listed without its `customFields`. It is identified by its number, if no other
     /// message of the call has that number.
-    fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&MessageResult> {
+    fn rejected_without_tag(&self, message: &PreparedMessage, messages: &[&PreparedMessage]) -> Option<&MessageResult> {
         let to = message.body.to.as_str();
-        let reported =
-            self.failed_message_list.iter().find(|one| one.tag().is_none() && one.to.as_deref() == Some(to))?;
+        let reported = self
+            .failed_message_list
+            .iter()
+            .find(|result| result.tag().is_none() && result.to.as_deref() == Some(to))?;
         (messages.iter().filter(|other| other.body.to == to).count() == 1).then_some(reported)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::body::Body;
+    use super::super::body::MessageBody;
     use super::super::fixtures::{answer, to};
-    use super::super::list::read_page;
+    use super::super::list::parse_page;
     use super::super::parse_reports;
     use super::*;
     use proptest::prelude::*;
 
-    fn ready(tag: &str, number: &str, fallback: Fallback) -> Ready {
-        let body = Body { to: number.to_owned(), ..Body::default() };
-        Ready { body, tag: tag.to_owned(), to: to(), fallback, deadline: None }
+    fn ready(tag: &str, number: &str, fallback: Fallback) -> PreparedMessage {
+        let body = MessageBody { to: number.to_owned(), ..MessageBody::default() };
+        PreparedMessage { body, tag: tag.to_owned(), to: to(), fallback, deadline: None }
     }
 
     /// Judges the response to a call with one message, whose tag is "a".
     fn judge_one(answer: &HttpResponse, fallback: Fallback) -> SendOutcome {
-        judge_many(answer, &[&ready("a", "1", fallback)]).expect("an outcome").remove(0)
+        batch_outcomes(answer, &[&ready("a", "1", fallback)]).expect("an outcome").remove(0)
     }
 
     /// Returns a response in which the message with the tag "a" has these fields.
@@ -282,7 +295,7 @@ mod tests {
                 {"messageId":"M1","statusCode":"2000","customFields":{"bosingakTag":"a"}}],
             "groupInfo": {"count": {"total": 7}}}"#;
         let words = |status, after, body: &str| {
-            let outcomes = judge_many(&answer(status, after, body), &messages.each_ref())?;
+            let outcomes = batch_outcomes(&answer(status, after, body), &messages.each_ref())?;
             Some(outcomes.iter().map(word).collect::<Vec<_>>())
         };
         let expected = ["accepted M1", "rejected 1062", "later 0", "unknown", "unknown", "unknown", "unknown"];
@@ -303,7 +316,7 @@ mod tests {
             let outcome = judge_one(&answer(status, None, &body), Fallback::Text);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
             let _ = parse_reports(body.as_bytes());
-            let _ = read_page(&answer(status, None, &body), &to());
+            let _ = parse_page(&answer(status, None, &body), &to());
         }
     }
 }

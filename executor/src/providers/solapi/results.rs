@@ -7,48 +7,51 @@ use std::time::SystemTime;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::index::Wanted;
+use super::index::TagSearch;
 use super::list::{self, Tag};
-use super::status::Progress;
+use super::status::DeliveryState;
 use super::{Solapi, responses};
 use crate::providers::address::Address;
-use crate::providers::batching::{Batcher, Waiting};
+use crate::providers::batching::{Batcher, QueuedItem};
 use crate::providers::message::{DeliveryStatus, FindOutcome};
 
 /// The maximum number of message ids in one call. They are part of its URL.
 pub(super) const IDS_MAX: usize = 100;
 
 /// The message ids that wait for the next call.
-pub(super) type Lookups = Batcher<String, DeliveryStatus>;
+pub(super) type StatusLookups = Batcher<String, DeliveryStatus>;
 
 impl Solapi {
     /// Returns the status of the message with this id. For a failed AlimTalk, it is the status of the text message that
     /// replaces it.
-    pub(super) async fn result(&self, provider_id: &str) -> DeliveryStatus {
+    pub(super) async fn delivery_status(&self, provider_id: &str) -> DeliveryStatus {
         let account = self.clone();
-        let outcome = self.0.lookups.submit(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
+        let outcome =
+            self.0.lookups.submit(provider_id.to_owned(), move |batch| account.clone().look_up_batch(batch)).await;
         outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() }.into())
     }
 
-    /// Answers a batch that has waited for the pace.
-    async fn answer(self, lookups: Vec<Waiting<String, DeliveryStatus>>) {
+    /// Answers a batch that has waited for the rate limit.
+    async fn look_up_batch(self, lookups: Vec<QueuedItem<String, DeliveryStatus>>) {
         let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
-        let (ids, limit) = (ids.to_string(), lookups.len().to_string());
-        let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
+        let ids = ids.to_string();
+        let limit = lookups.len().to_string();
+        let response = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
         // This query contains no phone number that an error text could repeat.
-        let page = answer.and_then(|answer| list::read_page(&answer, &Address::operators()));
-        let (mut replaced, mut queued) = (Vec::new(), BTreeMap::<&str, Vec<_>>::new());
-        for Waiting { item, answer } in lookups {
+        let page = response.and_then(|response| list::parse_page(&response, &Address::operators()));
+        let mut replaced = Vec::new();
+        let mut queued = BTreeMap::<&str, Vec<_>>::new();
+        for QueuedItem { item, reply } in lookups {
             let outcome = match &page {
-                Ok(page) => match page.result_of(&item) {
-                    Some(list::Status::Is(progress)) => found(item, progress, false),
-                    Some(list::Status::AccountFailure) => found(item, Progress::Failed, true),
-                    Some(list::Status::Queued { group }) => {
-                        queued.entry(group).or_default().push((item, answer));
+                Ok(page) => match page.status_of(&item) {
+                    Some(list::MessageStatus::Plain(delivery_state)) => found_status(item, delivery_state, false),
+                    Some(list::MessageStatus::AccountFailure) => found_status(item, DeliveryState::Failed, true),
+                    Some(list::MessageStatus::Queued { group }) => {
+                        queued.entry(group).or_default().push((item, reply));
                         continue;
                     }
-                    Some(list::Status::Replaced { to, tag, since }) => {
-                        replaced.push((item, answer, (to, tag, since)));
+                    Some(list::MessageStatus::Replaced { to, tag, since }) => {
+                        replaced.push((item, reply, (to, tag, since)));
                         continue;
                     }
                     None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() }.into(),
@@ -56,43 +59,45 @@ impl Solapi {
                 Err(reason) => FindOutcome::CannotTell { reason: reason.clone() }.into(),
             };
             // A caller that has stopped waiting will ask again.
-            let _ = answer.send(outcome);
+            let _ = reply.send(outcome);
         }
         for (group, messages) in queued {
-            let progress = if self.has_group_failed(group).await { Progress::Failed } else { Progress::Open };
-            for (provider_id, answer) in messages {
-                let _ = answer.send(found(provider_id, progress, true));
+            let delivery_state =
+                if self.has_group_failed(group).await { DeliveryState::Failed } else { DeliveryState::Pending };
+            for (provider_id, reply) in messages {
+                let _ = reply.send(found_status(provider_id, delivery_state, true));
             }
         }
         // These need a search, and come last so that they delay no other lookup.
         let mut searches = Vec::new();
-        for (id, answer, (to, tag, since)) in replaced {
-            let search = self.replacement(id, to, tag, since);
-            searches.push(async move { answer.send(search.await).unwrap_or(()) });
+        for (id, reply, (to, tag, since)) in replaced {
+            let search = self.replacement_status(id, to, tag, since);
+            searches.push(async move { reply.send(search.await).unwrap_or(()) });
         }
         join_all(searches).await;
     }
 
     /// Returns whether SOLAPI reports that this group failed. Without such a report its messages are still pending.
     pub(super) async fn has_group_failed(&self, group: &str) -> bool {
-        self.read(&["groups", group], &[]).await.is_ok_and(|answer| responses::is_failed_group(&answer))
+        self.read(&["groups", group], &[]).await.is_ok_and(|response| responses::is_failed_group(&response))
     }
 
     /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
-    async fn replacement(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> DeliveryStatus {
-        let wanted = Wanted::new(vec![tag], since, Instant::now());
-        match self.listed(wanted, to, &Address::listed_phone(to)).await {
+    async fn replacement_status(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> DeliveryStatus {
+        let tag_search = TagSearch::new(vec![tag], since, Instant::now());
+        match self.search_list(tag_search, to, &Address::listed_phone(to)).await {
             Ok(listed) => {
                 let is_about_account = listed.iter().any(|message| message.is_account_failure);
-                let progress = list::combined_status(listed).map_or(Progress::Open, |(_, progress)| progress);
-                found(provider_id, progress, is_about_account)
+                let delivery_state =
+                    list::combined_status(listed).map_or(DeliveryState::Pending, |(_, delivery_state)| delivery_state);
+                found_status(provider_id, delivery_state, is_about_account)
             }
             Err(reason) => FindOutcome::CannotTell { reason }.into(),
         }
     }
 }
 
-fn found(provider_id: String, progress: Progress, is_about_account: bool) -> DeliveryStatus {
-    let outcome = FindOutcome::Found { provider_id, delivered: progress.delivered() };
-    DeliveryStatus { outcome, is_account_failure: is_about_account && progress == Progress::Failed }
+fn found_status(provider_id: String, delivery_state: DeliveryState, is_about_account: bool) -> DeliveryStatus {
+    let outcome = FindOutcome::Found { provider_id, delivered: delivery_state.delivered() };
+    DeliveryStatus { outcome, is_account_failure: is_about_account && delivery_state == DeliveryState::Failed }
 }

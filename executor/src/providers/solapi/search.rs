@@ -8,14 +8,14 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use super::index::Wanted;
+use super::index::TagSearch;
 use super::number::Number;
 use super::{Solapi, list};
 use crate::providers::address::Address;
 use crate::providers::message::{Channel, FindOutcome, Search, tag};
 
 /// How long the status of a group is reused. A group that fails later is noticed by the delivery check.
-const GROUP_STATUS_KEPT: Duration = Duration::from_secs(60);
+const GROUP_STATUS_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The groups that were read lately, and whether each has failed. The messages of one call share a group.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ type HasFailed = Arc<OnceCell<bool>>;
 impl FailedGroups {
     fn status_of(&self, group: &str) -> HasFailed {
         let mut groups = self.0.lock();
-        groups.retain(|_, (since, _)| since.elapsed() < GROUP_STATUS_KEPT);
+        groups.retain(|_, (since, _)| since.elapsed() < GROUP_STATUS_LIFETIME);
         groups.entry(group.to_owned()).or_insert_with(|| (Instant::now(), Arc::default())).1.clone()
     }
 }
@@ -34,46 +34,50 @@ impl FailedGroups {
 impl Solapi {
     /// Searches for a message of this channel. For KakaoTalk, that includes the text message that replaces it.
     pub(super) async fn find(&self, search: Search<'_>, channel: Channel) -> FindOutcome {
-        let Some(number) = Number::of(search.to) else { return FindOutcome::NotFound };
+        let Some(number) = Number::from_address(search.to) else { return FindOutcome::NotFound };
         let tags = search.keys.iter().filter_map(|key| list::parse_tag(&tag(key))).collect();
-        let wanted = Wanted {
+        let tag_search = TagSearch {
             listing_delay: search.listing_delay,
             includes_kakao: channel == Channel::Kakao,
-            ..Wanted::new(tags, search.not_before, search.as_of)
+            ..TagSearch::new(tags, search.not_before, search.as_of)
         };
-        // Most messages in doubt were sent. An early look saves them the wait, but is not worth a whole listing.
-        if search.as_of > Instant::now() && self.0.listing.is_quiet() {
-            match self.status_of(Wanted { as_of: Instant::now(), ..wanted.clone() }, &number, search.to).await {
+        // Most messages with an unknown outcome were sent, and an early search finds them without the wait for `as_of`.
+        // With many searches, that would cost an extra read of the whole list, so it is skipped then.
+        if search.as_of > Instant::now() && self.0.search_queue.has_few_searches() {
+            match self.status_of(TagSearch { as_of: Instant::now(), ..tag_search.clone() }, &number, search.to).await {
                 FindOutcome::NotFound => {}
                 outcome => return outcome,
             }
         }
-        self.status_of(wanted, &number, search.to).await
+        self.status_of(tag_search, &number, search.to).await
     }
 
-    async fn status_of(&self, wanted: Wanted, number: &Number, to: &Address) -> FindOutcome {
-        let listed = match self.listed(wanted, &number.to, to).await {
+    async fn status_of(&self, tag_search: TagSearch, number: &Number, to: &Address) -> FindOutcome {
+        let listed = match self.search_list(tag_search, &number.to, to).await {
             Ok(listed) => listed,
             Err(reason) => return FindOutcome::CannotTell { reason },
         };
         match list::combined_status(self.without_account_failures(listed).await) {
-            Some((provider_id, progress)) => FindOutcome::Found { provider_id, delivered: progress.delivered() },
+            Some((provider_id, delivery_state)) => {
+                FindOutcome::Found { provider_id, delivered: delivery_state.delivered() }
+            }
             None => FindOutcome::NotFound,
         }
     }
 
     /// Removes the messages that failed because of the account. They count as never sent, so that a gift waits for the
     /// account and does not lose the channel.
-    async fn without_account_failures(&self, listed: Vec<list::Found>) -> Vec<list::Found> {
+    async fn without_account_failures(&self, listed: Vec<list::ListedMessage>) -> Vec<list::ListedMessage> {
         let mut kept = Vec::new();
-        for found in listed {
-            match &found.queued_in {
+        for message in listed {
+            match &message.queued_group {
                 Some(group) if self.is_known_to_have_failed(group).await => {}
-                _ => kept.push(found),
+                _ => kept.push(message),
             }
         }
-        // A failed replacement must stay beside the AlimTalk that it replaces.
-        if kept.iter().all(|found| found.is_account_failure) { Vec::new() } else { kept }
+        // A failed KakaoTalk notification counts as pending until the text message that replaces it is listed. So a
+        // failed replacement must not be removed alone: account failures are dropped only if there is nothing else.
+        if kept.iter().all(|message| message.is_account_failure) { Vec::new() } else { kept }
     }
 
     async fn is_known_to_have_failed(&self, group: &str) -> bool {

@@ -1,6 +1,6 @@
 //! The provider of text messages.
 
-use super::body::Body;
+use super::body::MessageBody;
 use super::number::Number;
 use super::{Solapi, text};
 use crate::providers::charset;
@@ -20,29 +20,31 @@ pub struct Sms {
 }
 
 impl Sms {
-    pub(super) fn prepare(&self, message: &Message) -> Result<Body, InvalidMessage> {
+    pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
-        let number = Number::of(&message.to).ok_or_else(|| {
+        let number = Number::from_address(&message.to).ok_or_else(|| {
             InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.kind()))
         })?;
-        let (title, body) = (charset::transliterate(&message.title), body_of(message));
+        let title = charset::transliterate(&message.title);
+        let body = transliterated_body(message);
         let text = match &message.link {
             Some(link) => format!("{body}\n{}", link.url),
             None => body.clone(),
         };
         let from = self.account.0.sender.clone();
-        let short = Body { to: number.to, country: number.country, from, kind: "SMS", ..Body::default() };
+        let short_message =
+            MessageBody { to: number.to, country: number.country, from, kind: "SMS", ..MessageBody::default() };
         let bytes = text::euc_kr_length(&text);
         if bytes <= text::SMS_BYTES_MAX {
-            return Ok(Body { text: Some(text), ..short });
+            return Ok(MessageBody { text: Some(text), ..short_message });
         }
-        if short.country.is_some() {
-            return Ok(Body { text: Some(abroad(&body, message.link.as_ref())?), ..short });
+        if short_message.country.is_some() {
+            return Ok(MessageBody { text: Some(shorten_for_abroad(&body, message.link.as_ref())?), ..short_message });
         }
         if bytes <= text::LMS_BYTES_MAX {
-            let subject = Some(text::beginning(&title, text::SUBJECT_BYTES_MAX).to_owned());
+            let subject = Some(text::longest_prefix(&title, text::SUBJECT_BYTES_MAX).to_owned());
             let subject = subject.filter(|subject| !subject.trim().is_empty());
-            return Ok(Body { kind: "LMS", subject, text: Some(text), ..short });
+            return Ok(MessageBody { kind: "LMS", subject, text: Some(text), ..short_message });
         }
         let max = text::LMS_BYTES_MAX;
         let expected = format!("at most {max} bytes of EUC-KR with the link are expected, not {bytes}");
@@ -51,9 +53,9 @@ impl Sms {
 }
 
 /// Returns the body in supported characters. If nothing is left of it, returns the title or else a default text.
-fn body_of(message: &Message) -> String {
-    let words = [charset::transliterate(&message.body), charset::transliterate(&message.title)];
-    words.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
+fn transliterated_body(message: &Message) -> String {
+    let candidates = [charset::transliterate(&message.body), charset::transliterate(&message.title)];
+    candidates.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
         match message.language {
             Language::Korean => "새 메시지가 있어요",
             Language::English => "You have a message",
@@ -63,16 +65,17 @@ fn body_of(message: &Message) -> String {
 }
 
 /// Shortens a text to one short message. The link is kept whole, because the message is useless without it.
-fn abroad(body: &str, link: Option<&Link>) -> Result<String, InvalidMessage> {
+fn shorten_for_abroad(body: &str, link: Option<&Link>) -> Result<String, InvalidMessage> {
     let max = text::SMS_BYTES_MAX;
     let Some(link) = link else {
         return Err(InvalidMessage::new("body", format!("at most {max} bytes are expected outside Korea")));
     };
     // The link needs a line feed before it, and at least one character of up to two bytes.
-    let room = max.checked_sub(link.url.len() + 1).filter(|room| *room >= 2).ok_or_else(|| {
-        InvalidMessage::new("link.url", format!("at most {} bytes are expected outside Korea", max - 3))
-    })?;
-    Ok(format!("{}\n{}", text::opening(body, room), link.url))
+    let body_bytes_max =
+        max.checked_sub(link.url.len() + 1).filter(|body_bytes_max| *body_bytes_max >= 2).ok_or_else(|| {
+            InvalidMessage::new("link.url", format!("at most {} bytes are expected outside Korea", max - 3))
+        })?;
+    Ok(format!("{}\n{}", text::prefix_at_boundary(body, body_bytes_max), link.url))
 }
 
 #[cfg(test)]

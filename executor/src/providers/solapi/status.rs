@@ -4,37 +4,37 @@ use std::time::Duration;
 
 /// The status of a message that SOLAPI has accepted and not yet passed to a carrier.
 pub(super) const QUEUED: &str = "2000";
-/// Our code for a message whose group failed, as every group does over the daily quota.
+/// Our code for a message whose group (all messages of its call) failed. Every group fails over the daily quota.
 pub(super) const GROUP_FAILED: &str = "group_failed";
 /// The wait after a failed group. A quota does not return soon, and each attempt leaves a group in SOLAPI's console.
 const GROUP_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// The delivery status of a message, ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Progress {
+pub(super) enum DeliveryState {
     Failed,
-    Open,
+    Pending,
     Delivered,
 }
 
-impl Progress {
+impl DeliveryState {
     pub(super) fn delivered(self) -> Option<bool> {
         match self {
-            Progress::Failed => Some(false),
-            Progress::Open => None,
-            Progress::Delivered => Some(true),
+            DeliveryState::Failed => Some(false),
+            DeliveryState::Pending => None,
+            DeliveryState::Delivered => Some(true),
         }
     }
 }
 
 /// Classifies a status code. 2000 and 3000 are pending, 4000 is delivered, and all other codes from 1xxx to 3xxx are
 /// failures. An unknown kind of code counts as pending.
-pub(super) fn progress_of(status_code: &str) -> Progress {
+pub(super) fn delivery_state_of(status_code: &str) -> DeliveryState {
     match status_code {
-        "2000" | "3000" => Progress::Open,
-        "4000" => Progress::Delivered,
-        code if code.len() == 4 && code.starts_with(['1', '2', '3']) => Progress::Failed,
-        _ => Progress::Open,
+        "2000" | "3000" => DeliveryState::Pending,
+        "4000" => DeliveryState::Delivered,
+        code if code.len() == 4 && code.starts_with(['1', '2', '3']) => DeliveryState::Failed,
+        _ => DeliveryState::Pending,
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) fn was_accepted(status_code: &str) -> bool {
 }
 
 /// Returns whether a code is an internal error of SOLAPI, which is not caused by the message.
-pub(super) fn server_error(status_code: &str) -> bool {
+pub(super) fn is_server_error(status_code: &str) -> bool {
     matches!(status_code, "1024" | "2024")
 }
 

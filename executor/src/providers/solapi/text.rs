@@ -11,14 +11,14 @@ pub(super) const SUBJECT_BYTES_MAX: usize = 40;
 /// ASCII character, and two for any other. The text must already be
 /// [transliterated](crate::providers::charset::transliterate).
 pub(crate) fn euc_kr_length(text: &str) -> usize {
-    text.chars().map(width).sum()
+    text.chars().map(euc_kr_width).sum()
 }
 
 /// Returns the longest prefix that fits.
-pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn longest_prefix(text: &str, bytes_max: usize) -> &str {
     let mut bytes = 0;
     for (at, c) in text.char_indices() {
-        bytes += width(c);
+        bytes += euc_kr_width(c);
         if bytes > bytes_max {
             return &text[..at];
         }
@@ -27,17 +27,17 @@ pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
 }
 
 /// Returns the longest prefix that fits and ends after a sentence, or else after a word, or else after a character.
-pub(super) fn opening(text: &str, bytes_max: usize) -> &str {
-    let fits = beginning(text, bytes_max).len();
-    if fits == text.len() {
+pub(super) fn prefix_at_boundary(text: &str, bytes_max: usize) -> &str {
+    let end_max = longest_prefix(text, bytes_max).len();
+    if end_max == text.len() {
         return text;
     }
-    let sentences = text.match_indices(". ").map(|(at, _)| at + 1).take_while(|end| *end <= fits).last();
-    let words = text.match_indices(char::is_whitespace).map(|(end, _)| end).take_while(|end| *end <= fits).last();
-    &text[..sentences.or(words).filter(|end| *end > 0).unwrap_or(fits)]
+    let sentence_end = text.match_indices(". ").map(|(at, _)| at + 1).take_while(|end| *end <= end_max).last();
+    let word_end = text.match_indices(char::is_whitespace).map(|(end, _)| end).take_while(|end| *end <= end_max).last();
+    &text[..sentence_end.or(word_end).filter(|end| *end > 0).unwrap_or(end_max)]
 }
 
-fn width(c: char) -> usize {
+fn euc_kr_width(c: char) -> usize {
     if c.is_ascii() { 1 } else { 2 }
 }
 
@@ -55,10 +55,10 @@ mod tests {
 
     #[test]
     fn no_character_is_cut_in_half() {
-        assert_eq!(beginning("선물이", 5), "선물");
-        assert_eq!(beginning("선물이", 6), "선물이");
-        assert_eq!(beginning("a선물", 2), "a");
-        assert_eq!(beginning("선", 1), "");
+        assert_eq!(longest_prefix("선물이", 5), "선물");
+        assert_eq!(longest_prefix("선물이", 6), "선물이");
+        assert_eq!(longest_prefix("a선물", 2), "a");
+        assert_eq!(longest_prefix("선", 1), "");
     }
 
     #[test]
@@ -72,9 +72,9 @@ mod tests {
             (14, "[Bosingak] Kim"),
             (4, "[Bos"),
         ] {
-            assert_eq!(opening(text, bytes_max), expected, "{bytes_max}");
+            assert_eq!(prefix_at_boundary(text, bytes_max), expected, "{bytes_max}");
         }
-        assert_eq!(opening("선물 도착", 7), "선물");
-        assert_eq!(opening("", 7), "");
+        assert_eq!(prefix_at_boundary("선물 도착", 7), "선물");
+        assert_eq!(prefix_at_boundary("", 7), "");
     }
 }

@@ -3,7 +3,7 @@
 //! The codes come from <https://docs.tosspayments.com/reference/error-codes> (confirm, query, cancel) and, for the two
 //! about idempotency keys, from <https://docs.tosspayments.com/reference/using-api/authorization>. The HTTP status is
 //! not enough: `PROVIDER_ERROR` is a 400 and may have moved money, while `REFUND_REJECTED` is a 400 and has not.
-//! [`Unlisted`] classifies the codes that are in no table.
+//! [`UnlistedError`] classifies the codes that are in no table.
 
 /// The meaning of an error code for a confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,36 +33,36 @@ pub(super) enum CancelCode {
 
 /// The meaning of a response without a listed code, by its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unlisted {
+pub(super) enum UnlistedError {
     /// 429: the provider or a proxy rejected the request before it had any effect.
-    TooMany,
+    Throttled,
     /// 4xx with a code that this adapter does not know.
-    NewCode,
+    UnknownCode,
     /// Anything else, including 4xx without a code. It is unknown which server responded, and whether the request had
     /// an effect.
     Unknown,
 }
 
-pub(super) fn unlisted(status: u16, has_code: bool) -> Unlisted {
+pub(super) fn classify_unlisted(status: u16, has_code: bool) -> UnlistedError {
     match status {
-        429 => Unlisted::TooMany,
-        400..=499 if has_code => Unlisted::NewCode,
-        _ => Unlisted::Unknown,
+        429 => UnlistedError::Throttled,
+        400..=499 if has_code => UnlistedError::UnknownCode,
+        _ => UnlistedError::Unknown,
     }
 }
 
 /// Returns whether an error code is about the merchant's settings (key, terminal or contract). Every call then fails
 /// until an operator fixes them, so it deserves an alert.
 pub fn is_configuration(code: &str) -> bool {
-    CONFIGURATION.contains(&code)
+    MERCHANT_SETTINGS.contains(&code)
 }
 
-pub(super) fn confirm(code: &str) -> Option<ConfirmCode> {
+pub(super) fn classify_confirm(code: &str) -> Option<ConfirmCode> {
     find(
         code,
         &[
             // The customer's card is not at fault: the payment can be captured once the settings are fixed.
-            (&CONFIGURATION, ConfirmCode::Later),
+            (&MERCHANT_SETTINGS, ConfirmCode::Later),
             (&CONFIRM_DECLINED, ConfirmCode::Declined),
             (&CONFIRM_LATER, ConfirmCode::Later),
             (&CONFIRM_UNKNOWN, ConfirmCode::Unknown),
@@ -71,14 +71,14 @@ pub(super) fn confirm(code: &str) -> Option<ConfirmCode> {
     )
 }
 
-pub(super) fn cancel(code: &str) -> Option<CancelCode> {
+pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
     find(
         code,
         &[
             (&CANCEL_DONE, CancelCode::AlreadyDone),
             (&CANCEL_REFUSED, CancelCode::Refused),
             // The customer is owed the money even if the settings are wrong, so the refund is retried.
-            (&CONFIGURATION, CancelCode::Later),
+            (&MERCHANT_SETTINGS, CancelCode::Later),
             (&CANCEL_LATER, CancelCode::Later),
             (&CANCEL_UNKNOWN, CancelCode::Unknown),
         ],
@@ -87,7 +87,7 @@ pub(super) fn cancel(code: &str) -> Option<CancelCode> {
 
 /// Returns whether an error is the final response to its idempotency key. Errors about the merchant's settings may come
 /// from a check before the key is looked up, so they prove nothing about an earlier request with that key.
-pub(super) fn is_stored(code: &str) -> bool {
+pub(super) fn is_replayed(code: &str) -> bool {
     code != "IDEMPOTENT_REQUEST_PROCESSING" && !is_configuration(code)
 }
 
@@ -101,7 +101,7 @@ fn find<T: Copy>(code: &str, tables: &[(&[&str], T)]) -> Option<T> {
     tables.iter().find(|(codes, _)| codes.contains(&code)).map(|(_, meaning)| *meaning)
 }
 
-const CONFIGURATION: [&str; 7] = [
+const MERCHANT_SETTINGS: [&str; 7] = [
     "INVALID_API_KEY",
     "UNAUTHORIZED_KEY",
     "INCORRECT_BASIC_AUTH_FORMAT",
@@ -232,8 +232,8 @@ mod tests {
     #[test]
     fn every_code_means_one_thing() {
         let confirm: [&[&str]; 5] =
-            [&CONFIGURATION, &CONFIRM_DECLINED, &CONFIRM_LATER, &CONFIRM_UNKNOWN, &CONFIRM_PROCESSED];
-        let cancel: [&[&str]; 5] = [&CONFIGURATION, &CANCEL_DONE, &CANCEL_REFUSED, &CANCEL_LATER, &CANCEL_UNKNOWN];
+            [&MERCHANT_SETTINGS, &CONFIRM_DECLINED, &CONFIRM_LATER, &CONFIRM_UNKNOWN, &CONFIRM_PROCESSED];
+        let cancel: [&[&str]; 5] = [&MERCHANT_SETTINGS, &CANCEL_DONE, &CANCEL_REFUSED, &CANCEL_LATER, &CANCEL_UNKNOWN];
         for tables in [&confirm[..], &cancel[..]] {
             let mut seen = HashSet::new();
             for code in tables.iter().copied().flatten() {
@@ -244,23 +244,23 @@ mod tests {
 
     #[test]
     fn the_status_is_no_guide() {
-        assert_eq!(confirm("PROVIDER_ERROR"), Some(ConfirmCode::Unknown));
-        assert_eq!(confirm("REJECT_CARD_PAYMENT"), Some(ConfirmCode::Declined));
-        assert_eq!(cancel("REFUND_REJECTED"), Some(CancelCode::Refused));
-        assert_eq!(cancel("FAILED_REFUND_PROCESS"), Some(CancelCode::Unknown));
-        assert_eq!(confirm("UNAUTHORIZED_KEY"), Some(ConfirmCode::Later));
-        assert_eq!(cancel("UNAUTHORIZED_KEY"), Some(CancelCode::Later));
+        assert_eq!(classify_confirm("PROVIDER_ERROR"), Some(ConfirmCode::Unknown));
+        assert_eq!(classify_confirm("REJECT_CARD_PAYMENT"), Some(ConfirmCode::Declined));
+        assert_eq!(classify_cancel("REFUND_REJECTED"), Some(CancelCode::Refused));
+        assert_eq!(classify_cancel("FAILED_REFUND_PROCESS"), Some(CancelCode::Unknown));
+        assert_eq!(classify_confirm("UNAUTHORIZED_KEY"), Some(ConfirmCode::Later));
+        assert_eq!(classify_cancel("UNAUTHORIZED_KEY"), Some(CancelCode::Later));
         assert!(is_configuration("UNAUTHORIZED_KEY") && !is_configuration("REJECT_CARD_PAYMENT"));
-        assert_eq!(confirm("A_CODE_OF_NEXT_YEAR"), None);
+        assert_eq!(classify_confirm("A_CODE_OF_NEXT_YEAR"), None);
     }
 
     #[test]
     fn unknown_codes_are_classified_by_status() {
-        assert_eq!(unlisted(400, true), Unlisted::NewCode);
-        assert_eq!(unlisted(400, false), Unlisted::Unknown);
-        assert_eq!(unlisted(429, false), Unlisted::TooMany);
+        assert_eq!(classify_unlisted(400, true), UnlistedError::UnknownCode);
+        assert_eq!(classify_unlisted(400, false), UnlistedError::Unknown);
+        assert_eq!(classify_unlisted(429, false), UnlistedError::Throttled);
         for status in [100, 204, 302, 500, 503, 600] {
-            assert_eq!(unlisted(status, true), Unlisted::Unknown, "{status}");
+            assert_eq!(classify_unlisted(status, true), UnlistedError::Unknown, "{status}");
         }
     }
 }

@@ -7,6 +7,9 @@
 //! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, taxFreeAmount?, …}` |
 //! | transactions | `GET /v1/transactions?startDate&endDate&startingAfter&limit` |
 //!
+//! Toss Payments calls a capture *confirm*, and a refund *cancel*. So the trait's `confirm` and `capture` make the same
+//! call, as do `cancel` and `refund`. The second method of each pair only handles more details.
+//!
 //! Requests use Basic authentication, with the secret key as the user and an empty password. An `Idempotency-Key` has
 //! at most 300 characters, and its response is replayed for 15 days. Its scope is the secret key, the method and the
 //! path. So if one key is used to confirm two payments, the second response is about the first payment, which the
@@ -40,7 +43,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use serde_json::{Value, json};
 
 pub use self::codes::is_configuration;
-use self::responses::Next;
+use self::responses::NextStep;
 pub use self::transactions::Transaction;
 use crate::providers::endpoint::{Endpoint, HttpResponse, NoResponse};
 use crate::providers::payment::{
@@ -92,70 +95,72 @@ impl Toss {
         Ok(Toss { endpoint: Endpoint::new(&config.endpoint)?, authorization })
     }
 
-    async fn capture(self, asked: Confirm) -> CaptureResponse {
-        if let Err(message) = check_confirm(&asked) {
+    async fn capture(self, request: Confirm) -> CaptureResponse {
+        if let Err(message) = check_confirm(&request) {
             return CaptureResponse::new(
                 ConfirmOutcome::Declined { code: INVALID_ARGUMENT.to_owned(), message },
                 false,
             );
         }
-        let body = json!({"paymentKey": asked.payment_key, "orderId": asked.order_id, "amount": asked.amount_won});
-        let answer = self.post(&["v1", "payments", "confirm"], &asked.idempotency_key, &body).await;
-        let whole_refund_only = answer.as_ref().is_ok_and(responses::is_whole_refund_only);
-        match responses::confirm(&asked, answer) {
-            Next::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
-            Next::Query(inconclusive) => {
-                let found = self.balance(PaymentRef::Key(asked.payment_key.clone())).await;
-                let outcome = responses::confirm_found(&asked, inconclusive, found.outcome);
-                CaptureResponse::new(outcome, found.whole_refund_only)
+        let body =
+            json!({"paymentKey": request.payment_key, "orderId": request.order_id, "amount": request.amount_won});
+        let response = self.post(&["v1", "payments", "confirm"], &request.idempotency_key, &body).await;
+        let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
+        match responses::confirm(&request, response) {
+            NextStep::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
+            NextStep::Query(inconclusive) => {
+                let queried = self.query_with_details(PaymentRef::Key(request.payment_key.clone())).await;
+                let outcome = responses::confirm_after_query(&request, inconclusive, queried.outcome);
+                CaptureResponse::new(outcome, queried.whole_refund_only)
             }
         }
     }
 
     async fn query(self, payment: PaymentRef) -> QueryOutcome {
-        self.balance(payment).await.outcome
+        self.query_with_details(payment).await.outcome
     }
 
-    async fn balance(self, payment: PaymentRef) -> Balance {
+    async fn query_with_details(self, payment: PaymentRef) -> Balance {
         let path = match &payment {
             PaymentRef::Key(key) => check_payment_key(key).map(|()| vec!["v1", "payments", key]),
             PaymentRef::Order(order) => check_order_id(order).map(|()| vec!["v1", "payments", "orders", order]),
         };
         match path {
             Ok(path) => {
-                let answer = self.send(self.endpoint.get(&path)).await;
-                let tax_free_won = answer.as_ref().map_or(0, responses::tax_free_won);
-                let retry_after = answer.as_ref().ok().and_then(|answer| answer.retry_after);
-                let whole_refund_only = answer.as_ref().is_ok_and(responses::is_whole_refund_only);
-                Balance { outcome: responses::query(&payment, answer), tax_free_won, retry_after, whole_refund_only }
+                let response = self.send(self.endpoint.get(&path)).await;
+                let tax_free_won = response.as_ref().map_or(0, responses::tax_free_won);
+                let retry_after = response.as_ref().ok().and_then(|response| response.retry_after);
+                let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
+                Balance { outcome: responses::query(&payment, response), tax_free_won, retry_after, whole_refund_only }
             }
             Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
         }
     }
 
-    async fn refund(self, asked: Cancel, tax_free_won: u64) -> RefundResponse {
-        if let Err(message) = check_cancel(&asked) {
+    async fn refund(self, request: Cancel, tax_free_won: u64) -> RefundResponse {
+        if let Err(message) = check_cancel(&request) {
             return RefundResponse::new(CancelOutcome::Refused { code: INVALID_ARGUMENT.to_owned(), message }, false);
         }
-        let mut body = json!({"cancelReason": asked.reason});
-        if asked.balance_won != Some(asked.amount_won) {
-            body["cancelAmount"] = asked.amount_won.into();
+        let mut body = json!({"cancelReason": request.reason});
+        if request.balance_won != Some(request.amount_won) {
+            body["cancelAmount"] = request.amount_won.into();
         }
         if tax_free_won > 0 {
             body["taxFreeAmount"] = tax_free_won.into();
         }
-        if let Some(balance_won) = asked.balance_won {
+        if let Some(balance_won) = request.balance_won {
             body["refundableAmount"] = balance_won.into();
         }
-        let path = ["v1", "payments", &asked.payment_key, "cancel"];
-        let answer = self.post(&path, &asked.idempotency_key, &body).await;
-        let is_stored = answer.as_ref().is_ok_and(responses::is_stored);
-        let retry_after = answer.as_ref().ok().and_then(|answer| answer.retry_after);
-        let outcome = match responses::cancel(&asked, answer) {
-            Next::Outcome(outcome) => outcome,
-            Next::Query(inconclusive) => {
-                let found = self.query(PaymentRef::Key(asked.payment_key)).await;
-                responses::cancel_found(inconclusive, found)
+        let path = ["v1", "payments", &request.payment_key, "cancel"];
+        let response = self.post(&path, &request.idempotency_key, &body).await;
+        // Toss Payments stores a final response, even an error, and replays it for the same idempotency key.
+        let is_stored = response.as_ref().is_ok_and(responses::is_replayed);
+        let retry_after = response.as_ref().ok().and_then(|response| response.retry_after);
+        let outcome = match responses::cancel(&request, response) {
+            NextStep::Outcome(outcome) => outcome,
+            NextStep::Query(inconclusive) => {
+                let queried = self.query(PaymentRef::Key(request.payment_key)).await;
+                responses::cancel_after_query(inconclusive, queried)
             }
         };
         RefundResponse { outcome, is_stored, retry_after }
@@ -200,7 +205,7 @@ impl PaymentProvider for Toss {
     }
 
     fn query_balance(&self, payment_key: String) -> BoxFuture<'static, Balance> {
-        Box::pin(self.clone().balance(PaymentRef::Key(payment_key)))
+        Box::pin(self.clone().query_with_details(PaymentRef::Key(payment_key)))
     }
 
     fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
@@ -218,10 +223,10 @@ impl PaymentProvider for Toss {
     /// A payment by phone bill can be refunded until the end of its month in Korean time, and a bank transfer for 180
     /// days.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {
-        let paid = Timestamp::try_from(captured.approved_at).ok()?.to_zoned(TimeZone::fixed(Offset::constant(9)));
+        let paid_at = Timestamp::try_from(captured.approved_at).ok()?.to_zoned(TimeZone::fixed(Offset::constant(9)));
         let until = match captured.method.as_str() {
-            "휴대폰" => paid.last_of_month().and_then(|day| day.tomorrow()).and_then(|day| day.start_of_day()),
-            "계좌이체" => paid.checked_add(SignedDuration::from_hours(180 * 24)),
+            "휴대폰" => paid_at.last_of_month().and_then(|day| day.tomorrow()).and_then(|day| day.start_of_day()),
+            "계좌이체" => paid_at.checked_add(SignedDuration::from_hours(180 * 24)),
             _ => return None,
         };
         until.ok().map(|until| until.timestamp().into())
@@ -234,30 +239,30 @@ impl fmt::Debug for Toss {
     }
 }
 
-fn check_confirm(asked: &Confirm) -> Result<(), String> {
-    check_payment_key(&asked.payment_key)?;
-    check_order_id(&asked.order_id)?;
-    check_amount("amount_won", asked.amount_won)?;
-    check_idempotency_key(&asked.idempotency_key)
+fn check_confirm(request: &Confirm) -> Result<(), String> {
+    check_payment_key(&request.payment_key)?;
+    check_order_id(&request.order_id)?;
+    check_amount("amount_won", request.amount_won)?;
+    check_idempotency_key(&request.idempotency_key)
 }
 
-fn check_cancel(asked: &Cancel) -> Result<(), String> {
-    check_payment_key(&asked.payment_key)?;
-    if !(1..=REASON_CHARS_MAX).contains(&asked.reason.chars().count()) {
+fn check_cancel(request: &Cancel) -> Result<(), String> {
+    check_payment_key(&request.payment_key)?;
+    if !(1..=REASON_CHARS_MAX).contains(&request.reason.chars().count()) {
         return Err(format!("reason: 1..={REASON_CHARS_MAX} characters expected"));
     }
-    check_amount("amount_won", asked.amount_won)?;
-    match asked.balance_won {
-        Some(balance_won) if balance_won < asked.amount_won => {
-            Err(format!("balance_won: expected at least the refund's {} won, not {balance_won}", asked.amount_won))
+    check_amount("amount_won", request.amount_won)?;
+    match request.balance_won {
+        Some(balance_won) if balance_won < request.amount_won => {
+            Err(format!("balance_won: expected at least the refund's {} won, not {balance_won}", request.amount_won))
         }
-        _ => check_idempotency_key(&asked.idempotency_key),
+        _ => check_idempotency_key(&request.idempotency_key),
     }
 }
 
 fn check_payment_key(key: &str) -> Result<(), String> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_=~".contains(&byte);
-    if (1..=PAYMENT_KEY_CHARS_MAX).contains(&key.len()) && key.bytes().all(is_plain) {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_=~".contains(&byte);
+    if (1..=PAYMENT_KEY_CHARS_MAX).contains(&key.len()) && key.bytes().all(is_allowed) {
         return Ok(());
     }
     Err(format!("payment_key: 1..={PAYMENT_KEY_CHARS_MAX} letters, digits, '-', '_', '=' and '~' expected"))
@@ -265,8 +270,8 @@ fn check_payment_key(key: &str) -> Result<(), String> {
 
 /// Checks the documented format of `orderId`.
 fn check_order_id(id: &str) -> Result<(), String> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte);
-    if (6..=64).contains(&id.len()) && id.bytes().all(is_plain) {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte);
+    if (6..=64).contains(&id.len()) && id.bytes().all(is_allowed) {
         return Ok(());
     }
     let id = super::truncate(id);

@@ -5,9 +5,9 @@ use std::time::SystemTime;
 
 use serde::Deserialize;
 
-use super::codes::{self, CancelCode, ConfirmCode, Unlisted};
+use super::codes::{self, CancelCode, ConfirmCode, UnlistedError};
 use crate::providers::endpoint::{HttpResponse, NoResponse};
-use crate::providers::message::THROTTLED;
+use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{
     Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome,
 };
@@ -15,16 +15,16 @@ use crate::providers::truncate;
 
 /// The next step after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Next<T> {
+pub(super) enum NextStep<T> {
     /// The response determines the outcome.
     Outcome(T),
     /// The outcome depends on the state of the payment, which must be queried.
-    Query(Inconclusive),
+    Query(InconclusiveError),
 }
 
 /// An error response that does not determine the outcome by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Inconclusive {
+pub(super) struct InconclusiveError {
     pub(super) code: String,
     pub(super) message: String,
     /// The provider rejected this attempt, so only an earlier one can have moved money.
@@ -59,6 +59,7 @@ struct Refund {
     cancel_status: Option<String>,
 }
 
+/// The body of an error response.
 #[derive(Deserialize)]
 struct Problem {
     code: String,
@@ -66,50 +67,55 @@ struct Problem {
     message: String,
 }
 
-pub(super) fn confirm(asked: &Confirm, answer: Result<HttpResponse, NoResponse>) -> Next<ConfirmOutcome> {
-    let answer = match answer {
-        Ok(answer) => answer,
-        Err(NoResponse::NotReached(error)) => return Next::Outcome(ConfirmOutcome::NotReached { error }),
-        Err(NoResponse::Unknown(error)) => return Next::Outcome(ConfirmOutcome::Unknown { error }),
+/// Interprets the response to a confirmation, which captures a payment.
+pub(super) fn confirm(request: &Confirm, response: Result<HttpResponse, NoResponse>) -> NextStep<ConfirmOutcome> {
+    let response = match response {
+        Ok(response) => response,
+        Err(NoResponse::NotReached(error)) => return NextStep::Outcome(ConfirmOutcome::NotReached { error }),
+        Err(NoResponse::Unknown(error)) => return NextStep::Outcome(ConfirmOutcome::Unknown { error }),
     };
-    if answer.status == 200 {
-        return Next::Outcome(match done(&answer) {
-            Ok(captured) => captured.judge(asked),
+    if response.status == 200 {
+        return NextStep::Outcome(match parse_capture(&response) {
+            Ok(captured) => captured.judge(request),
             Err(error) => ConfirmOutcome::Unknown { error },
         });
     }
-    let problem = problem(&answer);
-    let error = text_of(&answer, problem.as_ref());
-    let after = answer.retry_after;
-    let code = problem.as_ref().and_then(|problem| codes::confirm(&problem.code));
-    match (code, codes::unlisted(answer.status, problem.is_some()), problem) {
+    let problem = parse_problem(&response);
+    let error = describe_error(&response, problem.as_ref());
+    let after = response.retry_after;
+    let code = problem.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
+    match (code, codes::classify_unlisted(response.status, problem.is_some()), problem) {
         (Some(ConfirmCode::Declined), _, Some(Problem { code, message })) => {
-            Next::Query(Inconclusive { code, message, is_rejected: true })
+            NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
         (Some(ConfirmCode::Processed), _, Some(Problem { code, message }))
-        | (None, Unlisted::NewCode, Some(Problem { code, message })) => {
-            Next::Query(Inconclusive { code, message, is_rejected: false })
+        | (None, UnlistedError::UnknownCode, Some(Problem { code, message })) => {
+            NextStep::Query(InconclusiveError { code, message, is_rejected: false })
         }
-        (Some(ConfirmCode::Later), ..) | (None, Unlisted::TooMany, _) => {
-            Next::Outcome(ConfirmOutcome::Later { after, error: mark_throttle(&answer, error) })
+        (Some(ConfirmCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
+            NextStep::Outcome(ConfirmOutcome::Later { after, error: mark_throttle(&response, error) })
         }
-        _ => Next::Outcome(ConfirmOutcome::Unknown { error }),
+        _ => NextStep::Outcome(ConfirmOutcome::Unknown { error }),
     }
 }
 
 /// Returns the outcome of a confirmation that got an error, given the result of the query that followed. An earlier
 /// attempt whose response was lost may have captured the payment.
-pub(super) fn confirm_found(asked: &Confirm, inconclusive: Inconclusive, found: QueryOutcome) -> ConfirmOutcome {
-    let Inconclusive { code, message, is_rejected } = inconclusive;
-    match found {
+pub(super) fn confirm_after_query(
+    request: &Confirm,
+    inconclusive: InconclusiveError,
+    queried: QueryOutcome,
+) -> ConfirmOutcome {
+    let InconclusiveError { code, message, is_rejected } = inconclusive;
+    match queried {
         // The caller supplied the payment key of another order.
-        QueryOutcome::Done(captured) if captured.order_id != asked.order_id => {
+        QueryOutcome::Done(captured) | QueryOutcome::Cancelled { captured, .. }
+            if captured.order_id != request.order_id =>
+        {
             ConfirmOutcome::Declined { code, message: "the payment belongs to another order".to_owned() }
         }
-        QueryOutcome::Done(captured) => captured.judge(asked),
-        QueryOutcome::Cancelled { captured, .. } if captured.order_id != asked.order_id => {
-            ConfirmOutcome::Declined { code, message: "the payment belongs to another order".to_owned() }
-        }
+        QueryOutcome::Done(captured) => captured.judge(request),
+
         QueryOutcome::Cancelled { remaining_won: 0, .. } => {
             ConfirmOutcome::Declined { code, message: "the payment was captured and then refunded".to_owned() }
         }
@@ -117,8 +123,8 @@ pub(super) fn confirm_found(asked: &Confirm, inconclusive: Inconclusive, found: 
             captured.amount_won = remaining_won;
             ConfirmOutcome::Mismatch(Mismatch {
                 captured,
-                asked_order_id: asked.order_id.clone(),
-                asked_amount_won: asked.amount_won,
+                asked_order_id: request.order_id.clone(),
+                asked_amount_won: request.amount_won,
             })
         }
         QueryOutcome::Ended { status } => {
@@ -139,68 +145,70 @@ pub(super) fn confirm_found(asked: &Confirm, inconclusive: Inconclusive, found: 
     }
 }
 
-pub(super) fn query(asked: &PaymentRef, answer: Result<HttpResponse, NoResponse>) -> QueryOutcome {
-    let answer = match answer {
-        Ok(answer) => answer,
+pub(super) fn query(request: &PaymentRef, response: Result<HttpResponse, NoResponse>) -> QueryOutcome {
+    let response = match response {
+        Ok(response) => response,
         Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => return QueryOutcome::Unknown { error },
     };
-    if answer.status != 200 {
-        let problem = problem(&answer);
+    if response.status != 200 {
+        let problem = parse_problem(&response);
         return match problem {
             Some(problem) if codes::is_not_found(&problem.code) => QueryOutcome::NotFound,
-            problem => QueryOutcome::Unknown { error: mark_throttle(&answer, text_of(&answer, problem.as_ref())) },
+            problem => {
+                QueryOutcome::Unknown { error: mark_throttle(&response, describe_error(&response, problem.as_ref())) }
+            }
         };
     }
-    match payment(&answer).and_then(|payment| state_of(asked, payment)) {
-        Ok(outcome) => outcome,
-        Err(error) => QueryOutcome::Unknown { error },
-    }
+    let state = parse_payment(&response).and_then(|payment| state_of(request, payment));
+    state.unwrap_or_else(|error| QueryOutcome::Unknown { error })
 }
 
 /// Returns the tax-free part of the balance in the response to a query, or 0 if the response is not a payment.
-pub(super) fn tax_free_won(answer: &HttpResponse) -> u64 {
-    payment(answer).map_or(0, |payment| (payment.tax_free_amount.unwrap_or(0.0) as u64).min(payment.balance_amount))
+pub(super) fn tax_free_won(response: &HttpResponse) -> u64 {
+    parse_payment(response)
+        .map_or(0, |payment| (payment.tax_free_amount.unwrap_or(0.0) as u64).min(payment.balance_amount))
 }
 
 /// Returns whether the response is a payment that can only be refunded as a whole.
-pub(super) fn is_whole_refund_only(answer: &HttpResponse) -> bool {
-    payment(answer).is_ok_and(|payment| payment.is_partial_cancelable == Some(false))
+pub(super) fn is_whole_refund_only(response: &HttpResponse) -> bool {
+    parse_payment(response).is_ok_and(|payment| payment.is_partial_cancelable == Some(false))
 }
 
 /// Returns whether Toss Payments replays this response for its idempotency key.
-pub(super) fn is_stored(answer: &HttpResponse) -> bool {
-    match answer.status {
-        200 => payment(answer).is_ok(),
+pub(super) fn is_replayed(response: &HttpResponse) -> bool {
+    match response.status {
+        200 => parse_payment(response).is_ok(),
         429 => false,
-        _ => problem(answer).is_some_and(|problem| codes::is_stored(&problem.code)),
+        _ => parse_problem(response).is_some_and(|problem| codes::is_replayed(&problem.code)),
     }
 }
 
 /// Describes an error response.
-pub(super) fn error_text(answer: &HttpResponse) -> String {
-    text_of(answer, problem(answer).as_ref())
+pub(super) fn error_text(response: &HttpResponse) -> String {
+    describe_error(response, parse_problem(response).as_ref())
 }
 
-fn state_of(asked: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String> {
-    let is_asked = match asked {
+fn state_of(request: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String> {
+    let is_requested_payment = match request {
         PaymentRef::Key(key) => payment.payment_key == *key,
         PaymentRef::Order(order) => payment.order_id == *order,
     };
-    if !is_asked {
+    if !is_requested_payment {
         return Err("the response is about another payment".to_owned());
     }
     let status = payment.status.clone();
     match status.as_str() {
         // A virtual account that was closed before any deposit.
         "CANCELED" if payment.approved_at.is_none() => Ok(QueryOutcome::Ended { status }),
-        "DONE" if payment.balance_amount == payment.total_amount => captured(payment).map(QueryOutcome::Done),
+        "DONE" if payment.balance_amount == payment.total_amount => capture_of(payment).map(QueryOutcome::Done),
         // The balance determines the refunded amount: after two half refunds, the status is still PARTIAL_CANCELED.
         "DONE" | "CANCELED" | "PARTIAL_CANCELED" => {
-            let (total, remaining_won) = (payment.total_amount, payment.balance_amount);
+            let total = payment.total_amount;
+            let remaining_won = payment.balance_amount;
             let Some(refunded_won) = total.checked_sub(remaining_won).filter(|won| *won > 0) else {
                 return Err(format!("status {status}, and {remaining_won} of {total} won are left"));
             };
-            captured(payment).map(|captured| QueryOutcome::Cancelled { captured, refunded_won, remaining_won })
+            capture_of(payment).map(|captured| QueryOutcome::Cancelled { captured, refunded_won, remaining_won })
         }
         "READY" | "IN_PROGRESS" | "WAITING_FOR_DEPOSIT" => Ok(QueryOutcome::Open { status }),
         "ABORTED" | "EXPIRED" => Ok(QueryOutcome::Ended { status }),
@@ -208,41 +216,42 @@ fn state_of(asked: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String
     }
 }
 
-pub(super) fn cancel(asked: &Cancel, answer: Result<HttpResponse, NoResponse>) -> Next<CancelOutcome> {
-    let answer = match answer {
-        Ok(answer) => answer,
-        Err(NoResponse::NotReached(error)) => return Next::Outcome(CancelOutcome::Later { after: None, error }),
-        Err(NoResponse::Unknown(error)) => return Next::Outcome(CancelOutcome::Unknown { error }),
+/// Interprets the response to a cancellation, which refunds a payment.
+pub(super) fn cancel(request: &Cancel, response: Result<HttpResponse, NoResponse>) -> NextStep<CancelOutcome> {
+    let response = match response {
+        Ok(response) => response,
+        Err(NoResponse::NotReached(error)) => return NextStep::Outcome(CancelOutcome::Later { after: None, error }),
+        Err(NoResponse::Unknown(error)) => return NextStep::Outcome(CancelOutcome::Unknown { error }),
     };
-    if answer.status == 200 {
-        return Next::Outcome(match refunded(asked, &answer) {
+    if response.status == 200 {
+        return NextStep::Outcome(match find_refund(request, &response) {
             Ok((refunded_won, at)) => CancelOutcome::Done { refunded_won, at },
             Err(error) => CancelOutcome::Unknown { error },
         });
     }
-    let problem = problem(&answer);
-    let error = text_of(&answer, problem.as_ref());
-    let after = answer.retry_after;
-    let code = problem.as_ref().and_then(|problem| codes::cancel(&problem.code));
-    match (code, codes::unlisted(answer.status, problem.is_some()), problem) {
+    let problem = parse_problem(&response);
+    let error = describe_error(&response, problem.as_ref());
+    let after = response.retry_after;
+    let code = problem.as_ref().and_then(|problem| codes::classify_cancel(&problem.code));
+    match (code, codes::classify_unlisted(response.status, problem.is_some()), problem) {
         (Some(CancelCode::AlreadyDone), _, Some(Problem { code, message })) => {
-            Next::Query(Inconclusive { code, message, is_rejected: false })
+            NextStep::Query(InconclusiveError { code, message, is_rejected: false })
         }
         (Some(CancelCode::Refused), _, Some(Problem { code, message })) => {
-            Next::Query(Inconclusive { code, message, is_rejected: true })
+            NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
-        (Some(CancelCode::Later), ..) | (None, Unlisted::TooMany, _) => {
-            Next::Outcome(CancelOutcome::Later { after, error: mark_throttle(&answer, error) })
+        (Some(CancelCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
+            NextStep::Outcome(CancelOutcome::Later { after, error: mark_throttle(&response, error) })
         }
-        _ => Next::Outcome(CancelOutcome::Unknown { error }),
+        _ => NextStep::Outcome(CancelOutcome::Unknown { error }),
     }
 }
 
 /// Returns the outcome of a refund that got an error, given the result of the query that followed. It is `Refused` only
 /// while money is still captured, or an operator would refund it a second time by other means.
-pub(super) fn cancel_found(inconclusive: Inconclusive, found: QueryOutcome) -> CancelOutcome {
-    let Inconclusive { code, message, is_rejected } = inconclusive;
-    match found {
+pub(super) fn cancel_after_query(inconclusive: InconclusiveError, queried: QueryOutcome) -> CancelOutcome {
+    let InconclusiveError { code, message, is_rejected } = inconclusive;
+    match queried {
         QueryOutcome::Cancelled { remaining_won: 0, .. } => CancelOutcome::AlreadyDone,
         // The payment never received any money.
         QueryOutcome::Ended { .. } if !is_rejected => CancelOutcome::AlreadyDone,
@@ -267,15 +276,15 @@ pub(super) fn cancel_found(inconclusive: Inconclusive, found: QueryOutcome) -> C
     }
 }
 
-fn done(answer: &HttpResponse) -> Result<Captured, String> {
-    let payment = payment(answer)?;
+fn parse_capture(response: &HttpResponse) -> Result<Captured, String> {
+    let payment = parse_payment(response)?;
     if payment.status != "DONE" {
         return Err(format!("HTTP 200 with a payment of status {:?}", truncate(&payment.status)));
     }
-    captured(payment)
+    capture_of(payment)
 }
 
-fn captured(payment: Payment) -> Result<Captured, String> {
+fn capture_of(payment: Payment) -> Result<Captured, String> {
     if payment.currency != "KRW" {
         return Err(format!("a payment in {:?}, KRW expected", truncate(&payment.currency)));
     }
@@ -287,63 +296,66 @@ fn captured(payment: Payment) -> Result<Captured, String> {
         order_id: payment.order_id,
         amount_won: payment.total_amount,
         method: truncate(&payment.method.unwrap_or_default()),
-        approved_at: moment("approvedAt", &approved_at)?,
+        approved_at: parse_time("approvedAt", &approved_at)?,
     })
 }
 
 /// Finds the requested refund among all refunds of the payment, and returns its amount and time.
-fn refunded(asked: &Cancel, answer: &HttpResponse) -> Result<(u64, SystemTime), String> {
-    let payment = payment(answer)?;
-    if payment.payment_key != asked.payment_key {
+fn find_refund(request: &Cancel, response: &HttpResponse) -> Result<(u64, SystemTime), String> {
+    let payment = parse_payment(response)?;
+    if payment.payment_key != request.payment_key {
         return Err("the response is about another payment".to_owned());
     }
     if payment.currency != "KRW" {
         return Err(format!("a payment in {:?}, KRW expected", truncate(&payment.currency)));
     }
-    let newest = payment.last_transaction_key.as_deref().filter(|key| !key.is_empty());
+    let newest_key = payment.last_transaction_key.as_deref().filter(|key| !key.is_empty());
     let cancels = payment.cancels.unwrap_or_default();
-    let is_newest = |refund: &&Refund| newest.is_some() && refund.transaction_key.as_deref() == newest;
+    let is_newest = |refund: &&Refund| newest_key.is_some() && refund.transaction_key.as_deref() == newest_key;
     let Some(refund) = cancels.iter().find(is_newest).or(cancels.last()) else {
         return Err(format!("HTTP 200 with a payment of status {:?} and without cancels", truncate(&payment.status)));
     };
     if let Some(status) = refund.cancel_status.as_deref().filter(|status| *status != "DONE") {
         return Err(format!("a refund of status {:?}", truncate(status)));
     }
-    if refund.cancel_amount != asked.amount_won {
-        return Err(format!("{} won were refunded, but {} were requested", refund.cancel_amount, asked.amount_won));
+    if refund.cancel_amount != request.amount_won {
+        return Err(format!("{} won were refunded, but {} were requested", refund.cancel_amount, request.amount_won));
     }
-    let (won, left) = (refund.cancel_amount, payment.balance_amount);
-    if let Some(expected) = asked.balance_won.map(|before| before.saturating_sub(won)).filter(|won| *won != left) {
-        return Err(format!("{won} won were refunded, but {left} are left instead of {expected}"));
+    let won = refund.cancel_amount;
+    let remaining_won = payment.balance_amount;
+    if let Some(expected) =
+        request.balance_won.map(|before| before.saturating_sub(won)).filter(|won| *won != remaining_won)
+    {
+        return Err(format!("{won} won were refunded, but {remaining_won} are left instead of {expected}"));
     }
-    Ok((refund.cancel_amount, moment("canceledAt", &refund.canceled_at)?))
+    Ok((refund.cancel_amount, parse_time("canceledAt", &refund.canceled_at)?))
 }
 
-fn payment(answer: &HttpResponse) -> Result<Payment, String> {
-    serde_json::from_slice(&answer.body)
-        .map_err(|error| truncate(&format!("HTTP {} without a readable payment: {error}", answer.status)))
+fn parse_payment(response: &HttpResponse) -> Result<Payment, String> {
+    serde_json::from_slice(&response.body)
+        .map_err(|error| truncate(&format!("HTTP {} without a readable payment: {error}", response.status)))
 }
 
-fn moment(field: &str, text: &str) -> Result<SystemTime, String> {
-    let wrong = || format!("{field} {:?} is not a valid timestamp", truncate(text));
-    text.parse::<jiff::Timestamp>().map(SystemTime::from).map_err(|_| wrong())
+fn parse_time(field: &str, text: &str) -> Result<SystemTime, String> {
+    let invalid = || format!("{field} {:?} is not a valid timestamp", truncate(text));
+    text.parse::<jiff::Timestamp>().map(SystemTime::from).map_err(|_| invalid())
 }
 
-fn problem(answer: &HttpResponse) -> Option<Problem> {
-    let problem: Problem = serde_json::from_slice(&answer.body).ok()?;
+fn parse_problem(response: &HttpResponse) -> Option<Problem> {
+    let problem: Problem = serde_json::from_slice(&response.body).ok()?;
     let is_code =
         |code: &str| !code.is_empty() && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     is_code(&problem.code).then(|| Problem { code: truncate(&problem.code), message: truncate(&problem.message) })
 }
 
-fn mark_throttle(answer: &HttpResponse, error: String) -> String {
-    if answer.status == 429 { format!("{THROTTLED}{error}") } else { error }
+fn mark_throttle(response: &HttpResponse, error: String) -> String {
+    if response.status == 429 { format!("{THROTTLED_PREFIX}{error}") } else { error }
 }
 
-fn text_of(answer: &HttpResponse, problem: Option<&Problem>) -> String {
+fn describe_error(response: &HttpResponse, problem: Option<&Problem>) -> String {
     match problem {
-        Some(Problem { code, message }) => format!("HTTP {} {code}: {message}", answer.status),
+        Some(Problem { code, message }) => format!("HTTP {} {code}: {message}", response.status),
         // The body is left out: a response from a proxy may be long, and may contain other people's data.
-        None => format!("HTTP {} without a code, {} bytes", answer.status, answer.body.len()),
+        None => format!("HTTP {} without a code, {} bytes", response.status, response.body.len()),
     }
 }

@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::responses::{self, Inconclusive, Next};
+use super::responses::{self, InconclusiveError, NextStep};
 use super::*;
 use crate::providers::payment::Captured;
 
@@ -104,20 +104,20 @@ fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
 
 fn confirm_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::confirm(&asked(), answer) {
-        Next::Outcome(outcome) => confirm_kind(&outcome),
-        Next::Query(inconclusive) if inconclusive.is_rejected => "no",
-        Next::Query(_) => "query",
+        NextStep::Outcome(outcome) => confirm_kind(&outcome),
+        NextStep::Query(inconclusive) if inconclusive.is_rejected => "no",
+        NextStep::Query(_) => "query",
     }
 }
 
 fn cancel_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::cancel(&refund_request(), answer) {
-        Next::Outcome(CancelOutcome::Done { .. }) => "done",
-        Next::Outcome(CancelOutcome::AlreadyDone) => "already",
-        Next::Outcome(CancelOutcome::Refused { .. }) => "refused",
-        Next::Outcome(CancelOutcome::Later { .. }) => "later",
-        Next::Outcome(CancelOutcome::Unknown { .. }) => "unknown",
-        Next::Query(_) => "query",
+        NextStep::Outcome(CancelOutcome::Done { .. }) => "done",
+        NextStep::Outcome(CancelOutcome::AlreadyDone) => "already",
+        NextStep::Outcome(CancelOutcome::Refused { .. }) => "refused",
+        NextStep::Outcome(CancelOutcome::Later { .. }) => "later",
+        NextStep::Outcome(CancelOutcome::Unknown { .. }) => "unknown",
+        NextStep::Query(_) => "query",
     }
 }
 
@@ -189,23 +189,24 @@ fn a_confirm_is_judged_by_payment_and_code() {
 #[test]
 fn retry_after_is_forwarded() {
     let busy = HttpResponse { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
-    let Next::Outcome(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
+    let NextStep::Outcome(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
-    let Next::Outcome(CancelOutcome::Later { after, .. }) = responses::cancel(&refund_request(), Ok(busy)) else {
+    let NextStep::Outcome(CancelOutcome::Later { after, .. }) = responses::cancel(&refund_request(), Ok(busy)) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
 }
 
-fn inconclusive(code: &str, is_rejected: bool) -> Inconclusive {
-    Inconclusive { code: code.into(), message: String::new(), is_rejected }
+fn inconclusive(code: &str, is_rejected: bool) -> InconclusiveError {
+    InconclusiveError { code: code.into(), message: String::new(), is_rejected }
 }
 
 #[test]
 fn an_already_processed_payment_is_done_only_if_it_is_ours() {
-    let settle = |found| responses::confirm_found(&asked(), inconclusive("ALREADY_PROCESSED_PAYMENT", false), found);
+    let settle =
+        |found| responses::confirm_after_query(&asked(), inconclusive("ALREADY_PROCESSED_PAYMENT", false), found);
     assert_eq!(settle(QueryOutcome::Done(captured())), ConfirmOutcome::Done(captured()));
     let less = Captured { amount_won: 9_999, ..captured() };
     assert!(matches!(settle(QueryOutcome::Done(less)), ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours()));
@@ -233,11 +234,14 @@ fn an_already_processed_payment_is_done_only_if_it_is_ours() {
 /// Fails if a rejection overrides the capture of an earlier attempt, or if nothing is ever declined.
 #[test]
 fn a_decline_counts_only_if_nothing_was_captured() {
-    let settle =
-        |code, is_rejected, found| match responses::confirm_found(&asked(), inconclusive(code, is_rejected), found) {
-            ConfirmOutcome::Declined { code, .. } => code,
-            other => confirm_kind(&other).to_owned(),
-        };
+    let settle = |code, is_rejected, found| match responses::confirm_after_query(
+        &asked(),
+        inconclusive(code, is_rejected),
+        found,
+    ) {
+        ConfirmOutcome::Declined { code, .. } => code,
+        other => confirm_kind(&other).to_owned(),
+    };
     let (open, ended) =
         (|| QueryOutcome::Open { status: "IN_PROGRESS".into() }, || QueryOutcome::Ended { status: "ABORTED".into() });
     assert_eq!(settle("REJECT_CARD_PAYMENT", true, QueryOutcome::Done(captured())), "done");
@@ -346,9 +350,9 @@ fn a_refund_is_done_only_with_the_expected_balance() {
             answer(200, &refunded(json!({}))),
         )
     };
-    assert!(matches!(judge(WON), Next::Outcome(CancelOutcome::Done { .. })));
+    assert!(matches!(judge(WON), NextStep::Outcome(CancelOutcome::Done { .. })));
     let error = "4000 won were refunded, but 6000 are left instead of 10000".to_owned();
-    assert_eq!(judge(WON + 4_000), Next::Outcome(CancelOutcome::Unknown { error }));
+    assert_eq!(judge(WON + 4_000), NextStep::Outcome(CancelOutcome::Unknown { error }));
 }
 
 #[test]
@@ -362,7 +366,7 @@ fn only_final_responses_of_the_provider_count_as_stored() {
         (504, "", false),
         (200, "", false),
     ] {
-        assert_eq!(responses::is_stored(&error(status, code).expect("a response")), expected, "{status} {code}");
+        assert_eq!(responses::is_replayed(&error(status, code).expect("a response")), expected, "{status} {code}");
     }
 }
 
@@ -373,7 +377,7 @@ fn the_newest_refund_is_ours() {
     let newer = twice["cancels"][0].clone();
     for cancels in [json!([older, newer]), json!([newer, older])] {
         twice["cancels"] = cancels;
-        let Next::Outcome(outcome) = responses::cancel(&refund_request(), answer(200, &twice)) else {
+        let NextStep::Outcome(outcome) = responses::cancel(&refund_request(), answer(200, &twice)) else {
             panic!("it says")
         };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
@@ -385,7 +389,7 @@ fn the_newest_refund_is_ours() {
 
 #[test]
 fn a_query_decides_whether_a_rejected_refund_was_made() {
-    let settle = |found| responses::cancel_found(inconclusive("NOT_CANCELABLE_AMOUNT", true), found);
+    let settle = |found| responses::cancel_after_query(inconclusive("NOT_CANCELABLE_AMOUNT", true), found);
     let cancelled = |remaining_won| QueryOutcome::Cancelled {
         captured: captured(),
         refunded_won: WON - remaining_won,
@@ -398,7 +402,7 @@ fn a_query_decides_whether_a_rejected_refund_was_made() {
         assert!(matches!(settle(found), CancelOutcome::Unknown { .. }));
     }
     // The code claims a full refund, and the query must confirm it.
-    let settle = |found| responses::cancel_found(inconclusive("ALREADY_CANCELED_PAYMENT", false), found);
+    let settle = |found| responses::cancel_after_query(inconclusive("ALREADY_CANCELED_PAYMENT", false), found);
     assert_eq!(settle(cancelled(0)), CancelOutcome::AlreadyDone);
     assert!(matches!(settle(cancelled(1)), CancelOutcome::Unknown { .. }));
 }
@@ -494,16 +498,18 @@ proptest! {
             && read["orderId"] == "order-1"
             && read["totalAmount"] == WON;
         match responses::confirm(&asked(), Ok(given.clone())) {
-            Next::Outcome(ConfirmOutcome::Done(captured)) => {
+            NextStep::Outcome(ConfirmOutcome::Done(captured)) => {
                 prop_assert!(is_asked, "{read}");
                 prop_assert_eq!(captured.amount_won, WON);
             }
-            Next::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
+            NextStep::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
         match responses::cancel(&refund_request(), Ok(given.clone())) {
-            Next::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
-            Next::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => prop_assert_ne!(status, 200),
+            NextStep::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
+            NextStep::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => {
+                prop_assert_ne!(status, 200);
+            }
             _ => {}
         }
         if let QueryOutcome::Cancelled { captured, refunded_won, remaining_won } =

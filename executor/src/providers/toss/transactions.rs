@@ -45,20 +45,21 @@ impl Toss {
         last_day: SystemTime,
         after: Option<&str>,
     ) -> Result<Vec<Transaction>, String> {
-        let (start, end) = (korean(since, "%Y-%m-%dT%H:%M:%S")?, korean(last_day, "%Y-%m-%dT23:59:59")?);
+        let start = format_korean_time(since, "%Y-%m-%dT%H:%M:%S")?;
+        let end = format_korean_time(last_day, "%Y-%m-%dT23:59:59")?;
         let mut query = vec![("startDate", start.as_str()), ("endDate", end.as_str()), ("limit", PAGE_SIZE)];
         query.extend(after.map(|key| ("startingAfter", key)));
         match self.send(self.endpoint.get(&["v1", "transactions"]).query(&query)).await {
-            Ok(answer) if answer.status == 200 => serde_json::from_slice(&answer.body)
+            Ok(response) if response.status == 200 => serde_json::from_slice(&response.body)
                 .map_err(|error| truncate(&format!("HTTP 200 without a list of transactions: {error}"))),
-            Ok(answer) => Err(responses::error_text(&answer)),
+            Ok(response) => Err(responses::error_text(&response)),
             Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(error),
         }
     }
 }
 
 /// Formats a time for a query. Toss Payments expects Korean time without an offset.
-fn korean(time: SystemTime, format: &str) -> Result<String, String> {
+fn format_korean_time(time: SystemTime, format: &str) -> Result<String, String> {
     let time = Timestamp::try_from(time).map_err(|error| error.to_string())?;
     Ok(time.to_zoned(TimeZone::fixed(Offset::constant(9))).strftime(format).to_string())
 }

@@ -2,6 +2,9 @@
 //!
 //! An executor that reaches a new leader late has lost its leases: its handlers are dropped, and their results are
 //! ignored. The next executor cannot search a mail relay, so only this one can tell whether the gift was sent.
+//!
+//! A *turn* is the cluster's permission to send a gift once. An e-mail is *handed over* when the executor begins to
+//! send its content, because the relay may accept it from then on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,33 +17,37 @@ use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tonic::Code;
 
-use crate::business::interruption::Stage;
+use crate::business::interruption::InterruptGuard;
 use crate::business::messengers::{Messenger, Messengers};
 use crate::providers::message::{Message, SendOutcome};
 
-/// The time in which an unanswered request for a turn may still be granted. Its report must not overtake it.
+/// The time in which the cluster may still grant a request that got no response. The report waits this long, so that it
+/// does not arrive before the request.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
-/// A report outlasts an hour without a leader.
-const RETRY_AFTER: Duration = Duration::from_secs(5);
-const TRIES_MAX: u32 = 720;
+/// With this interval and number of tries, a report is retried for an hour.
+const REPORT_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const REPORT_TRIES_MAX: u32 = 720;
 
 /// The e-mail turn that a handler may have. Dropping it starts a task that reports its result.
 pub(super) struct MailTurn {
     /// `None` if the executor sends no e-mail, or if a resumed turn may send it again.
     client: Option<Client>,
     report: ReportMailRequest,
-    progress: Option<Progress>,
+    progress: Option<MailProgress>,
 }
 
-enum Progress {
+enum MailProgress {
+    /// The request for a turn has no response yet.
     Requested,
+    /// The handler may have an e-mail turn, and has not called the relay.
     Unused,
+    /// The call to the relay has begun, and may have ended.
     Sending { call: Shared<BoxFuture<'static, SendOutcome>>, is_handed_over: Arc<AtomicBool> },
 }
 
 impl MailTurn {
     pub(super) fn new(client: &Client, messengers: &Messengers, request: &BeginSendRequest) -> Self {
-        let relay = messengers.on(Channel::Email).filter(|relay| !relay.remembers(SystemTime::now()));
+        let relay = messengers.for_sending(Channel::Email).filter(|relay| !relay.still_deduplicates(SystemTime::now()));
         let report = ReportMailRequest {
             namespace: request.namespace.clone(),
             gift_id: request.gift_id.clone(),
@@ -51,29 +58,35 @@ impl MailTurn {
 
     /// Records a request for a turn, unless an earlier turn has called the relay.
     pub(super) fn record_request(&mut self, nonce: u64) {
-        if !matches!(self.progress, Some(Progress::Sending { .. })) {
+        if !matches!(self.progress, Some(MailProgress::Sending { .. })) {
             self.report.nonce = nonce;
-            self.progress = Some(Progress::Requested);
+            self.progress = Some(MailProgress::Requested);
         }
     }
 
     /// Records the response. Even if it is `over` or `resumed`, a lost response may have granted the turn before.
     pub(super) fn record_response(&mut self, turn: &BeginSendResponse) {
-        if matches!(self.progress, Some(Progress::Requested)) {
-            self.progress = (turn.over || !turn.busy && turn.channel() == Channel::Email).then_some(Progress::Unused);
+        if matches!(self.progress, Some(MailProgress::Requested)) {
+            self.progress =
+                (turn.over || !turn.busy && turn.channel() == Channel::Email).then_some(MailProgress::Unused);
         }
     }
 
     /// Sends the e-mail. Once the relay can accept it, the call outlives the handler.
-    pub(super) async fn send(&mut self, relay: Messenger, message: Message, stage: Stage) -> SendOutcome {
+    pub(super) async fn send(
+        &mut self,
+        relay: Messenger,
+        message: Message,
+        interrupt_guard: InterruptGuard,
+    ) -> SendOutcome {
         let is_handed_over = Arc::new(AtomicBool::new(false));
-        let flag = is_handed_over.clone();
+        let handover_flag = is_handed_over.clone();
         let on_handover = move || {
-            flag.store(true, Ordering::Relaxed);
-            stage.set_calling();
+            handover_flag.store(true, Ordering::Relaxed);
+            interrupt_guard.begin_call();
         };
         let call = async move { relay.send_now(&message, &on_handover).await }.boxed().shared();
-        self.progress = Some(Progress::Sending { call: call.clone(), is_handed_over });
+        self.progress = Some(MailProgress::Sending { call: call.clone(), is_handed_over });
         call.await
     }
 }
@@ -88,30 +101,31 @@ impl Drop for MailTurn {
     }
 }
 
-async fn report_result(client: Client, mut report: ReportMailRequest, progress: Progress) {
+async fn report_result(client: Client, mut report: ReportMailRequest, progress: MailProgress) {
     match progress {
-        Progress::Requested => sleep(REQUEST_LIFETIME).await,
-        Progress::Unused => {}
-        Progress::Sending { call, is_handed_over }
+        MailProgress::Requested => sleep(REQUEST_LIFETIME).await,
+        MailProgress::Unused => {}
+        MailProgress::Sending { call, is_handed_over }
             if call.peek().is_none() && !is_handed_over.load(Ordering::Relaxed) =>
         {
             drop(call)
         }
-        Progress::Sending { call, .. } => match call.await {
+        MailProgress::Sending { call, .. } => match call.await {
             SendOutcome::Accepted { provider_id } => report = ReportMailRequest { sent: true, provider_id, ..report },
             SendOutcome::Unknown { .. } => return,
             SendOutcome::Rejected { .. } | SendOutcome::Unregistered | SendOutcome::Later { .. } => {}
         },
     }
-    for _ in 0..TRIES_MAX {
+    for _ in 0..REPORT_TRIES_MAX {
         let Err(error) = client.send(report.clone()).await else { return };
         tracing::debug!(gift = report.gift_id, %error, "the report on an e-mail failed");
         // Nodes before release 0.5.0 do not know the call.
-        let permanent = [Code::Unimplemented, Code::PermissionDenied, Code::InvalidArgument, Code::NotFound];
-        if error.refusal().is_some_and(|it| permanent.contains(&it.code) || it.reason.as_str() == "UPGRADE_UNFINISHED")
-        {
+        let permanent_codes = [Code::Unimplemented, Code::PermissionDenied, Code::InvalidArgument, Code::NotFound];
+        if error.refusal().is_some_and(|refusal| {
+            permanent_codes.contains(&refusal.code) || refusal.reason.as_str() == "UPGRADE_UNFINISHED"
+        }) {
             return;
         }
-        sleep(RETRY_AFTER).await;
+        sleep(REPORT_RETRY_INTERVAL).await;
     }
 }

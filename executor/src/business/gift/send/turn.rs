@@ -1,13 +1,15 @@
-//! Judges what a provider says about the message of one turn.
+//! Decides what follows from a provider's response in one turn, which is the cluster's permission to send a gift once.
+//!
+//! A turn is *resumed* if an earlier one may have sent the message. A *round* is one pass over the gift's channels.
 
 use std::time::{Duration, SystemTime};
 
 use proto::gift::v1::{BeginSendResponse, Channel, Rejection, SendLater, SendUnknown, SendWork, Sent};
 
-use crate::business::gift::capacity::Call;
+use crate::business::gift::capacity::ProviderCall;
 use crate::business::gift::turns;
 use crate::business::messengers::Messenger;
-use crate::business::report::{self, Report, cut};
+use crate::business::report::{self, Report, truncate_error};
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::address::Address;
@@ -17,22 +19,27 @@ use crate::providers::message::{FindOutcome, SendOutcome};
 pub(super) struct Turn<'a> {
     pub(super) delivery: &'a Delivery,
     pub(super) work: &'a SendWork,
-    pub(super) facts: &'a BeginSendResponse,
-    pub(super) call: &'a Call<'a>,
+    /// The response with which the cluster granted the turn.
+    pub(super) granted: &'a BeginSendResponse,
+    pub(super) call: &'a ProviderCall<'a>,
     pub(super) provider: &'a Messenger,
     pub(super) to: &'a Address,
+    /// The time of the first turn that may have sent this message.
     pub(super) begun: SystemTime,
-    pub(super) settle: Duration,
+    /// The longest time from the start of a call until the provider lists its message.
+    pub(super) listing_delay: Duration,
 }
 
 /// The result of trying one channel.
-pub(super) enum Step {
-    End(Outcome),
-    Next(Rejection),
+pub(super) enum ChannelResult {
+    /// The handler ends with this outcome.
+    Finished(Outcome),
+    /// The channel has not delivered the message, so the next one is tried.
+    Rejected(Rejection),
     /// No earlier turn has sent the message, but sending it takes a new turn.
-    Renew,
+    NeedsNewTurn,
     /// The turn expired before the provider was called.
-    Expired,
+    TurnExpired,
 }
 
 impl Turn<'_> {
@@ -40,83 +47,91 @@ impl Turn<'_> {
     ///
     /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from
     /// now.
-    pub(super) async fn verify_not_sent(&self) -> Result<(), Step> {
-        let (key, pause) = (&self.facts.idempotency_key, turns::listed_within(self.settle));
-        self.unless_found(self.provider.query_settled(key, self.to, self.begun, pause).await)
+    pub(super) async fn verify_not_sent(&self) -> Result<(), ChannelResult> {
+        let key = &self.granted.idempotency_key;
+        let pause = turns::listing_delay_after_grant(self.listing_delay);
+        self.require_not_found(self.provider.query_with_listing_delay(key, self.to, self.begun, pause).await)
     }
 
     /// Succeeds if the provider does not list the message now.
-    async fn search_once(&self) -> Result<(), Step> {
-        self.unless_found(self.provider.query(&self.facts.idempotency_key, self.to, self.begun).await)
+    async fn search_once(&self) -> Result<(), ChannelResult> {
+        self.require_not_found(self.provider.query(&self.granted.idempotency_key, self.to, self.begun).await)
     }
 
-    fn unless_found(&self, found: FindOutcome) -> Result<(), Step> {
-        match found {
+    fn require_not_found(&self, search_result: FindOutcome) -> Result<(), ChannelResult> {
+        match search_result {
             FindOutcome::NotFound => Ok(()),
-            FindOutcome::Found { delivered: Some(false), .. } => Err(self.next("NOT_DELIVERED")),
-            FindOutcome::Found { provider_id, .. } => Err(self.sent(provider_id)),
+            FindOutcome::Found { delivered: Some(false), .. } => Err(self.reject_channel("NOT_DELIVERED")),
+            FindOutcome::Found { provider_id, .. } => Err(self.finish_as_sent(provider_id)),
             // The provider is down. The gift waits for it.
-            FindOutcome::CannotTell { reason } if self.provider.supports_lookup() => Err(self.wait(&reason)),
+            FindOutcome::CannotTell { reason } if self.provider.supports_lookup() => Err(self.snooze_in_doubt(&reason)),
             FindOutcome::CannotTell { reason } => {
                 let error = format!("{}: {reason}", self.provider.name());
-                Err(Step::End(unknown(self.work, self.facts.turn, error)))
+                Err(ChannelResult::Finished(unknown_report(self.work, self.granted.turn, error)))
             }
         }
     }
 
-    pub(super) async fn judge(&self, outcome: SendOutcome) -> Step {
-        self.call.observe(&outcome);
+    pub(super) async fn handle_send_outcome(&self, outcome: SendOutcome) -> ChannelResult {
+        self.call.record_outcome(&outcome);
         let is_throttled = outcome.is_throttled();
         // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates the key.
-        let repeated = self.facts.resumed && self.provider.remembers(self.begun);
+        let is_repeated_call = self.granted.resumed && self.provider.still_deduplicates(self.begun);
         match outcome {
-            SendOutcome::Accepted { provider_id } => self.sent(provider_id),
-            SendOutcome::Rejected { code, .. } => self.rejected(&code, repeated).await,
-            SendOutcome::Unregistered => self.rejected("UNREGISTERED", repeated).await,
+            SendOutcome::Accepted { provider_id } => self.finish_as_sent(provider_id),
+            SendOutcome::Rejected { code, .. } => self.handle_rejection(&code, is_repeated_call).await,
+            SendOutcome::Unregistered => self.handle_rejection("UNREGISTERED", is_repeated_call).await,
             // Stay in this round: the provider may have accepted its key, and a new round would have another.
-            SendOutcome::Later { after, error } if repeated => Step::End(report::wait(self.delivery, after, error)),
-            SendOutcome::Later { after, error } => Step::End(self.later(after, is_throttled, error)),
-            SendOutcome::Unknown { error } if self.provider.remembers(self.begun) => Step::End(Outcome::retry(error)),
+            SendOutcome::Later { after, error } if is_repeated_call => {
+                ChannelResult::Finished(report::retry_or_throttle(self.delivery, after, error))
+            }
+            SendOutcome::Later { after, error } => {
+                ChannelResult::Finished(self.next_round_report(after, is_throttled, error))
+            }
+            SendOutcome::Unknown { error } if self.provider.still_deduplicates(self.begun) => {
+                ChannelResult::Finished(Outcome::retry(error))
+            }
             SendOutcome::Unknown { error } => match self.search_once().await {
                 Err(step) => step,
                 // The message may not be listed yet. The next turn is resumed, and searches before it sends.
-                Ok(()) => self.wait(&error),
+                Ok(()) => self.snooze_in_doubt(&error),
             },
         }
     }
 
     /// Handles the rejection of this call. An earlier call may still have been accepted, because an account without
     /// balance is rejected before its keys are checked. So a repeated call needs a search first.
-    async fn rejected(&self, code: &str, repeated: bool) -> Step {
-        if repeated && let Err(step) = self.verify_not_sent().await {
+    async fn handle_rejection(&self, code: &str, is_repeated_call: bool) -> ChannelResult {
+        if is_repeated_call && let Err(step) = self.verify_not_sent().await {
             return step;
         }
-        self.next(code)
+        self.reject_channel(code)
     }
 
-    fn wait(&self, error: &str) -> Step {
+    fn snooze_in_doubt(&self, error: &str) -> ChannelResult {
         // The executor logs a snooze only at the level DEBUG.
         tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
-        Step::End(report::wait_for_provider(self.delivery, None, error))
+        ChannelResult::Finished(report::snooze_for_provider(self.delivery, None, error))
     }
 
-    fn next(&self, code: &str) -> Step {
-        let (gift, provider) = (&self.work.gift, self.provider.name());
+    fn reject_channel(&self, code: &str) -> ChannelResult {
+        let gift = &self.work.gift;
+        let provider = self.provider.name();
         let account = self.provider.is_about_account(code);
         if account {
             tracing::warn!(gift, provider, code, "the provider rejects the account: check its key, balance and sender");
         } else {
             tracing::info!(gift, provider, code, "rejected; trying the next channel");
         }
-        Step::Next(Rejection { account, ..rejection(self.facts.channel(), code) })
+        ChannelResult::Rejected(Rejection { account, ..rejection(self.granted.channel(), code) })
     }
 
-    fn sent(&self, provider_id: String) -> Step {
-        self.call.works();
-        Step::End(sent(self.work, self.facts.channel(), provider_id))
+    fn finish_as_sent(&self, provider_id: String) -> ChannelResult {
+        self.call.record_success();
+        ChannelResult::Finished(sent_report(self.work, self.granted.channel(), provider_id))
     }
 
-    fn later(&self, after: Option<Duration>, is_throttled: bool, error: String) -> Outcome {
+    fn next_round_report(&self, after: Option<Duration>, is_throttled: bool, error: String) -> Outcome {
         let SendWork { gift, round, .. } = self.work.clone();
         // A provider that gives a delay, as for greylisting, is expected to accept the message after it.
         let outage = is_throttled || after.is_some() || self.provider.is_outage();
@@ -129,20 +144,20 @@ impl Turn<'_> {
             error,
             "not sent; will retry in the next round"
         );
-        SendLater { gift, round, error: cut(error), outage, after_ms, turn: self.facts.turn }.report()
+        SendLater { gift, round, error: truncate_error(error), outage, after_ms, turn: self.granted.turn }.to_outcome()
     }
 }
 
-pub(super) fn sent(work: &SendWork, channel: Channel, provider_id: String) -> Outcome {
+pub(super) fn sent_report(work: &SendWork, channel: Channel, provider_id: String) -> Outcome {
     let SendWork { gift, round, .. } = work.clone();
-    Sent { gift, round, channel: channel.into(), provider_id }.report()
+    Sent { gift, round, channel: channel.into(), provider_id }.to_outcome()
 }
 
 /// Reports that the gift may have been sent, and that this executor cannot find out.
-pub(super) fn unknown(work: &SendWork, turn: u32, error: String) -> Outcome {
+pub(super) fn unknown_report(work: &SendWork, turn: u32, error: String) -> Outcome {
     let SendWork { gift, round, .. } = work.clone();
     tracing::warn!(gift, round, error, "the gift may have been sent, and no provider can confirm it");
-    SendUnknown { gift, round, error: cut(error), turn }.report()
+    SendUnknown { gift, round, error: truncate_error(error), turn }.to_outcome()
 }
 
 pub(super) fn rejection(channel: Channel, error: &str) -> Rejection {

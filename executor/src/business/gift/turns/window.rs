@@ -58,7 +58,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::providers::pace::Pace;
+    use crate::providers::pace::RateLimiter;
 
     #[tokio::test(start_paused = true)]
     async fn it_grows_for_a_fast_node_and_keeps_the_requests_to_a_slow_one_in_time() {
@@ -66,10 +66,10 @@ mod tests {
         join_all((0..2_000).map(|_| window.run(async { sleep(FAST / 10).await }))).await;
         assert_eq!(window.size.load(Ordering::Relaxed), SIZE_MAX);
 
-        let node = Pace::new(Some(100));
+        let node = RateLimiter::new(Some(100));
         let request = async || {
             let began = Instant::now();
-            node.turn().await;
+            node.acquire().await;
             began.elapsed()
         };
         let times = join_all((0..2_000).map(|_| window.run(request()))).await;
