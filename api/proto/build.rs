@@ -1,4 +1,7 @@
-//! Compiles the .proto files without protoc (protox is pure Rust), and writes down their calls and limits.
+//! Compiles the .proto files without protoc (protox is pure Rust), and generates tables of their calls and limits.
+//!
+//! A **declared call** is a method with the option `bosingak.call.v1.call`. `src/calls.rs` has the types that its
+//! generated code uses.
 
 #[path = "build/limits.rs"]
 mod limits;
@@ -10,34 +13,34 @@ use std::path::{Path, PathBuf};
 use prost_types::FileDescriptorSet;
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, ReflectMessage, Value};
 
-type Anything<T> = Result<T, Box<dyn std::error::Error>>;
+type BuildResult<T> = Result<T, Box<dyn std::error::Error>>;
 
-fn main() -> Anything<()> {
+fn main() -> BuildResult<()> {
     println!("cargo:rerun-if-changed=proto");
     let mut files = Vec::new();
-    find(Path::new("proto/bosingak"), &mut files)?;
+    collect_files(Path::new("proto/bosingak"), &mut files)?;
     files.sort();
     let mut compiler = protox::Compiler::new(["proto"])?;
     compiler.include_imports(true).include_source_info(true).open_files(&files)?;
-    let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // With the options that files of ours declare, which the types of prost leave out.
-    std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
-    std::fs::write(out.join("calls.rs"), calls(&compiler.descriptor_pool())?)?;
-    std::fs::write(out.join("limits.rs"), limits::tables(&compiler.descriptor_pool())?)?;
+    let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);
+    // These bytes include our custom options, which prost's descriptor types would drop.
+    std::fs::write(out_dir.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    std::fs::write(out_dir.join("calls.rs"), generate_calls(&compiler.descriptor_pool())?)?;
+    std::fs::write(out_dir.join("limits.rs"), limits::tables(&compiler.descriptor_pool())?)?;
 
     let mut descriptors: FileDescriptorSet = compiler.file_descriptor_set();
-    // What only describes calls is not sent.
-    let describes = [
+    // These files only define options. Their messages are never sent, so they need no generated code.
+    let option_files = [
         "google/api/annotations.proto",
         "google/api/http.proto",
         "google/protobuf/descriptor.proto",
         "bosingak/call/v1/call.proto",
     ];
-    descriptors.file.retain(|file| !describes.contains(&file.name()));
+    descriptors.file.retain(|file| !option_files.contains(&file.name()));
     let mut config = prost_build::Config::new();
     config.enable_type_names();
     tonic_prost_build::configure()
-        // Of declared calls the server answers the bytes: what implements a service has only its other ones.
+        // The server routes declared calls by itself. With stubs, a service implements only its other methods.
         .generate_default_stubs(true)
         .codec_path("crate::Codec")
         .bytes(".bosingak")
@@ -48,56 +51,46 @@ fn main() -> Anything<()> {
     Ok(())
 }
 
-fn find(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+fn collect_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();
         match path.is_dir() {
-            true => find(&path, files)?,
+            true => collect_files(&path, files)?,
             false => files.push(path),
         }
     }
     Ok(())
 }
 
-/// The source of `calls::CALLS`, an implementation of `calls::Request` for each, and a macro that lists them.
-fn calls(pool: &DescriptorPool) -> Anything<String> {
-    let (mut table, mut requests) = (String::new(), String::new());
+/// Generates `calls::CALLS`, an implementation of `calls::Request` for each call, and a macro that lists them.
+fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
+    let mut table = String::new();
+    let mut request_impls = String::new();
     let mut services: BTreeMap<String, (String, String)> = BTreeMap::new();
-    let mut count = 0;
+    let mut call_index = 0;
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
-        let Some(call) = option(&method, "bosingak.call.v1.call") else { continue };
-        let http = option(&method, "google.api.http");
-        let http = |field: &str| http.as_ref().map(|http| text(http, field)).unwrap_or_default();
-        let (request, response) = (method.input(), method.output());
+        let Some(call) = method_option(&method, "bosingak.call.v1.call") else { continue };
+        let http = method_option(&method, "google.api.http");
+        let http = |field: &str| http.as_ref().map(|http| string_field(http, field)).unwrap_or_default();
+        let request = method.input();
+        let response = method.output();
         let message = rust_path(request.full_name());
-        let record = ["record", "payment"].map(|option| text(&call, option)).concat();
-        let places = [("Record", "record"), ("Code", "code"), ("Link", "link")];
-        let said = places.iter().find(|(_, option)| !text(&call, option).is_empty());
-        let place = match said {
-            _ if is(&call, "replica") => "Place::Anywhere".to_owned(),
-            Some((place, option)) => format!("Place::{place}({})", field(&text(&call, option))),
-            None if !text(&call, "payment").is_empty() => {
-                format!("Place::Record(paid_for({}))", field(&text(&call, "payment")))
-            }
-            None if is(&call, "first_operation") => {
-                "Place::Record(self.operations.first().map_or(\"\", |first| first.id()))".to_owned()
-            }
-            None if is(&call, "settings") => "Place::Settings".to_owned(),
-            None => "Place::Anywhere".to_owned(),
-        };
-        let (led, anywhere) = services.entry(method.parent_service().name().to_owned()).or_default();
-        let list = if place == "Place::Anywhere" { anywhere } else { led };
+        let record = ["record", "payment"].map(|option| string_field(&call, option)).concat();
+        let place = place_expression(&call);
+        let (leader_requests, any_node_requests) =
+            services.entry(method.parent_service().name().to_owned()).or_default();
+        let list = if place == "Place::Anywhere" { any_node_requests } else { leader_requests };
         write!(list, "$crate::{message}, ")?;
-        let has = |name: &str| request.get_field_by_name(name).is_some();
-        let namespace = if has("namespace") { "Some(&mut self.namespace)" } else { "None" };
-        let request_id = match (has("request_id"), has("if_exists")) {
+        let has_field = |name: &str| request.get_field_by_name(name).is_some();
+        let namespace = if has_field("namespace") { "Some(&mut self.namespace)" } else { "None" };
+        let request_id = match (has_field("request_id"), has_field("if_exists")) {
             (true, true) => "self.replaces().then_some(&mut self.request_id)",
             (true, false) => "Some(&mut self.request_id)",
             (false, _) => "None",
         };
-        let drawn = if is(&call, "draws_id") {
-            let id = format!("Some(&mut self.{})", text(&call, "creates"));
-            if has("if_exists") {
+        let generated_id = if bool_field(&call, "draws_id") {
+            let id = format!("Some(&mut self.{})", string_field(&call, "creates"));
+            if has_field("if_exists") {
                 format!("if self.restarts() || self.has_links() {{ None }} else {{ {id} }}")
             } else {
                 id
@@ -105,17 +98,17 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         } else {
             "None".to_owned()
         };
-        let repeatable = match (is(&call, "once"), has("expected_version") && !has("request_id")) {
+        let repeatable = match (bool_field(&call, "once"), has_field("expected_version") && !has_field("request_id")) {
             (true, _) => "false",
             (false, true) => "self.expected_version == 0",
             (false, false) => "true",
         };
         writeln!(
-            requests,
-            "impl Request for crate::{message} {{\n    type Response = crate::{};\n    const CALL: &'static Call = &CALLS[{count}];\n    \
+            request_impls,
+            "impl Request for crate::{message} {{\n    type Response = crate::{};\n    const CALL: &'static Call = &CALLS[{call_index}];\n    \
              fn namespace(&mut self) -> Option<&mut String> {{ {namespace} }}\n    fn place(&self) -> Place<'_> {{ {place} }}\n    \
              fn request_id(&mut self) -> Option<&mut String> {{ {request_id} }}\n    \
-             fn drawn_id(&mut self) -> Option<&mut String> {{ {drawn} }}\n    fn is_repeatable(&self) -> bool {{ {repeatable} }}\n}}",
+             fn drawn_id(&mut self) -> Option<&mut String> {{ {generated_id} }}\n    fn is_repeatable(&self) -> bool {{ {repeatable} }}\n}}",
             rust_path(response.full_name()),
         )?;
         let verbs = ["get", "put", "post", "patch", "delete"];
@@ -133,45 +126,63 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
             http(verb),
             http("body"),
             http("response_body"),
-            text(&call, "creates"),
-            is(&call, "line_token"),
-            text(&call, "operation"),
+            string_field(&call, "creates"),
+            bool_field(&call, "line_token"),
+            string_field(&call, "operation"),
             request.full_name(),
             response.full_name(),
         )?;
-        count += 1;
+        call_index += 1;
     }
-    let mut rules = String::new();
-    for (service, (led, anywhere)) in services {
+    let mut macro_arms = String::new();
+    for (service, (leader_requests, any_node_requests)) in services {
         writeln!(
-            rules,
-            "    ([$($each:tt)+], {service}, $with:expr) => {{ $($each)+! {{ $with; [{led}] [{anywhere}] }} }};"
+            macro_arms,
+            "    ([$($each:tt)+], {service}, $with:expr) => {{ $($each)+! {{ $with; [{leader_requests}] [{any_node_requests}] }} }};"
         )?;
     }
     Ok(format!(
-        "/// Every call that is declared.\npub const CALLS: &[Call] = &[\n{table}];\n\n{requests}\n\
+        "/// Every call that is declared.\npub const CALLS: &[Call] = &[\n{table}];\n\n{request_impls}\n\
          /// Passes the declared requests of a service to a macro: those that a leader answers, then the others.\n\
-         #[macro_export]\nmacro_rules! declared_calls {{\n{rules}}}\n"
+         #[macro_export]\nmacro_rules! declared_calls {{\n{macro_arms}}}\n"
     ))
 }
 
-/// An option of a method, if it has it.
-fn option(method: &MethodDescriptor, name: &str) -> Option<DynamicMessage> {
+/// Returns the body of `Request::place`, which selects the node that handles a call.
+fn place_expression(call: &DynamicMessage) -> String {
+    let places = [("Record", "record"), ("Code", "code"), ("Link", "link")];
+    let routing_option = places.iter().find(|(_, option)| !string_field(call, option).is_empty());
+    match routing_option {
+        _ if bool_field(call, "replica") => "Place::Anywhere".to_owned(),
+        Some((place, option)) => format!("Place::{place}({})", field_expression(&string_field(call, option))),
+        None if !string_field(call, "payment").is_empty() => {
+            format!("Place::Record(record_of_payment({}))", field_expression(&string_field(call, "payment")))
+        }
+        None if bool_field(call, "first_operation") => {
+            "Place::Record(self.operations.first().map_or(\"\", |first| first.id()))".to_owned()
+        }
+        None if bool_field(call, "settings") => "Place::Settings".to_owned(),
+        None => "Place::Anywhere".to_owned(),
+    }
+}
+
+/// Returns an option of a method, if it is set.
+fn method_option(method: &MethodDescriptor, name: &str) -> Option<DynamicMessage> {
     let extension = method.parent_pool().get_extension_by_name(name)?;
     let options = method.options();
     options.has_extension(&extension).then(|| options.get_extension(&extension).as_message().cloned())?
 }
 
-fn is(message: &DynamicMessage, field: &str) -> bool {
+fn bool_field(message: &DynamicMessage, field: &str) -> bool {
     message.get_field_by_name(field).and_then(|value| value.as_bool()).unwrap_or_default()
 }
 
-fn text(message: &DynamicMessage, field: &str) -> String {
+fn string_field(message: &DynamicMessage, field: &str) -> String {
     let value = message.get_field_by_name(field);
     value.and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
-/// Names of the roles, as keys have them.
+/// Returns the roles of a call, spelled as in the file of API keys.
 fn roles(call: &DynamicMessage) -> Vec<String> {
     let Some(roles) = call.get_field_by_name("roles") else { return Vec::new() };
     let kind = call.descriptor().get_field_by_name("roles").map(|field| field.kind());
@@ -182,13 +193,13 @@ fn roles(call: &DynamicMessage) -> Vec<String> {
     roles.as_list().into_iter().flatten().filter_map(name).collect()
 }
 
-/// `bosingak.sale.v1.Sale` is `sale::v1::Sale`.
+/// Converts `bosingak.sale.v1.Sale` to `sale::v1::Sale`.
 fn rust_path(name: &str) -> String {
     name.trim_start_matches("bosingak.").replace('.', "::")
 }
 
-/// The text in a field of `self`, or in a field of one of its messages.
-fn field(path: &str) -> String {
+/// Returns an expression that reads the string field `field_expression` or `message.field` of `self`.
+fn field_expression(path: &str) -> String {
     match path.split_once('.') {
         Some((message, field)) => format!("self.{message}.as_ref().map_or(\"\", |it| &it.{field})"),
         None => format!("&self.{path}"),

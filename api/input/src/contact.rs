@@ -3,20 +3,20 @@
 use crate::text::plain;
 
 /// Normalizes a phone number to `+` and digits. A number without a country code is Korean. Empty input stays empty.
-pub fn phone(given: &str) -> Option<String> {
-    let given = plain(given);
-    if given.is_empty() {
-        return Some(given);
+pub fn phone(input: &str) -> Option<String> {
+    let input = plain(input);
+    if input.is_empty() {
+        return Some(input);
     }
-    let number = given.trim_start_matches("tel:").replace([' ', '-', '.', '(', ')'], "");
+    let number = input.trim_start_matches("tel:").replace([' ', '-', '.', '(', ')'], "");
     let digits = match number.strip_prefix('+') {
         // People often write +82 010… for +82 10….
         Some(digits) => digits.strip_prefix("820").map_or_else(|| digits.to_owned(), |rest| format!("82{rest}")),
         None => {
             let national = number.strip_prefix('0').filter(|rest| !rest.starts_with('0'))?;
             // Virtual numbers, such as 0507, may be one digit longer than other numbers.
-            let longest = if national.starts_with("50") { 11 } else { 10 };
-            (8..=longest).contains(&national.len()).then(|| format!("82{national}"))?
+            let digits_max = if national.starts_with("50") { 11 } else { 10 };
+            (8..=digits_max).contains(&national.len()).then(|| format!("82{national}"))?
         }
     };
     digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| format!("+{digits}"))
@@ -24,11 +24,11 @@ pub fn phone(given: &str) -> Option<String> {
 
 /// Like [`phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
 /// spreadsheet treated as a numeric value.
-pub fn phone_in_cell(given: &str) -> Option<String> {
-    let given = plain(given);
-    let given = given.trim_start_matches('\'');
-    let digits = crate::number::whole(given).map_or_else(|| given.replace([' ', '-'], ""), |number| number.to_string());
-    phone(given).or_else(|| match digits.len() {
+pub fn phone_in_cell(input: &str) -> Option<String> {
+    let input = plain(input);
+    let input = input.trim_start_matches('\'');
+    let digits = crate::number::whole(input).map_or_else(|| input.replace([' ', '-'], ""), |number| number.to_string());
+    phone(input).or_else(|| match digits.len() {
         10 if digits.starts_with("10") => phone(&format!("0{digits}")),
         12 if digits.starts_with("8210") => phone(&format!("+{digits}")),
         _ => None,
@@ -37,13 +37,13 @@ pub fn phone_in_cell(given: &str) -> Option<String> {
 
 /// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
 /// a typing error. Empty input stays empty.
-pub fn email(given: &str) -> Option<String> {
-    let given = plain(given);
-    let address = given.strip_prefix("mailto:").unwrap_or(&given);
-    (given.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
+pub fn email(input: &str) -> Option<String> {
+    let input = plain(input);
+    let address = input.strip_prefix("mailto:").unwrap_or(&input);
+    (input.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
 }
 
 /// Returns the language of a tag or a locale: `ko` for `ko-KR` and for `ko_KR.UTF-8`.
-pub fn language(given: &str) -> String {
-    plain(given).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
+pub fn language(input: &str) -> String {
+    plain(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
 }

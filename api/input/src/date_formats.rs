@@ -30,7 +30,7 @@ const WEEKDAYS: [(&str, &str); 7] = [
     ("sunday", "일요일"),
 ];
 /// The spreadsheet serial numbers of the dates from 2000 to 2099.
-const SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
+const SPREADSHEET_SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
 const DAY_SECONDS: f64 = 86_400.0;
 
 /// The order of year, month and day, for dates in which it is ambiguous.
@@ -59,11 +59,11 @@ pub enum Error {
 ///
 /// Examples: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`, and a spreadsheet
 /// serial number such as `46432.5`.
-pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
-    let text = lower(given);
-    if let Some(serial) = decimal(&text).filter(|serial| SERIALS.contains(serial)) {
+pub fn day_and_time(input: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+    let text = normalize_lowercase(input);
+    if let Some(serial) = parse_decimal(&text).filter(|serial| SPREADSHEET_SERIALS.contains(serial)) {
         let day = date(1899, 12, 30) + SignedDuration::from_hours(24 * serial as i64);
-        return Ok((day, (serial.fract() != 0.0).then(|| part_of_day(serial.fract()))));
+        return Ok((day, (serial.fract() != 0.0).then(|| from_day_fraction(serial.fract()))));
     }
     let mut rest = text.as_str();
     let mut weekday = take_weekday(&mut rest);
@@ -75,36 +75,37 @@ pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<S
     }
     match rest.trim_start_matches([' ', '.', ',', 't']) {
         "" => Ok((day, None)),
-        rest => Ok((day, Some(clock(rest).ok_or(Error::Unreadable)?))),
+        rest => Ok((day, Some(parse_clock_time(rest).ok_or(Error::Unreadable)?))),
     }
 }
 
 /// Parses a time of day into the time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a
 /// spreadsheet's fraction of a day such as `0.375`.
-pub fn time_of_day(given: &str) -> Option<SignedDuration> {
-    let text = lower(given);
+pub fn time_of_day(input: &str) -> Option<SignedDuration> {
+    let text = normalize_lowercase(input);
     // A value with two decimals is ambiguous: 0.30 may mean half past midnight.
-    let is_part = |part: &f64| *part < 1.0 && (text.len() != 4 || ["0.25", "0.75"].contains(&text.as_str()));
-    decimal(&text).filter(is_part).map(part_of_day).or_else(|| clock(&text))
+    let is_day_fraction =
+        |fraction: &f64| *fraction < 1.0 && (text.len() != 4 || ["0.25", "0.75"].contains(&text.as_str()));
+    parse_decimal(&text).filter(is_day_fraction).map(from_day_fraction).or_else(|| parse_clock_time(&text))
 }
 
-fn lower(given: &str) -> String {
-    plain(&composed(given)).to_lowercase()
+fn normalize_lowercase(input: &str) -> String {
+    plain(&composed(input)).to_lowercase()
 }
 
-fn decimal(text: &str) -> Option<f64> {
+fn parse_decimal(text: &str) -> Option<f64> {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
     text.replace(',', ".").parse().ok().filter(|_| is_plain)
 }
 
 /// Converts a fraction of a day, rounded to a second. Spreadsheets save at least five digits, which can be off by half
 /// a second.
-fn part_of_day(part: f64) -> SignedDuration {
-    SignedDuration::from_secs((part * DAY_SECONDS).round() as i64)
+fn from_day_fraction(fraction: f64) -> SignedDuration {
+    SignedDuration::from_secs((fraction * DAY_SECONDS).round() as i64)
 }
 
 /// Consumes and returns the next run of digits or letters.
-fn take<'a>(rest: &mut &'a str) -> &'a str {
+fn take_word<'a>(rest: &mut &'a str) -> &'a str {
     let text = rest.trim_start_matches([' ', '.', ',', '/', '-', '(', ')', '년']);
     let is_number = text.starts_with(|c: char| c.is_ascii_digit());
     let end = text.find(|c: char| if is_number { !c.is_ascii_digit() } else { !c.is_alphabetic() });
@@ -115,51 +116,54 @@ fn take<'a>(rest: &mut &'a str) -> &'a str {
 
 fn take_weekday(rest: &mut &str) -> Option<usize> {
     let mut after = *rest;
-    let word = take(&mut after);
+    let word = take_word(&mut after);
     // Three bytes are three Latin letters, or one Hangul syllable.
-    let found =
-        WEEKDAYS.iter().position(|(en, ko)| word.len() >= 3 && (en.starts_with(word) || ko.starts_with(word)))?;
+    let weekday_index = WEEKDAYS
+        .iter()
+        .position(|(english, korean)| word.len() >= 3 && (english.starts_with(word) || korean.starts_with(word)))?;
     *rest = after.trim_start_matches(')');
-    Some(found)
+    Some(weekday_index)
 }
 
 fn take_day(rest: &mut &str, order: Option<Order>) -> Result<Date, Error> {
-    let first = take(rest);
+    let first = take_word(rest);
     if first.len() == 8 && first.bytes().all(|byte| byte.is_ascii_digit()) {
-        return day_of([&first[..4], &first[4..6], &first[6..]]);
+        return date_from_parts([&first[..4], &first[4..6], &first[6..]]);
     }
-    let (names_year, has_dots) = (rest.trim_start().starts_with('년'), rest.starts_with('.'));
-    let second = take(rest);
+    let has_year_suffix = rest.trim_start().starts_with('년');
+    let has_dots = rest.starts_with('.');
+    let second = take_word(rest);
     *rest = rest.trim_start().trim_start_matches('월');
-    let third = take(rest);
+    let third = take_word(rest);
     // In "2/14 10:30" the third number is the hour.
     if rest.starts_with([':', '시']) {
         return Err(Error::Unreadable);
     }
-    let read = |order| match order {
-        Order::YearMonthDay => day_of([first, second, third]),
-        Order::DayMonthYear => day_of([third, second, first]),
-        Order::MonthDayYear => day_of([third, first, second]),
+    let parse_as = |order| match order {
+        Order::YearMonthDay => date_from_parts([first, second, third]),
+        Order::DayMonthYear => date_from_parts([third, second, first]),
+        Order::MonthDayYear => date_from_parts([third, first, second]),
     };
-    if first.len() == 4 && month_named(first).is_none() || names_year {
-        return read(Order::YearMonthDay);
+    if first.len() == 4 && month_named(first).is_none() || has_year_suffix {
+        return parse_as(Order::YearMonthDay);
     }
     if month_named(first).is_some() {
-        return read(Order::MonthDayYear);
+        return parse_as(Order::MonthDayYear);
     }
     if month_named(second).is_some() {
-        return read(order.filter(|order| *order == Order::YearMonthDay).unwrap_or(Order::DayMonthYear));
+        return parse_as(order.filter(|order| *order == Order::YearMonthDay).unwrap_or(Order::DayMonthYear));
     }
     match (order, third.len()) {
-        (Some(order), _) => read(order),
-        (None, 4) if has_dots => read(Order::DayMonthYear),
-        (None, 4) => match (read(Order::DayMonthYear), read(Order::MonthDayYear)) {
+        (Some(order), _) => parse_as(order),
+        (None, 4) if has_dots => parse_as(Order::DayMonthYear),
+        (None, 4) => match (parse_as(Order::DayMonthYear), parse_as(Order::MonthDayYear)) {
             (Ok(one), Ok(other)) if one != other => Err(Error::Ambiguous),
             (one, other) => one.or(other),
         },
         (None, _) => {
-            let any = read(Order::YearMonthDay).or(read(Order::DayMonthYear)).or(read(Order::MonthDayYear));
-            any.and(Err(Error::Ambiguous))
+            let in_any_order =
+                parse_as(Order::YearMonthDay).or(parse_as(Order::DayMonthYear)).or(parse_as(Order::MonthDayYear));
+            in_any_order.and(Err(Error::Ambiguous))
         }
     }
 }
@@ -168,33 +172,35 @@ fn month_named(word: &str) -> Option<i8> {
     (1..).zip(MONTHS).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(number, _)| number)
 }
 
-fn day_of([year, month, day]: [&str; 3]) -> Result<Date, Error> {
+fn date_from_parts([year, month, day]: [&str; 3]) -> Result<Date, Error> {
     let century = match year.len() {
         2 => Some(2_000),
         4 => Some(0),
         _ => None,
     };
-    let found = || {
+    let parse = || {
         let month = month_named(month).or_else(|| month.parse().ok())?;
         Date::new(century? + year.parse::<i16>().ok()?, month, day.parse().ok()?).ok()
     };
-    found().ok_or(Error::Unreadable)
+    parse().ok_or(Error::Unreadable)
 }
 
 /// Parses a time of day from lower-case text.
-fn clock(text: &str) -> Option<SignedDuration> {
-    let halves = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
-    let without = |(word, half)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(half)));
-    let (text, half) = halves.into_iter().find_map(without).unwrap_or((text, None));
-    let has_unit = half.is_some() || text.contains([':', '시']);
+fn parse_clock_time(text: &str) -> Option<SignedDuration> {
+    let am_pm_markers = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
+    let strip_marker =
+        |(word, offset_hours)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(offset_hours)));
+    let (text, offset_hours) = am_pm_markers.into_iter().find_map(strip_marker).unwrap_or((text, None));
+    let has_unit = offset_hours.is_some() || text.contains([':', '시']);
     let text = text.replace('반', "30").replace(['시', '분', '초'], ":");
     let mut parts = text.trim().trim_end_matches(':').split(':').map(str::trim);
     let number = |text: &str| text.parse::<u8>().ok().filter(|_| !text.starts_with('+')).map(i64::from);
-    let (hour, minute) = (number(parts.next()?)?, parts.next().map_or(Some(0), number)?);
-    let second = parts.next().map_or(Some(0.0), decimal)?;
-    let hour = match half {
-        Some(half) if (1..=12).contains(&hour) => hour % 12 + half,
-        Some(half) if hour / 12 * 12 != half => return None,
+    let hour = number(parts.next()?)?;
+    let minute = parts.next().map_or(Some(0), number)?;
+    let second = parts.next().map_or(Some(0.0), parse_decimal)?;
+    let hour = match offset_hours {
+        Some(offset_hours) if (1..=12).contains(&hour) => hour % 12 + offset_hours,
+        Some(offset_hours) if hour / 12 * 12 != offset_hours => return None,
         _ => hour,
     };
     if !has_unit || minute >= 60 || second >= 60.0 || parts.next().is_some() {

@@ -40,8 +40,8 @@ pub fn format(duration: Duration) -> String {
     if text.is_empty() { "0s".to_owned() } else { text }
 }
 
-fn split_while(text: &str, belongs: impl Fn(char) -> bool) -> (&str, &str) {
-    text.split_at(text.find(|c| !belongs(c)).unwrap_or(text.len()))
+fn split_while(text: &str, predicate: impl Fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|c| !predicate(c)).unwrap_or(text.len()))
 }
 
 fn part_ms(number: &str, unit: &str) -> Option<u64> {

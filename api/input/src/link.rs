@@ -3,9 +3,9 @@
 use crate::text::plain;
 
 /// Returns the last path segment of a link, without its query and without surrounding punctuation or Korean words.
-pub fn token(given: &str) -> String {
-    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
-    let given = plain(given);
-    let path = given.split(['?', '#']).next().unwrap_or_default().trim_matches(is_foreign);
+pub fn token(input: &str) -> String {
+    let is_outside_token = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
+    let input = plain(input);
+    let path = input.split(['?', '#']).next().unwrap_or_default().trim_matches(is_outside_token);
     path.rsplit('/').next().unwrap_or_default().to_owned()
 }

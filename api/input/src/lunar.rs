@@ -102,7 +102,8 @@ pub fn months_of_year(year: i16) -> &'static [Month] {
 
 /// All supported months, in order. Rules test every day of many years, and a search here is faster than a conversion.
 static MONTHS: LazyLock<Vec<Month>> = LazyLock::new(|| {
-    let (mut months, mut first) = (Vec::new(), FIRST_DAY);
+    let mut months = Vec::new();
+    let mut first = FIRST_DAY;
     loop {
         let solar = icu_calendar::Date::try_new_iso(first.year().into(), first.month() as u8, first.day() as u8);
         let lunar = solar.expect("the date is valid").to_calendar(KoreanTraditional::new());

@@ -25,9 +25,9 @@ pub enum Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Unreadable(given) => write!(
+            Error::Unreadable(input) => write!(
                 f,
-                "expected a lunar date such as \"lunar 2027-08-15T09:00\" or \"음력 2028년 윤5월 1일\", got {given:?}"
+                "expected a lunar date such as \"lunar 2027-08-15T09:00\" or \"음력 2028년 윤5월 1일\", got {input:?}"
             ),
             Error::Missing(reason) => f.write_str(reason),
         }
@@ -38,36 +38,36 @@ impl std::error::Error for Error {}
 
 /// Replaces a lunar date at the start of a text by its solar date, and keeps the rest: `음력 2027-08-15 09:00` becomes
 /// `2027-09-15 09:00`. Returns `None` if the text is not marked as lunar.
-pub fn to_solar(given: &str) -> Result<Option<String>, Error> {
-    Ok(split(given)?.map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))
+pub fn to_solar(input: &str) -> Result<Option<String>, Error> {
+    Ok(split(input)?.map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))
 }
 
 /// Parses a lunar date and a time of day, such as `09:00` or `오전 9시`. A date without a time means 00:00. Returns
 /// `None` if the text is not marked as lunar.
-pub fn date_time(given: &str) -> Result<Option<DateTime>, Error> {
-    let Some(solar) = to_solar(given)? else { return Ok(None) };
-    let (day, time) = date_formats::day_and_time(&solar, None).map_err(|_| unreadable(given))?;
+pub fn date_time(input: &str) -> Result<Option<DateTime>, Error> {
+    let Some(solar) = to_solar(input)? else { return Ok(None) };
+    let (day, time) = date_formats::day_and_time(&solar, None).map_err(|_| unreadable(input))?;
     Ok(Some(DateTime::from(day).saturating_add(time.unwrap_or_default())))
 }
 
 /// Returns the date at the start of a text that is marked as lunar. The calendar may not have that date.
-pub fn marked(given: &str) -> Option<lunar::Date> {
-    let text = plain(&composed(given));
-    let mut reader = Reader { rest: &text, is_lunar: false, is_leap: false };
+pub fn marked(input: &str) -> Option<lunar::Date> {
+    let text = plain(&composed(input));
+    let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     reader.date().filter(|_| reader.is_lunar)
 }
 
 /// Returns whether a column header declares that all of its dates are lunar, as `발송일(음력)` does.
 pub fn is_lunar_header(header: &str) -> bool {
     let header = plain(&composed(header)).to_lowercase();
-    let has = |words: &[&str]| words.iter().any(|word| header.contains(word));
-    has(&["음력", "(음)", "lunar"]) && !has(&["양력", "양/", "/양", "solar"])
+    let contains_any = |words: &[&str]| words.iter().any(|word| header.contains(word));
+    contains_any(&["음력", "(음)", "lunar"]) && !contains_any(&["양력", "양/", "/양", "solar"])
 }
 
 /// Returns the solar date of a lunar date, and the text that follows it.
-fn split(given: &str) -> Result<Option<(Date, String)>, Error> {
-    let text = plain(&composed(given));
-    let mut reader = Reader { rest: &text, is_lunar: false, is_leap: false };
+fn split(input: &str) -> Result<Option<(Date, String)>, Error> {
+    let text = plain(&composed(input));
+    let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     match reader.date() {
         Some(date) if reader.is_lunar => {
             let day = date.to_solar().map_err(Error::Missing)?;
@@ -75,35 +75,36 @@ fn split(given: &str) -> Result<Option<(Date, String)>, Error> {
             let time = rest.strip_prefix('T').filter(|time| time.starts_with(|c: char| c.is_ascii_digit()));
             Ok(Some((day, time.unwrap_or(rest).to_owned())))
         }
-        _ if MARKERS.iter().any(|(marker, _)| text.to_ascii_lowercase().contains(marker)) => Err(unreadable(given)),
+        _ if MARKERS.iter().any(|(marker, _)| text.to_ascii_lowercase().contains(marker)) => Err(unreadable(input)),
         _ => Ok(None),
     }
 }
 
-fn unreadable(given: &str) -> Error {
-    Error::Unreadable(cut(given, 64).to_owned())
+fn unreadable(input: &str) -> Error {
+    Error::Unreadable(cut(input, 64).to_owned())
 }
 
-struct Reader<'a> {
+struct LunarDateReader<'a> {
     rest: &'a str,
     is_lunar: bool,
     is_leap: bool,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> LunarDateReader<'a> {
     fn date(&mut self) -> Option<lunar::Date> {
-        self.markers();
-        let (year, month, day) = match self.digits() {
-            all if all.len() == 8 => (&all[..4], &all[4..6], &all[6..]),
+        self.take_markers();
+        let (year, month, day) = match self.take_digits() {
+            compact if compact.len() == 8 => (&compact[..4], &compact[4..6], &compact[6..]),
             year if year.len() == 4 => {
-                self.separator("년");
-                self.markers();
-                let month = self.digits();
-                if self.word("l") {
-                    (self.is_lunar, self.is_leap) = (true, true);
+                self.skip_separator("년");
+                self.take_markers();
+                let month = self.take_digits();
+                if self.take_word("l") {
+                    self.is_lunar = true;
+                    self.is_leap = true;
                 }
-                self.separator("월");
-                (year, month, self.digits())
+                self.skip_separator("월");
+                (year, month, self.take_digits())
             }
             _ => return None,
         };
@@ -111,40 +112,43 @@ impl<'a> Reader<'a> {
         if self.rest.starts_with([':', '시']) {
             return None;
         }
-        self.word("일");
-        self.markers();
-        let (year, month, day) = (year.parse().ok()?, month.parse().ok()?, day.parse().ok()?);
+        self.take_word("일");
+        self.take_markers();
+        let year = year.parse().ok()?;
+        let month = month.parse().ok()?;
+        let day = day.parse().ok()?;
         Some(lunar::Date { year, month, is_leap: self.is_leap, day })
     }
 
     /// Consumes markers, with the parentheses and punctuation around them.
-    fn markers(&mut self) {
+    fn take_markers(&mut self) {
         loop {
             let before = self.rest;
             self.rest = before.trim_start_matches([' ', '.', '(']);
-            let Some((_, is_leap)) = MARKERS.into_iter().find(|(marker, _)| self.word(marker)) else {
+            let Some((_, is_leap)) = MARKERS.into_iter().find(|(marker, _)| self.take_word(marker)) else {
                 self.rest = before;
                 return;
             };
-            (self.is_lunar, self.is_leap) = (true, self.is_leap || is_leap);
+            self.is_lunar = true;
+            self.is_leap = self.is_leap || is_leap;
             self.rest = self.rest.trim_start_matches([' ', '.', ':', ')']);
         }
     }
 
     /// Consumes a word if it comes next, ignoring ASCII case.
-    fn word(&mut self, word: &str) -> bool {
+    fn take_word(&mut self, word: &str) -> bool {
         let found = self.rest.split_at_checked(word.len()).filter(|(start, _)| start.eq_ignore_ascii_case(word));
         self.rest = found.map_or(self.rest, |(_, rest)| rest);
         found.is_some()
     }
 
-    fn separator(&mut self, unit: &str) {
+    fn skip_separator(&mut self, unit: &str) {
         self.rest = self.rest.trim_start();
-        self.word(unit);
+        self.take_word(unit);
         self.rest = self.rest.trim_start_matches([' ', '.', '-', '/']);
     }
 
-    fn digits(&mut self) -> &'a str {
+    fn take_digits(&mut self) -> &'a str {
         let (digits, rest) = self.rest.split_at(self.rest.bytes().take_while(u8::is_ascii_digit).count());
         self.rest = rest;
         digits

@@ -3,21 +3,21 @@
 use crate::text::plain;
 
 /// Parses `4500`, `4,500` or `4500.00`. Rejects `4.000` and `45,00`, whose meaning depends on the country.
-pub fn whole(given: &str) -> Option<u64> {
-    let given = plain(given);
-    let digits = given.strip_suffix(".0").or_else(|| given.strip_suffix(".00")).unwrap_or(&given);
-    let is_grouped_well = digits.split_once(',').is_none_or(|(first, rest)| {
+pub fn whole(input: &str) -> Option<u64> {
+    let input = plain(input);
+    let digits = input.strip_suffix(".0").or_else(|| input.strip_suffix(".00")).unwrap_or(&input);
+    let has_valid_commas = digits.split_once(',').is_none_or(|(first, rest)| {
         (1..=3).contains(&first.len()) && !first.starts_with('0') && rest.split(',').all(|group| group.len() == 3)
     });
     // `str::parse` would accept a leading plus sign.
-    digits.replace(',', "").parse().ok().filter(|_| is_grouped_well && !digits.starts_with('+'))
+    digits.replace(',', "").parse().ok().filter(|_| has_valid_commas && !digits.starts_with('+'))
 }
 
 /// Like [`whole`], but also accepts the currency: `4,500원`, `₩4,500`, `KRW 4500`.
-pub fn won(given: &str) -> Option<u64> {
-    let given = plain(given);
-    let bare = |unit| given.strip_prefix(unit).or_else(|| given.strip_suffix(unit));
-    whole(["원", "₩", "￦", "won", "KRW"].into_iter().find_map(bare).unwrap_or(&given))
+pub fn won(input: &str) -> Option<u64> {
+    let input = plain(input);
+    let strip_currency = |unit| input.strip_prefix(unit).or_else(|| input.strip_suffix(unit));
+    whole(["원", "₩", "￦", "won", "KRW"].into_iter().find_map(strip_currency).unwrap_or(&input))
 }
 
 /// Formats a number with commas: `1,200`.

@@ -6,17 +6,17 @@ use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfc_quick};
 use unicode_segmentation::UnicodeSegmentation;
 
 /// Normalizes a single line, such as a name. Like [`lines`], but replaces every blank and line break with a space.
-pub fn line(given: &str) -> String {
-    lines(given).replace(is_blank, " ")
+pub fn line(input: &str) -> String {
+    lines(input).replace(is_blank, " ")
 }
 
 /// Normalizes a message: converts it to NFC with LF line endings, and removes control characters and surrounding
 /// blanks. Returns an empty string if it has no visible character.
-pub fn lines(given: &str) -> String {
-    if given.chars().all(|c| is_blank(c) || is_noise(c) || is_joining(c)) {
+pub fn lines(input: &str) -> String {
+    if input.chars().all(|c| is_blank(c) || is_stray_control(c) || is_joiner(c)) {
         return String::new();
     }
-    let text: String = line_feeds(given).chars().filter(|c| !is_noise(*c)).collect();
+    let text: String = line_feeds(input).chars().filter(|c| !is_stray_control(*c)).collect();
     composed(&text).trim_matches(is_blank).to_owned()
 }
 
@@ -24,15 +24,15 @@ pub fn lines(given: &str) -> String {
 /// invisible characters are removed.
 ///
 /// This is not NFKC, which would turn `4²` into 42.
-pub fn plain(given: &str) -> String {
-    let narrow = |c: char| match c {
+pub fn plain(input: &str) -> String {
+    let to_ascii = |c: char| match c {
         '！'..='～' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
         // The last is a Korean vowel that phone keyboards offer for a hyphen.
         '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{fe63}' | 'ㅡ' => '-',
         c if is_blank(c) => ' ',
         c => c,
     };
-    let text: String = given.chars().filter(|c| !is_noise(*c) && !is_joining(*c)).map(narrow).collect();
+    let text: String = input.chars().filter(|c| !is_stray_control(*c) && !is_joiner(*c)).map(to_ascii).collect();
     text.trim().to_owned()
 }
 
@@ -45,8 +45,8 @@ pub fn composed(text: &str) -> Cow<'_, str> {
 pub fn line_feeds(text: &str) -> String {
     // One pass, because the text may be a whole file.
     let mut lines = String::with_capacity(text.len());
-    for (at, piece) in text.split('\r').enumerate() {
-        if at > 0 && !piece.starts_with('\n') {
+    for (index, piece) in text.split('\r').enumerate() {
+        if index > 0 && !piece.starts_with('\n') {
             lines.push('\n');
         }
         lines.push_str(piece);
@@ -68,8 +68,8 @@ pub fn count(text: &str) -> usize {
 /// code points.
 pub fn cut(text: &str, code_points: usize) -> &str {
     let Some((limit, _)) = text.char_indices().nth(code_points) else { return text };
-    let starts = text.grapheme_indices(true).map(|(at, _)| at);
-    &text[..starts.take_while(|at| *at <= limit).last().unwrap_or_default()]
+    let starts = text.grapheme_indices(true).map(|(offset, _)| offset);
+    &text[..starts.take_while(|offset| *offset <= limit).last().unwrap_or_default()]
 }
 
 /// Matches white space, Hangul fillers and the blank Braille pattern.
@@ -79,12 +79,12 @@ pub(crate) fn is_blank(c: char) -> bool {
 
 /// Matches the invisible characters that come with copied text: control characters, soft hyphens, zero-width spaces and
 /// bidirectional controls.
-pub(crate) fn is_noise(c: char) -> bool {
+pub(crate) fn is_stray_control(c: char) -> bool {
     c.is_control() && !c.is_whitespace()
         || matches!(c, '\u{ad}' | '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
 /// Matches the invisible characters that emoji and some scripts need.
-fn is_joining(c: char) -> bool {
+fn is_joiner(c: char) -> bool {
     matches!(c, '\u{200c}'..='\u{200f}' | '\u{fe00}'..='\u{fe0f}' | '\u{115f}' | '\u{1160}')
 }

@@ -19,7 +19,7 @@ pub(crate) fn local_time(object: Json<'_>) -> Result<Option<String>, Error> {
         };
     };
     if object.without(KEYS)?.any(|(_, value)| !value.is_null()) {
-        return Err(Error::whole("expected one of date, local, at, got several"));
+        return Err(Error::without_path("expected one of date, local, at, got several"));
     }
     let text = date.text().ok().flatten().unwrap_or_default();
     let solar = input::lunar_formats::to_solar(&text).map_err(|error| Error::field("date", error.to_string()))?;

@@ -3,28 +3,29 @@
 use prost_reflect::DynamicMessage;
 
 use crate::error::Error;
-use crate::layout::{self, Field, Kind, Layout, Shape};
+use crate::layout::{self, Cardinality, FieldLayout, MessageLayout, ValueKind};
 use crate::raw::Member;
 use crate::reader::Reader;
-use crate::wire::{self, Raw};
+use crate::wire::{self, WireValue};
 use crate::{form, writer};
 
 /// A protocol message in the Protobuf encoding. Its singular fields are accessible by their names in the .proto file.
 pub struct Encoded {
-    layout: &'static Layout,
+    layout: &'static MessageLayout,
     bytes: Vec<u8>,
 }
 
 impl Encoded {
     /// Wraps the bytes that prost has written for the message with this full name.
     pub fn new(name: &str, bytes: Vec<u8>) -> Result<Encoded, Error> {
-        Ok(Encoded { layout: layout::named(name)?, bytes })
+        Ok(Encoded { layout: layout::by_name(name)?, bytes })
     }
 
     /// Converts the members of a JSON object. Fails on an unknown field, an invalid value, too many items, or a field
     /// with two values.
     pub fn read<'a>(name: &str, members: impl IntoIterator<Item = Member<'a>>) -> Result<Encoded, Error> {
-        let (layout, mut reader) = (layout::named(name)?, Reader::new());
+        let layout = layout::by_name(name)?;
+        let mut reader = Reader::new();
         reader.read(layout, &mut members.into_iter())?;
         Ok(Encoded { layout, bytes: reader.into_bytes() })
     }
@@ -37,13 +38,13 @@ impl Encoded {
         }
         out.truncate(start);
         let message = DynamicMessage::decode(self.layout.descriptor.clone(), self.bytes.as_slice());
-        let json = form::dynamic_response(&message.map_err(Error::whole)?)?;
-        serde_json::to_writer(out, &json).map_err(Error::whole)
+        let json = form::dynamic_response(&message.map_err(Error::without_path)?)?;
+        serde_json::to_writer(out, &json).map_err(Error::without_path)
     }
 
     /// Returns a string field, or `None` if the message has no such field.
     pub fn text(&self, name: &str) -> Option<&str> {
-        let field = self.field(name).filter(|field| matches!(field.kind, Kind::String))?;
+        let field = self.field(name).filter(|field| matches!(field.kind, ValueKind::String))?;
         std::str::from_utf8(self.value(field).bytes()?).ok()
     }
 
@@ -55,21 +56,21 @@ impl Encoded {
     /// Returns a message field, or `None` if the message has no such field. A field that is not set is empty.
     pub fn message(&self, name: &str) -> Option<Encoded> {
         let field = self.field(name)?;
-        let Kind::Message(index) = field.kind else { return None };
-        Some(Encoded { layout: layout::at(index), bytes: self.value(field).bytes()?.to_vec() })
+        let ValueKind::Message(index) = field.kind else { return None };
+        Some(Encoded { layout: layout::by_index(index), bytes: self.value(field).bytes()?.to_vec() })
     }
 
     /// Sets a string field, if the message has it.
     pub fn set_text(&mut self, name: &str, text: &str) {
         // A later value replaces an earlier one.
-        if let Some(field) = self.field(name).filter(|field| matches!(field.kind, Kind::String)) {
+        if let Some(field) = self.field(name).filter(|field| matches!(field.kind, ValueKind::String)) {
             wire::put_bytes(&mut self.bytes, field.number, text.as_bytes());
         }
     }
 
     /// Sets a message field that is not set yet, if the message has it.
     pub fn set_message(&mut self, name: &str, message: &Encoded) {
-        if let Some(field) = self.field(name).filter(|field| matches!(field.kind, Kind::Message(_))) {
+        if let Some(field) = self.field(name).filter(|field| matches!(field.kind, ValueKind::Message(_))) {
             wire::put_bytes(&mut self.bytes, field.number, &message.bytes);
         }
     }
@@ -78,11 +79,11 @@ impl Encoded {
         self.bytes
     }
 
-    fn field(&self, name: &str) -> Option<&'static Field> {
-        self.layout.fields.iter().find(|field| field.name == name && field.shape == Shape::Single)
+    fn field(&self, name: &str) -> Option<&'static FieldLayout> {
+        self.layout.fields.iter().find(|field| field.name == name && field.cardinality == Cardinality::Single)
     }
 
-    fn value(&self, field: &Field) -> Raw<'_> {
-        wire::values(&self.bytes, field.number).last().unwrap_or(Raw::Default)
+    fn value(&self, field: &FieldLayout) -> WireValue<'_> {
+        wire::values(&self.bytes, field.number).last().unwrap_or(WireValue::Default)
     }
 }

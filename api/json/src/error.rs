@@ -17,22 +17,22 @@ impl Error {
 
     /// Returns the error for a field that a request gives twice.
     pub fn twice(field: &str) -> Error {
-        Error::field(shortened(field), "expected one value, got two different ones")
+        Error::field(truncate_for_error(field), "expected one value, got two different ones")
     }
 
     /// Returns an error about the whole message.
-    pub(crate) fn whole(expected: impl ToString) -> Error {
+    pub(crate) fn without_path(expected: impl ToString) -> Error {
         Error::field("", expected.to_string())
     }
 
     /// Puts a key, or an index in brackets, before the path.
     pub(crate) fn within(self, outer: &str) -> Error {
         let dot = if self.field.is_empty() || self.field.starts_with('[') { "" } else { "." };
-        Error { field: format!("{}{dot}{}", shortened(outer), self.field), ..self }
+        Error { field: format!("{}{dot}{}", truncate_for_error(outer), self.field), ..self }
     }
 }
 
 /// Cuts a part of the input to the length that an error shows.
-pub(crate) fn shortened(text: &str) -> String {
+pub(crate) fn truncate_for_error(text: &str) -> String {
     text.char_indices().nth(64).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use prost_reflect::{
-    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, ReflectMessage, SerializeOptions, Value as Field,
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, ReflectMessage, SerializeOptions, Value as FieldValue,
 };
 use serde_json::{Number, Value};
 
@@ -39,28 +39,28 @@ static FORMS: LazyLock<HashMap<String, Form>> = LazyLock::new(|| {
     let form = |field: FieldDescriptor| {
         let options = field.options();
         let declared = options.has_extension(&option).then(|| options.get_extension(&option).into_owned());
-        Some((field.full_name().to_owned(), read(declared?.as_message()?)))
+        Some((field.full_name().to_owned(), parse_form(declared?.as_message()?)))
     };
     fields.filter_map(form).collect()
 });
 
-fn read(declared: &DynamicMessage) -> Form {
-    let is = |name: &str| declared.get_field_by_name(name).and_then(|value| value.as_bool()).unwrap_or_default();
+fn parse_form(declared: &DynamicMessage) -> Form {
+    let flag = |name: &str| declared.get_field_by_name(name).and_then(|value| value.as_bool()).unwrap_or_default();
     let name = declared.get_field_by_name("name").and_then(|value| value.as_str().map(str::to_owned));
     Form {
         name: name.unwrap_or_default(),
-        number: is("number"),
-        required: is("required"),
-        day: is("day"),
-        text: is("text"),
-        none: is("none"),
+        number: flag("number"),
+        required: flag("required"),
+        day: flag("day"),
+        text: flag("text"),
+        none: flag("none"),
     }
 }
 
 /// Returns the JSON options of a field.
 pub fn form(field: &FieldDescriptor) -> &'static Form {
-    static NOTHING: LazyLock<Form> = LazyLock::new(Form::default);
-    FORMS.get(field.full_name()).unwrap_or(&NOTHING)
+    static DEFAULT_FORM: LazyLock<Form> = LazyLock::new(Form::default);
+    FORMS.get(field.full_name()).unwrap_or(&DEFAULT_FORM)
 }
 
 /// Returns the name of a field in the HTTP API.
@@ -72,27 +72,27 @@ pub fn name(field: &FieldDescriptor) -> String {
 /// Converts a dynamic message into ProtoJSON. Fails if a value has no JSON representation.
 pub fn dynamic_value(message: &DynamicMessage) -> Result<Value, Error> {
     let options = SerializeOptions::new().skip_default_fields(false);
-    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::whole)
+    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::without_path)
 }
 
 /// Converts a dynamic message into the JSON of an HTTP response. Fails if a value has no JSON representation.
 pub fn dynamic_response(message: &DynamicMessage) -> Result<Value, Error> {
     let mut json = dynamic_value(message)?;
-    shape(message, &mut json);
+    apply_forms(message, &mut json);
     Ok(json)
 }
 
 /// Converts the ProtoJSON of a message into the JSON of the HTTP API.
-fn shape(message: &DynamicMessage, json: &mut Value) {
+fn apply_forms(message: &DynamicMessage, json: &mut Value) {
     let Value::Object(object) = json else { return };
     for (field, value) in message.fields() {
-        let Some(written) = object.get_mut(field.json_name()) else { continue };
+        let Some(field_json) = object.get_mut(field.json_name()) else { continue };
         match (field.kind(), value) {
-            (Kind::Message(_), Field::Message(inner)) => shape(inner, written),
-            (Kind::Message(_), Field::List(items)) => {
-                let written = written.as_array_mut().into_iter().flatten();
-                for (item, written) in items.iter().zip(written) {
-                    item.as_message().into_iter().for_each(|item| shape(item, written));
+            (Kind::Message(_), FieldValue::Message(inner)) => apply_forms(inner, field_json),
+            (Kind::Message(_), FieldValue::List(items)) => {
+                let field_json = field_json.as_array_mut().into_iter().flatten();
+                for (item, field_json) in items.iter().zip(field_json) {
+                    item.as_message().into_iter().for_each(|item| apply_forms(item, field_json));
                 }
             }
             _ => {}
@@ -100,10 +100,10 @@ fn shape(message: &DynamicMessage, json: &mut Value) {
     }
     for field in message.descriptor().fields() {
         if form(&field).number
-            && let Some(written) = object.get_mut(field.json_name())
-            && let Some(number) = written.as_str().and_then(|text| text.parse::<Number>().ok())
+            && let Some(field_json) = object.get_mut(field.json_name())
+            && let Some(number) = field_json.as_str().and_then(|text| text.parse::<Number>().ok())
         {
-            *written = Value::Number(number);
+            *field_json = Value::Number(number);
         }
         if form(&field).text
             && let Some(bytes) = message.get_field(&field).as_bytes()

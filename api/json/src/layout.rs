@@ -4,34 +4,35 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use prost_reflect::{FieldDescriptor, Kind as Declared, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, Kind as ProtoKind, MessageDescriptor};
 
 use crate::error::Error;
 use crate::form::{self, Form, POOL};
 
 /// The tables of one message. Fields are referred to by their index in `fields`.
-pub(crate) struct Layout {
+pub(crate) struct MessageLayout {
     pub descriptor: MessageDescriptor,
     /// ProtoJSON writes the messages of `google.protobuf` in special forms.
     pub is_well_known: bool,
-    pub fields: Vec<Field>,
+    pub fields: Vec<FieldLayout>,
     /// The field for each field number.
     pub by_number: Vec<Option<usize>>,
     /// The keys of a response, in alphabetical order.
-    pub returned: Vec<Key>,
+    pub response_keys: Vec<JsonKey>,
     /// The keys that a request may have, the usual ones first.
-    accepted: Vec<Key>,
+    request_keys: Vec<JsonKey>,
 }
 
 /// A key of a JSON object.
 #[derive(Clone)]
-pub(crate) struct Key {
+pub(crate) struct JsonKey {
     pub name: String,
     pub field: usize,
     pub spelling: Spelling,
 }
 
-/// The way in which a key gives its field. Only a field with [`Form::text`] has more than one.
+/// The way in which a key gives its field: `payload`, `payloadText` or `payloadJson`. Only a field with [`Form::text`]
+/// has the last two.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Spelling {
     Plain,
@@ -39,19 +40,20 @@ pub(crate) enum Spelling {
     Json,
 }
 
-pub(crate) struct Field {
+/// The properties of one field of a message.
+pub(crate) struct FieldLayout {
     pub descriptor: FieldDescriptor,
     /// The name in the .proto file.
     pub name: String,
     pub number: u32,
-    pub shape: Shape,
+    pub cardinality: Cardinality,
     /// The kind of the value, or of each value in a list or a map.
-    pub kind: Kind,
+    pub kind: ValueKind,
     pub form: &'static Form,
     /// A response omits the field if it is not set.
     pub is_optional: bool,
     /// The first field of the same oneof, or else this field.
-    pub group: usize,
+    pub oneof_group: usize,
     /// The `_local` field that is an alternative to this timestamp.
     pub local: Option<usize>,
     /// The most items that a request may have in this list or map.
@@ -59,14 +61,14 @@ pub(crate) struct Field {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum Cardinality {
     Single,
     List,
-    /// A map with string keys. Other maps have the kind [`Kind::Other`].
+    /// A map with string keys. Other maps have the kind [`ValueKind::Other`].
     Map,
 }
 
-pub(crate) enum Kind {
+pub(crate) enum ValueKind {
     Bool,
     Int32,
     Uint32,
@@ -77,7 +79,7 @@ pub(crate) enum Kind {
     Enum(Vec<(String, i32)>),
     Timestamp,
     Duration,
-    /// The argument for [`at`].
+    /// A message, with the index of its layout for [`by_index`].
     Message(usize),
     /// The reader rejects a value of this kind, and the writer gives up.
     Other,
@@ -86,100 +88,105 @@ pub(crate) enum Kind {
 static INDEXES: LazyLock<HashMap<String, usize>> =
     LazyLock::new(|| POOL.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect());
 
-static LAYOUTS: LazyLock<Vec<Layout>> = LazyLock::new(|| POOL.all_messages().map(Layout::of).collect());
+static LAYOUTS: LazyLock<Vec<MessageLayout>> = LazyLock::new(|| POOL.all_messages().map(MessageLayout::new).collect());
 
 /// Returns the layout of the message with this full name.
-pub(crate) fn named(name: &str) -> Result<&'static Layout, Error> {
-    let unknown = || Error::whole(format!("{name} is not a message of the protocol"));
-    INDEXES.get(name).copied().map(at).ok_or_else(unknown)
+pub(crate) fn by_name(name: &str) -> Result<&'static MessageLayout, Error> {
+    let unknown = || Error::without_path(format!("{name} is not a message of the protocol"));
+    INDEXES.get(name).copied().map(by_index).ok_or_else(unknown)
 }
 
 /// Finds a field by its name in the HTTP API, in ProtoJSON, or in the .proto file.
-pub fn called(message: &MessageDescriptor, given: &str) -> Option<FieldDescriptor> {
-    let layout = named(message.full_name()).ok()?;
-    let key = layout.key(given).filter(|key| key.spelling == Spelling::Plain)?;
+pub fn called(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
+    let layout = by_name(message.full_name()).ok()?;
+    let key = layout.key(name).filter(|key| key.spelling == Spelling::Plain)?;
     Some(layout.fields[key.field].descriptor.clone())
 }
 
-pub(crate) fn at(index: usize) -> &'static Layout {
+pub(crate) fn by_index(index: usize) -> &'static MessageLayout {
     &LAYOUTS[index]
 }
 
-impl Layout {
+impl MessageLayout {
     /// Finds a key of a request: a field's name in ProtoJSON, in the .proto file, or in the HTTP API.
-    pub fn key(&self, name: &str) -> Option<&Key> {
-        self.accepted.iter().find(|key| key.name == name)
+    pub fn key(&self, name: &str) -> Option<&JsonKey> {
+        self.request_keys.iter().find(|key| key.name == name)
     }
 
-    fn of(descriptor: MessageDescriptor) -> Layout {
+    fn new(descriptor: MessageDescriptor) -> MessageLayout {
         let declared: Vec<FieldDescriptor> = descriptor.fields().collect();
         let number_max = declared.iter().map(FieldDescriptor::number).max().unwrap_or_default();
         let mut by_number = vec![None; number_max as usize + 1];
-        let (mut fields, mut returned, mut accepted, mut aliases) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut response_keys = Vec::new();
+        let mut request_keys = Vec::new();
+        let mut aliases = Vec::new();
         for (index, field) in declared.iter().enumerate() {
             by_number[field.number() as usize] = Some(index);
-            let (form, json_name) = (form::form(field), field.json_name());
+            let form = form::form(field);
+            let json_name = field.json_name();
             let keys = |name: &str| {
                 let spellings = [("", Spelling::Plain), ("Text", Spelling::Text), ("Json", Spelling::Json)];
-                let key = |(suffix, spelling)| Key { name: format!("{name}{suffix}"), field: index, spelling };
+                let key = |(suffix, spelling)| JsonKey { name: format!("{name}{suffix}"), field: index, spelling };
                 spellings.into_iter().take(if form.text { 3 } else { 1 }).map(key).collect::<Vec<_>>()
             };
-            returned.extend(keys(json_name).into_iter().filter(|key| key.spelling != Spelling::Json));
-            accepted.extend(keys(json_name));
-            let others = [field.name(), &form.name].into_iter().filter(|name| !name.is_empty() && *name != json_name);
-            aliases.extend(others.flat_map(keys));
-            let (shape, kind) = shape_and_kind(field);
+            response_keys.extend(keys(json_name).into_iter().filter(|key| key.spelling != Spelling::Json));
+            request_keys.extend(keys(json_name));
+            let other_names =
+                [field.name(), &form.name].into_iter().filter(|name| !name.is_empty() && *name != json_name);
+            aliases.extend(other_names.flat_map(keys));
+            let (cardinality, kind) = cardinality_and_kind(field);
             let oneof = field.containing_oneof();
-            let first = declared.iter().position(|other| oneof.is_some() && other.containing_oneof() == oneof);
+            let first_of_oneof = declared.iter().position(|other| oneof.is_some() && other.containing_oneof() == oneof);
             let local = format!("{}_local", field.name());
-            fields.push(Field {
+            fields.push(FieldLayout {
                 descriptor: field.clone(),
                 name: field.name().to_owned(),
                 number: field.number(),
-                shape,
+                cardinality,
                 kind,
                 form,
                 is_optional: field.supports_presence(),
-                group: first.unwrap_or(index),
+                oneof_group: first_of_oneof.unwrap_or(index),
                 local: declared.iter().position(|other| other.name() == local),
                 items_max: proto::limits::max_items(descriptor.full_name(), field.number()),
             });
         }
-        accepted.extend(aliases);
-        returned.sort_by(|a, b| a.name.cmp(&b.name));
+        request_keys.extend(aliases);
+        response_keys.sort_by(|a, b| a.name.cmp(&b.name));
         let is_well_known = descriptor.package_name() == "google.protobuf";
-        Layout { descriptor, is_well_known, fields, by_number, returned, accepted }
+        MessageLayout { descriptor, is_well_known, fields, by_number, response_keys, request_keys }
     }
 }
 
-fn shape_and_kind(field: &FieldDescriptor) -> (Shape, Kind) {
+fn cardinality_and_kind(field: &FieldDescriptor) -> (Cardinality, ValueKind) {
     match field.kind() {
-        Declared::Message(entry) if field.is_map() => {
+        ProtoKind::Message(entry) if field.is_map() => {
             let value = entry.map_entry_value_field().kind();
-            let is_plain = entry.map_entry_key_field().kind() == Declared::String && value.as_message().is_none();
-            (Shape::Map, if is_plain { kind(value) } else { Kind::Other })
+            let is_plain = entry.map_entry_key_field().kind() == ProtoKind::String && value.as_message().is_none();
+            (Cardinality::Map, if is_plain { kind(value) } else { ValueKind::Other })
         }
-        declared => (if field.is_list() { Shape::List } else { Shape::Single }, kind(declared)),
+        declared => (if field.is_list() { Cardinality::List } else { Cardinality::Single }, kind(declared)),
     }
 }
 
-fn kind(declared: Declared) -> Kind {
+fn kind(declared: ProtoKind) -> ValueKind {
     match declared {
-        Declared::Bool => Kind::Bool,
-        Declared::Int32 => Kind::Int32,
-        Declared::Uint32 => Kind::Uint32,
-        Declared::Uint64 => Kind::Uint64,
-        Declared::Int64 => Kind::Int64,
-        Declared::String => Kind::String,
-        Declared::Bytes => Kind::Bytes,
-        Declared::Enum(names) => {
-            Kind::Enum(names.values().map(|value| (value.name().to_owned(), value.number())).collect())
+        ProtoKind::Bool => ValueKind::Bool,
+        ProtoKind::Int32 => ValueKind::Int32,
+        ProtoKind::Uint32 => ValueKind::Uint32,
+        ProtoKind::Uint64 => ValueKind::Uint64,
+        ProtoKind::Int64 => ValueKind::Int64,
+        ProtoKind::String => ValueKind::String,
+        ProtoKind::Bytes => ValueKind::Bytes,
+        ProtoKind::Enum(names) => {
+            ValueKind::Enum(names.values().map(|value| (value.name().to_owned(), value.number())).collect())
         }
-        Declared::Message(message) => match message.full_name() {
-            "google.protobuf.Timestamp" => Kind::Timestamp,
-            "google.protobuf.Duration" => Kind::Duration,
-            name => Kind::Message(INDEXES[name]),
+        ProtoKind::Message(message) => match message.full_name() {
+            "google.protobuf.Timestamp" => ValueKind::Timestamp,
+            "google.protobuf.Duration" => ValueKind::Duration,
+            name => ValueKind::Message(INDEXES[name]),
         },
-        _ => Kind::Other,
+        _ => ValueKind::Other,
     }
 }

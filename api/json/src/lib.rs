@@ -56,16 +56,16 @@ pub use text::{find_name, length, moment};
 
 /// Returns the descriptor of a message, given its full name.
 pub fn describe(name: &str) -> Result<MessageDescriptor, Error> {
-    layout::named(name).map(|layout| layout.descriptor.clone())
+    layout::by_name(name).map(|layout| layout.descriptor.clone())
 }
 
 /// Converts the members of a JSON object into a message. Fails like [`Encoded::read`].
 pub fn read<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
-    decoded(&Encoded::read(&M::full_name(), members)?.into_bytes())
+    decode(&Encoded::read(&M::full_name(), members)?.into_bytes())
 }
 
-fn decoded<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
-    M::decode(bytes).map_err(Error::whole)
+fn decode<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
+    M::decode(bytes).map_err(Error::without_path)
 }
 
 /// Converts JSON text into a message.
@@ -81,26 +81,30 @@ pub fn message<M: Name + Default>(object: Map<String, Value>) -> Result<M, Error
 
 /// Converts the `items` of the batch `B`, each like a text of its own. An invalid item does not fail the others.
 pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Error>>, Error> {
-    let (document, mut reader) = (Document::parse(text)?, reader::Reader::new());
-    let (of_batch, of_item) = (layout::named(&B::full_name())?, layout::named(&I::full_name())?);
-    let (mut list, mut lists) = (None, 0);
-    let mut others = document.json().members()?.filter(|(name, value)| {
+    let document = Document::parse(text)?;
+    let mut reader = reader::Reader::new();
+    let batch_layout = layout::by_name(&B::full_name())?;
+    let item_layout = layout::by_name(&I::full_name())?;
+    let mut list = None;
+    let mut list_count = 0;
+    let mut other_members = document.json().members()?.filter(|(name, value)| {
         if name == "items" {
-            (list, lists) = (Some(*value).filter(|value| !value.is_null()), lists + 1);
+            list = Some(*value).filter(|value| !value.is_null());
+            list_count += 1;
         }
         name != "items"
     });
-    reader.read(of_batch, &mut others)?;
-    // This takes another pass over the text.
-    let list = if lists > 1 { document.json().get("items")? } else { list };
-    let (Some(list), Some(key)) = (list, of_batch.key("items")) else { return Ok(Vec::new()) };
-    let in_list = |error: Error| error.within("items");
+    reader.read(batch_layout, &mut other_members)?;
+    // If `items` is repeated, `get` checks that its values agree. That takes another pass over the text.
+    let list = if list_count > 1 { document.json().get("items")? } else { list };
+    let (Some(list), Some(key)) = (list, batch_layout.key("items")) else { return Ok(Vec::new()) };
+    let within_items = |error: Error| error.within("items");
     let mut items = Vec::new();
-    for item in list.items().map_err(in_list)? {
-        reader.count_item(&of_batch.fields[key.field], items.len() + 1).map_err(in_list)?;
-        items.push(syntax::as_object(item).and_then(|item| decoded(reader.read(of_item, &mut item.members()?)?)));
+    for item in list.items().map_err(within_items)? {
+        reader.count_item(&batch_layout.fields[key.field], items.len() + 1).map_err(within_items)?;
+        items.push(syntax::as_object(item).and_then(|item| decode(reader.read(item_layout, &mut item.members()?)?)));
     }
-    reader.check_total().map(|()| items).map_err(in_list)
+    reader.check_total().map(|()| items).map_err(within_items)
 }
 
 /// Appends the text of what [`response`] returns, and is much faster.
@@ -110,14 +114,14 @@ pub fn write_response<M: Name>(message: &M, out: &mut Vec<u8>) -> Result<(), Err
 
 /// Converts a protocol message into ProtoJSON.
 pub fn value<M: Name>(message: &M) -> Result<Value, Error> {
-    dynamic_value(&dynamic(message)?)
+    dynamic_value(&to_dynamic(message)?)
 }
 
 /// Converts a protocol message into the JSON of an HTTP response.
 pub fn response<M: Name>(message: &M) -> Result<Value, Error> {
-    dynamic_response(&dynamic(message)?)
+    dynamic_response(&to_dynamic(message)?)
 }
 
-fn dynamic<M: Name>(message: &M) -> Result<DynamicMessage, Error> {
-    DynamicMessage::decode(describe(&M::full_name())?, message.encode_to_vec().as_slice()).map_err(Error::whole)
+fn to_dynamic<M: Name>(message: &M) -> Result<DynamicMessage, Error> {
+    DynamicMessage::decode(describe(&M::full_name())?, message.encode_to_vec().as_slice()).map_err(Error::without_path)
 }

@@ -20,7 +20,7 @@ const SORTED_BYTES_MAX: usize = 128 << 10;
 
 /// The treatment of numbers and repeated keys in a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Payloads {
+pub(crate) enum PayloadForm {
     /// Numbers keep their text, and repeated keys keep their order.
     Exact,
     /// As up to release 0.3.0: a number that is no 64-bit integer is rounded to a float, and only the last of repeated
@@ -32,42 +32,43 @@ pub(crate) enum Payloads {
 pub fn rounded(payload: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(payload).ok()?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
-    let form = |payloads| {
+    let form = |payload_form| {
         let mut out = Vec::new();
-        write(text.trim(), payloads, &mut out).ok().map(|()| out)
+        write(text.trim(), payload_form, &mut out).ok().map(|()| out)
     };
-    form(Payloads::Rounded).filter(|rounded| rounded != payload && form(Payloads::Exact).as_deref() == Some(payload))
+    form(PayloadForm::Rounded)
+        .filter(|rounded| rounded != payload && form(PayloadForm::Exact).as_deref() == Some(payload))
 }
 
 /// Appends the stored form of a value, whose text has passed a syntax check.
-pub(crate) fn write(json: &str, payloads: Payloads, out: &mut Vec<u8>) -> Result<(), Error> {
+pub(crate) fn write(json: &str, payload_form: PayloadForm, out: &mut Vec<u8>) -> Result<(), Error> {
     // The spare bytes are for a length that the caller inserts.
     out.reserve(json.len() + 16);
     let mut tokens = Tokens(json);
     let first = tokens.token();
-    Writer { tokens, payloads, sorted_end: out.len() + SORTED_BYTES_MAX, out }.value(first, 0)
+    PayloadWriter { tokens, payload_form, sorted_end: out.len() + SORTED_BYTES_MAX, out }.write_value(first, 0)
 }
 
-struct Writer<'a, 'o> {
+struct PayloadWriter<'a, 'o> {
     tokens: Tokens<'a>,
-    payloads: Payloads,
+    payload_form: PayloadForm,
     /// The length of `out` up to which keys are sorted.
     sorted_end: usize,
     out: &'o mut Vec<u8>,
 }
 
-impl<'a> Writer<'a, '_> {
+impl<'a> PayloadWriter<'a, '_> {
     /// Writes the value that begins with `token`.
-    fn value(&mut self, token: &str, depth: usize) -> Result<(), Error> {
+    fn write_value(&mut self, token: &str, depth: usize) -> Result<(), Error> {
         match token {
             "[" | "{" if depth == DEPTH_MAX => {
-                return Err(Error::whole(format!("expected at most {DEPTH_MAX} levels of lists and objects")));
+                return Err(Error::without_path(format!("expected at most {DEPTH_MAX} levels of lists and objects")));
             }
-            "[" => self.list(depth + 1)?,
-            "{" => self.object(depth + 1)?,
+            "[" => self.write_list(depth + 1)?,
+            "{" => self.write_object(depth + 1)?,
             _ if token.starts_with('"') && token.contains('\\') => {
                 let text = tokens::string(token)?;
-                serde_json::to_writer(&mut *self.out, &text).map_err(Error::whole)?;
+                serde_json::to_writer(&mut *self.out, &text).map_err(Error::without_path)?;
             }
             _ => match self.rounded_number(token) {
                 Some(number) => self.out.extend_from_slice(number.to_string().as_bytes()),
@@ -79,38 +80,41 @@ impl<'a> Writer<'a, '_> {
 
     fn rounded_number(&self, token: &str) -> Option<Number> {
         let is_number = token.starts_with(|first: char| first == '-' || first.is_ascii_digit());
-        if self.payloads == Payloads::Rounded && is_number { token.parse().ok() } else { None }
+        if self.payload_form == PayloadForm::Rounded && is_number { token.parse().ok() } else { None }
     }
 
-    fn list(&mut self, depth: usize) -> Result<(), Error> {
+    fn write_list(&mut self, depth: usize) -> Result<(), Error> {
         self.out.push(b'[');
         while let Some(token) = self.next_inside() {
-            self.value(token, depth)?;
+            self.write_value(token, depth)?;
             self.out.push(b',');
         }
         self.close(b']');
         Ok(())
     }
 
-    fn object(&mut self, depth: usize) -> Result<(), Error> {
+    fn write_object(&mut self, depth: usize) -> Result<(), Error> {
         self.out.push(b'{');
         let start = self.out.len();
         let mut members: Vec<(_, Range<usize>)> = Vec::new();
         while let Some(key) = self.next_inside() {
-            let from = self.out.len();
-            self.value(key, depth)?;
+            let member_start = self.out.len();
+            self.write_value(key, depth)?;
             self.out.push(b':');
             let first = self.tokens.token();
-            self.value(first, depth)?;
+            self.write_value(first, depth)?;
             self.out.push(b',');
             if self.out.len() <= self.sorted_end {
-                members.push((tokens::string(key)?, from..self.out.len()));
+                members.push((tokens::string(key)?, member_start..self.out.len()));
             }
         }
         if self.out.len() <= self.sorted_end && !members.is_sorted_by(|a, b| a.0 < b.0) {
             members.sort_by(|a, b| a.0.cmp(&b.0));
-            let skipped = |count: usize| if self.payloads == Payloads::Rounded { count - 1 } else { 0 };
-            let kept = members.chunk_by(|a, b| a.0 == b.0).flat_map(|same| &same[skipped(same.len())..]);
+            let duplicates_to_drop =
+                |count: usize| if self.payload_form == PayloadForm::Rounded { count - 1 } else { 0 };
+            let kept = members
+                .chunk_by(|a, b| a.0 == b.0)
+                .flat_map(|same_key| &same_key[duplicates_to_drop(same_key.len())..]);
             let kept: Vec<_> = kept.map(|(_, bytes)| bytes.clone()).collect();
             wire::rearrange(self.out, start, kept);
         }
@@ -137,9 +141,9 @@ mod tests {
 
     use super::*;
 
-    fn stored(text: &str, payloads: Payloads) -> Result<String, Error> {
+    fn stored(text: &str, payload_form: PayloadForm) -> Result<String, Error> {
         let mut out = Vec::new();
-        write(crate::values(text)?[0].0, payloads, &mut out).map(|()| String::from_utf8(out).expect("UTF-8"))
+        write(crate::values(text)?[0].0, payload_form, &mut out).map(|()| String::from_utf8(out).expect("UTF-8"))
     }
 
     /// The last column was recorded with release 0.3.0.
@@ -158,8 +162,8 @@ mod tests {
                 r#"{"a":2.5,"a!":0,"a\"":0,"b":{"a":[],"z":"é/\n\u001f🎁"}}"#,
             ),
         ] {
-            assert_eq!(stored(given, Payloads::Exact).as_deref(), Ok(exact));
-            assert_eq!(stored(given, Payloads::Rounded).as_deref(), Ok(released));
+            assert_eq!(stored(given, PayloadForm::Exact).as_deref(), Ok(exact));
+            assert_eq!(stored(given, PayloadForm::Rounded).as_deref(), Ok(released));
             assert_eq!(rounded(exact.as_bytes()), (exact != released).then(|| released.into()), "{given}");
         }
     }
@@ -174,8 +178,8 @@ mod tests {
     #[test]
     fn the_depth_is_limited() {
         let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
-        assert_eq!(stored(&nested(DEPTH_MAX), Payloads::Exact), Ok(nested(DEPTH_MAX)));
-        assert!(stored(&nested(DEPTH_MAX + 1), Payloads::Exact).is_err());
+        assert_eq!(stored(&nested(DEPTH_MAX), PayloadForm::Exact), Ok(nested(DEPTH_MAX)));
+        assert!(stored(&nested(DEPTH_MAX + 1), PayloadForm::Exact).is_err());
     }
 
     fn any_json() -> impl Strategy<Value = String> {
@@ -195,8 +199,8 @@ mod tests {
         #[test]
         fn the_released_form_follows_from_the_exact_one(given in any_json()) {
             let released = serde_json::from_str::<Value>(&given).expect("JSON").to_string();
-            prop_assert_eq!(&stored(&given, Payloads::Rounded).expect("written"), &released);
-            let exact = stored(&given, Payloads::Exact).expect("written").into_bytes();
+            prop_assert_eq!(&stored(&given, PayloadForm::Rounded).expect("written"), &released);
+            let exact = stored(&given, PayloadForm::Exact).expect("written").into_bytes();
             prop_assert_eq!(rounded(&exact).unwrap_or(exact), released.into_bytes());
         }
     }

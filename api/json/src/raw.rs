@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::error::{Error, shortened};
-use crate::payload::{self, Payloads};
+use crate::error::{Error, truncate_for_error};
+use crate::payload::{self, PayloadForm};
 use crate::tokens::{self, Tokens, is_closing};
 
 /// A JSON value, as its text without surrounding white space. The text has passed a syntax check.
@@ -69,23 +69,23 @@ impl<'a> Json<'a> {
         Ok(Some(first))
     }
 
-    /// Returns the error for a value that is not `what`.
-    pub(crate) fn expected(self, what: &str) -> Error {
-        Error::whole(format!("expected {what}, got {}", shortened(&self.compact())))
+    /// Returns the error for a value that is not `expectation`.
+    pub(crate) fn expected(self, expectation: &str) -> Error {
+        Error::without_path(format!("expected {expectation}, got {}", truncate_for_error(&self.compact())))
     }
 
     fn compact(self) -> Cow<'a, str> {
         let mut out = Vec::new();
-        let written = payload::write(self.0, Payloads::Exact, &mut out).ok();
+        let written = payload::write(self.0, PayloadForm::Exact, &mut out).ok();
         written.and_then(|()| String::from_utf8(out).ok()).map_or(self.0.into(), Cow::Owned)
     }
 
-    fn contents(self, opening: &str, what: &str) -> Result<Tokens<'a>, Error> {
+    fn contents(self, opening: &str, expectation: &str) -> Result<Tokens<'a>, Error> {
         let mut tokens = Tokens(self.0);
         match tokens.token() {
             first if first == opening => Ok(tokens),
             "[" | "{" if is_closing(tokens.clone().token()) => Ok(tokens),
-            _ => Err(self.expected(what)),
+            _ => Err(self.expected(expectation)),
         }
     }
 }

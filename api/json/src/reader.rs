@@ -2,6 +2,9 @@
 //!
 //! The output is canonical: fields and map entries are sorted, and default values are omitted. So a field that is given
 //! twice has the same value if it has the same bytes.
+//!
+//! A local time has two forms. The **short form** is a text in a timestamp field, such as `"sendAt": "2027-02-14T00:00
+//! Asia/Seoul"`. The **long form** is the object in `sendAtLocal`. Both are written to the `_local` field.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,16 +14,16 @@ use prost::Message as _;
 use proto::limits::Exceeded;
 use proto::v1::LocalTime;
 
-use crate::error::{Error, shortened};
-use crate::layout::{self, Field, Key, Kind, Layout, Shape, Spelling};
-use crate::payload::{self, Payloads};
+use crate::error::{Error, truncate_for_error};
+use crate::layout::{self, Cardinality, FieldLayout, JsonKey, MessageLayout, Spelling, ValueKind};
+use crate::payload::{self, PayloadForm};
 use crate::raw::{Json, Member};
 use crate::text::moment;
-use crate::wire::{self, Raw};
+use crate::wire::{self, WireValue};
 use crate::{day, form, scalar};
 
 /// The expected value of a timestamp field that also accepts a local time.
-const MOMENT_OR_LOCAL: &str = "a timestamp such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
+const EXPECTED_TIMESTAMP_OR_LOCAL: &str = "a timestamp such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
 
 /// The most items in all lists and maps of a request. The limits of nested lists multiply, and a decoded item takes up
 /// to 30 times the size of its text. The largest valid request, a sale, has about 34,000.
@@ -33,8 +36,8 @@ pub(crate) struct Reader {
 }
 
 /// A field that has been read.
-struct Given<'l> {
-    key: &'l Key,
+struct EncodedField<'l> {
+    key: &'l JsonKey,
     /// The index of the field that was written. It differs from that of the key for a local time.
     field: usize,
     bytes: Range<usize>,
@@ -47,9 +50,13 @@ impl Reader {
 
     /// Encodes the members of an object. Fails on an unknown field, an invalid value, too many items, or a field with
     /// two values.
-    pub fn read(&mut self, layout: &Layout, members: &mut dyn Iterator<Item = Member<'_>>) -> Result<&[u8], Error> {
+    pub fn read(
+        &mut self,
+        layout: &MessageLayout,
+        members: &mut dyn Iterator<Item = Member<'_>>,
+    ) -> Result<&[u8], Error> {
         self.out.clear();
-        self.message(layout, members).map(|()| self.out.as_slice())
+        self.encode_message(layout, members).map(|()| self.out.as_slice())
     }
 
     pub fn into_bytes(self) -> Vec<u8> {
@@ -57,10 +64,10 @@ impl Reader {
     }
 
     /// Counts a further item of a list or a map, which then has `count`.
-    pub fn count_item(&mut self, field: &Field, count: usize) -> Result<(), Error> {
+    pub fn count_item(&mut self, field: &FieldLayout, count: usize) -> Result<(), Error> {
         self.items_total += 1;
         match field.items_max {
-            Some(max) if count > max => Err(Error::whole(Exceeded::items("", max).expected)),
+            Some(max) if count > max => Err(Error::without_path(Exceeded::items("", max).expected)),
             _ => self.check_total(),
         }
     }
@@ -70,100 +77,119 @@ impl Reader {
             return Ok(());
         }
         let expected = Exceeded::items("", ITEMS_TOTAL_MAX).expected;
-        Err(Error::whole(format!("{expected} in all lists and maps of the request")))
+        Err(Error::without_path(format!("{expected} in all lists and maps of the request")))
     }
 
-    fn message(&mut self, layout: &Layout, members: &mut dyn Iterator<Item = Member<'_>>) -> Result<(), Error> {
+    fn encode_message(
+        &mut self,
+        layout: &MessageLayout,
+        members: &mut dyn Iterator<Item = Member<'_>>,
+    ) -> Result<(), Error> {
         let start = self.out.len();
-        let (mut given, mut has_gap) = (Vec::<Given<'_>>::new(), false);
+        let mut encoded_fields = Vec::<EncodedField<'_>>::new();
+        let mut has_unused_bytes = false;
         for (name, value) in members {
             let key = layout.key(&name).ok_or_else(|| no_such_field(layout, &name))?;
             if value.is_null() {
-                // Other parsers take this for the removal of the first value.
-                if given.iter().any(|first| first.key.name == key.name) {
+                // Other parsers let a later null remove the earlier value, so the request is ambiguous.
+                if encoded_fields.iter().any(|earlier| earlier.key.name == key.name) {
                     return Err(Error::twice(&name));
                 }
                 continue;
             }
-            let from = self.out.len();
-            let field = self.field(layout, key, value).map_err(|error| error.within(&name))?;
-            let group = layout.fields[field].group;
-            let this = Given { key, field, bytes: from..self.out.len() };
-            match given.iter_mut().find(|it| it.key.field == key.field || layout.fields[it.field].group == group) {
-                None => given.push(this),
-                Some(first) if first.field == field && self.repeats(&first.bytes, from) => self.out.truncate(from),
-                // A response has the long form, which also has the policy.
-                Some(first) if self.is_short_form(&this, first) => self.out.truncate(from),
-                Some(first) if self.is_short_form(first, &this) => (*first, has_gap) = (this, true),
-                Some(first) => return Err(conflict(layout, first, key, field)),
+            let value_start = self.out.len();
+            let field = self.encode_field(layout, key, value).map_err(|error| error.within(&name))?;
+            let oneof_group = layout.fields[field].oneof_group;
+            let current = EncodedField { key, field, bytes: value_start..self.out.len() };
+            match encoded_fields
+                .iter_mut()
+                .find(|other| other.key.field == key.field || layout.fields[other.field].oneof_group == oneof_group)
+            {
+                None => encoded_fields.push(current),
+                Some(earlier) if earlier.field == field && self.repeats(&earlier.bytes, value_start) => {
+                    self.out.truncate(value_start)
+                }
+                // A caller that edits a response may send both forms. Keep the long one, which also has the policy.
+                Some(earlier) if self.is_short_form(&current, earlier) => self.out.truncate(value_start),
+                Some(earlier) if self.is_short_form(earlier, &current) => {
+                    (*earlier, has_unused_bytes) = (current, true)
+                }
+                Some(earlier) => return Err(conflict_error(layout, earlier, key, field)),
             }
         }
-        let is_given = |index: usize| given.iter().any(|given| given.key.field == index);
-        if let Some((field, _)) = layout.fields.iter().zip(0..).find(|(it, at)| it.form.required && !is_given(*at)) {
-            let expected = if matches!(field.kind, Kind::Bool) { "expected true or false" } else { "expected a value" };
+        let is_given = |index: usize| encoded_fields.iter().any(|encoded| encoded.key.field == index);
+        if let Some((field, _)) =
+            layout.fields.iter().zip(0..).find(|(field, index)| field.form.required && !is_given(*index))
+        {
+            let expected =
+                if matches!(field.kind, ValueKind::Bool) { "expected true or false" } else { "expected a value" };
             return Err(Error::field(form::name(&field.descriptor), expected));
         }
-        if has_gap || !given.is_sorted_by_key(|given| given.field) {
-            given.sort_unstable_by_key(|given| given.field);
-            wire::rearrange(&mut self.out, start, given.into_iter().map(|given| given.bytes));
+        if has_unused_bytes || !encoded_fields.is_sorted_by_key(|encoded| encoded.field) {
+            encoded_fields.sort_unstable_by_key(|encoded| encoded.field);
+            wire::rearrange(&mut self.out, start, encoded_fields.into_iter().map(|encoded| encoded.bytes));
         }
         Ok(())
     }
 
-    /// Returns whether the output from `from` on equals an earlier part.
-    fn repeats(&self, earlier: &Range<usize>, from: usize) -> bool {
-        self.out[earlier.clone()] == self.out[from..]
+    /// Returns whether the output from `value_start` on equals an earlier part.
+    fn repeats(&self, earlier: &Range<usize>, value_start: usize) -> bool {
+        self.out[earlier.clone()] == self.out[value_start..]
     }
 
     /// Returns whether a timestamp field was given as a local time, and its `_local` field has the same time and zone.
-    fn is_short_form(&self, short: &Given<'_>, long: &Given<'_>) -> bool {
-        let meaning = |given: &Given<'_>| {
-            let (_, raw) = wire::take_field(&mut &self.out[given.bytes.clone()])?;
+    fn is_short_form(&self, short: &EncodedField<'_>, long: &EncodedField<'_>) -> bool {
+        let time_and_zone = |encoded: &EncodedField<'_>| {
+            let (_, raw) = wire::take_field(&mut &self.out[encoded.bytes.clone()])?;
             let local = LocalTime::decode(raw.bytes()?).ok()?;
             let (date_time, _) = input::time::local(&local.date_time)?;
             Some((input::time::date_time(&date_time)?, local.time_zone.to_ascii_lowercase()))
         };
         let is_pair = short.key.field != short.field && [long.key.field, long.field] == [short.field; 2];
-        is_pair && meaning(short).is_some_and(|short| Some(short) == meaning(long))
+        is_pair && time_and_zone(short).is_some_and(|short| Some(short) == time_and_zone(long))
     }
 
     /// Writes the value of a key, and returns the index of the field that has it.
-    fn field(&mut self, layout: &Layout, key: &Key, value: Json<'_>) -> Result<usize, Error> {
-        let (field, from) = (&layout.fields[key.field], self.out.len());
-        if let Some(sibling) = field.local
+    fn encode_field(&mut self, layout: &MessageLayout, key: &JsonKey, value: Json<'_>) -> Result<usize, Error> {
+        let field = &layout.fields[key.field];
+        let value_start = self.out.len();
+        if let Some(local_field) = field.local
             && let Some(text) = value.text()?
             && moment(&text).is_none()
         {
-            let local = local_time(&text).ok_or_else(|| value.expected(MOMENT_OR_LOCAL))?;
-            wire::put_bytes(&mut self.out, layout.fields[sibling].number, &local.encode_to_vec());
-            return Ok(sibling);
+            let local = local_time(&text).ok_or_else(|| value.expected(EXPECTED_TIMESTAMP_OR_LOCAL))?;
+            wire::put_bytes(&mut self.out, layout.fields[local_field].number, &local.encode_to_vec());
+            return Ok(local_field);
         }
-        match (field.shape, key.spelling) {
-            (Shape::List, _) => self.list(field, value)?,
-            (Shape::Map, _) => self.map(field, value)?,
-            (Shape::Single, Spelling::Plain) => self.single(field, field.number, value)?,
-            (Shape::Single, Spelling::Text) => {
+        match (field.cardinality, key.spelling) {
+            (Cardinality::List, _) => self.encode_list(field, value)?,
+            (Cardinality::Map, _) => self.encode_map(field, value)?,
+            (Cardinality::Single, Spelling::Plain) => self.encode_value(field, field.number, value)?,
+            (Cardinality::Single, Spelling::Text) => {
                 let text = value.text()?.ok_or_else(|| value.expected("text"))?;
                 wire::put_bytes(&mut self.out, field.number, text.as_bytes());
             }
-            (Shape::Single, Spelling::Json) => {
-                let start = wire::begin(&mut self.out, field.number);
-                payload::write(value.0, Payloads::Exact, &mut self.out)?;
-                wire::end(&mut self.out, start);
+            (Cardinality::Single, Spelling::Json) => {
+                let start = wire::begin_delimited(&mut self.out, field.number);
+                payload::write(value.0, PayloadForm::Exact, &mut self.out)?;
+                wire::end_delimited(&mut self.out, start);
             }
         }
-        let is_default = matches!(wire::take_field(&mut &self.out[from..]), Some((_, Raw::Varint(0) | Raw::Bytes([]))));
-        if is_default && field.shape == Shape::Single && !field.is_optional {
-            self.out.truncate(from);
+        let is_default = matches!(
+            wire::take_field(&mut &self.out[value_start..]),
+            Some((_, WireValue::Varint(0) | WireValue::Bytes([])))
+        );
+        if is_default && field.cardinality == Cardinality::Single && !field.is_optional {
+            self.out.truncate(value_start);
         }
         Ok(key.field)
     }
 
-    fn list(&mut self, field: &Field, value: Json<'_>) -> Result<(), Error> {
+    fn encode_list(&mut self, field: &FieldLayout, value: Json<'_>) -> Result<(), Error> {
         let start = self.out.len();
         for (index, item) in value.items()?.enumerate() {
             self.count_item(field, index + 1)?;
-            self.single(field, field.number, item).map_err(|error| error.within(&format!("[{index}]")))?;
+            self.encode_value(field, field.number, item).map_err(|error| error.within(&format!("[{index}]")))?;
         }
         if field.form.none && self.out.len() == start {
             wire::put_number(&mut self.out, field.number, proto::NONE.into());
@@ -171,23 +197,24 @@ impl Reader {
         Ok(())
     }
 
-    fn map(&mut self, field: &Field, value: Json<'_>) -> Result<(), Error> {
+    fn encode_map(&mut self, field: &FieldLayout, value: Json<'_>) -> Result<(), Error> {
         let start = self.out.len();
         let mut entries: BTreeMap<Cow<'_, str>, Range<usize>> = BTreeMap::new();
         for (key, value) in value.entries()? {
-            let (key, from) = (key.text()?.unwrap_or_default(), self.out.len());
+            let key = key.text()?.unwrap_or_default();
+            let value_start = self.out.len();
             if !value.is_null() {
-                let entry = wire::begin(&mut self.out, field.number);
+                let entry = wire::begin_delimited(&mut self.out, field.number);
                 wire::put_bytes(&mut self.out, 1, key.as_bytes());
-                self.single(field, 2, value).map_err(|error| error.within(&key))?;
-                wire::end(&mut self.out, entry);
+                self.encode_value(field, 2, value).map_err(|error| error.within(&key))?;
+                wire::end_delimited(&mut self.out, entry);
             }
             match entries.get(&key) {
-                Some(first) if self.repeats(first, from) => self.out.truncate(from),
+                Some(earlier) if self.repeats(earlier, value_start) => self.out.truncate(value_start),
                 Some(_) => return Err(Error::twice(&key)),
                 None if value.is_null() => {}
                 None => {
-                    entries.insert(key, from..self.out.len());
+                    entries.insert(key, value_start..self.out.len());
                     self.count_item(field, entries.len())?;
                 }
             }
@@ -197,17 +224,18 @@ impl Reader {
     }
 
     /// Writes one value of a field. `number` differs from that of the field in a map entry.
-    fn single(&mut self, field: &Field, number: u32, value: Json<'_>) -> Result<(), Error> {
-        let Kind::Message(index) = field.kind else { return scalar::write(field, number, value, &mut self.out) };
-        let (layout, start) = (layout::at(index), wire::begin(&mut self.out, number));
+    fn encode_value(&mut self, field: &FieldLayout, number: u32, value: Json<'_>) -> Result<(), Error> {
+        let ValueKind::Message(index) = field.kind else { return scalar::write(field, number, value, &mut self.out) };
+        let layout = layout::by_index(index);
+        let start = wire::begin_delimited(&mut self.out, number);
         if field.form.day {
             let local = day::local_time(value)?;
             let local = local.as_deref().map(|local| (Cow::Borrowed("local"), Json(local)));
-            self.message(layout, &mut value.without(day::KEYS)?.chain(local))?;
+            self.encode_message(layout, &mut value.without(day::KEYS)?.chain(local))?;
         } else {
-            self.message(layout, &mut value.members()?)?;
+            self.encode_message(layout, &mut value.members()?)?;
         }
-        wire::end(&mut self.out, start);
+        wire::end_delimited(&mut self.out, start);
         Ok(())
     }
 }
@@ -218,26 +246,30 @@ fn local_time(text: &str) -> Option<LocalTime> {
     Some(LocalTime { date_time, time_zone, ..LocalTime::default() })
 }
 
-fn names<'l>(fields: impl Iterator<Item = &'l Field>) -> String {
+fn join_names<'l>(fields: impl Iterator<Item = &'l FieldLayout>) -> String {
     fields.map(|field| form::name(&field.descriptor)).collect::<Vec<_>>().join(", ")
 }
 
-fn no_such_field(layout: &Layout, name: &str) -> Error {
-    Error::field(shortened(name), format!("no such field: expected one of {}", names(layout.fields.iter())))
+fn no_such_field(layout: &MessageLayout, name: &str) -> Error {
+    Error::field(
+        truncate_for_error(name),
+        format!("no such field: expected one of {}", join_names(layout.fields.iter())),
+    )
 }
 
 /// Returns the error for a key whose value, which is for the field `index`, contradicts an earlier one.
-fn conflict(layout: &Layout, first: &Given<'_>, key: &Key, index: usize) -> Error {
+fn conflict_error(layout: &MessageLayout, earlier: &EncodedField<'_>, key: &JsonKey, index: usize) -> Error {
     let field = &layout.fields[index];
-    if first.field != index && first.key.field != key.field {
-        let choices = names(layout.fields.iter().filter(|other| other.group == field.group));
-        return Error::whole(format!("expected one of {choices}, got several"));
+    if earlier.field != index && earlier.key.field != key.field {
+        let choices = join_names(layout.fields.iter().filter(|other| other.oneof_group == field.oneof_group));
+        return Error::without_path(format!("expected one of {choices}, got several"));
     }
-    if first.key.field != key.field {
-        let [short, long] = if key.field == index { [first.key, key] } else { [key, first.key] }.map(|key| &key.name);
+    if earlier.key.field != key.field {
+        let [short, long] =
+            if key.field == index { [earlier.key, key] } else { [key, earlier.key] }.map(|key| &key.name);
         return Error::field(short, format!("expected the same time as in {long}: change both, or leave out {long}"));
     }
-    if first.key.spelling != key.spelling {
+    if earlier.key.spelling != key.spelling {
         let name = field.descriptor.json_name();
         return Error::field(name, format!("expected one of {name}, {name}Text, {name}Json, got several"));
     }

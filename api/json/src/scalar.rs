@@ -5,35 +5,45 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use prost::Message as _;
 
 use crate::error::Error;
-use crate::layout::{Field, Kind, Shape};
+use crate::layout::{Cardinality, FieldLayout, ValueKind};
 use crate::raw::Json;
 use crate::text::{find_name, length, moment};
 use crate::wire;
 
 /// Appends a value of a field, under the field number `number`.
-pub(crate) fn write(field: &Field, number: u32, value: Json<'_>, out: &mut Vec<u8>) -> Result<(), Error> {
+pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut Vec<u8>) -> Result<(), Error> {
     let text = value.text()?;
     let text = text.as_deref();
     match &field.kind {
-        Kind::Bool => {
+        ValueKind::Bool => {
             let flag = text.unwrap_or(value.0).trim().to_ascii_lowercase().parse::<bool>();
             wire::put_number(out, number, flag.map_err(|_| value.expected("true or false"))?.into());
         }
-        Kind::Uint32 => wire::put_number(out, number, whole(field, value, text, u32::MAX.into())?),
-        Kind::Uint64 => wire::put_number(out, number, whole(field, value, text, u64::MAX)?),
-        Kind::Enum(names) => wire::put_number(out, number, variant(names, value, text)? as u64),
-        Kind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.expected("text"))?.as_bytes()),
-        Kind::Bytes => wire::put_bytes(out, number, &text.and_then(base64).ok_or_else(|| value.expected("base64"))?),
-        Kind::Timestamp => {
-            let what = "an RFC 3339 timestamp such as \"2027-02-13T15:00:00Z\"";
-            wire::put_bytes(out, number, &text.and_then(moment).ok_or_else(|| value.expected(what))?.encode_to_vec());
+        ValueKind::Uint32 => wire::put_number(out, number, parse_unsigned(field, value, text, u32::MAX.into())?),
+        ValueKind::Uint64 => wire::put_number(out, number, parse_unsigned(field, value, text, u64::MAX)?),
+        ValueKind::Enum(names) => wire::put_number(out, number, parse_enum(names, value, text)? as u64),
+        ValueKind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.expected("text"))?.as_bytes()),
+        ValueKind::Bytes => {
+            wire::put_bytes(out, number, &text.and_then(base64).ok_or_else(|| value.expected("base64"))?)
         }
-        Kind::Duration => {
-            let what = "a duration such as \"90s\", \"250ms\" or \"1h30m\"";
-            wire::put_bytes(out, number, &text.and_then(length).ok_or_else(|| value.expected(what))?.encode_to_vec());
+        ValueKind::Timestamp => {
+            let expectation = "an RFC 3339 timestamp such as \"2027-02-13T15:00:00Z\"";
+            wire::put_bytes(
+                out,
+                number,
+                &text.and_then(moment).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+            );
+        }
+        ValueKind::Duration => {
+            let expectation = "a duration such as \"90s\", \"250ms\" or \"1h30m\"";
+            wire::put_bytes(
+                out,
+                number,
+                &text.and_then(length).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+            );
         }
         // No JSON request has a field of another kind.
-        _ => return Err(Error::whole(format!("no value of kind {:?} can be read", field.descriptor.kind()))),
+        _ => return Err(Error::without_path(format!("no value of kind {:?} can be read", field.descriptor.kind()))),
     }
     Ok(())
 }
@@ -45,7 +55,7 @@ fn base64(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Reads a whole number, which may be a string or have a fraction of zero.
-fn whole(field: &Field, value: Json<'_>, text: Option<&str>, max: u64) -> Result<u64, Error> {
+fn parse_unsigned(field: &FieldLayout, value: Json<'_>, text: Option<&str>, max: u64) -> Result<u64, Error> {
     // A larger float may have been rounded.
     let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..1e15).contains(number);
     let digits = Some(text.unwrap_or(value.0)).filter(|digits| !digits.starts_with('+'));
@@ -56,7 +66,7 @@ fn whole(field: &Field, value: Json<'_>, text: Option<&str>, max: u64) -> Result
         None => value.0.parse().ok().filter(is_whole).map(|number| number as u64),
     });
     match number.filter(|number| *number <= max) {
-        Some(0) if field.form.none && field.shape == Shape::Single => Ok(proto::NONE.into()),
+        Some(0) if field.form.none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
         None if is_money() => Err(value.expected("a whole number of won such as 4500")),
         None => Err(value.expected(&format!("a whole number from 0 to {max}"))),
@@ -64,13 +74,13 @@ fn whole(field: &Field, value: Json<'_>, text: Option<&str>, max: u64) -> Result
 }
 
 /// Reads an enum value by its name or its number.
-fn variant(names: &[(String, i32)], value: Json<'_>, text: Option<&str>) -> Result<i32, Error> {
+fn parse_enum(names: &[(String, i32)], value: Json<'_>, text: Option<&str>) -> Result<i32, Error> {
     let names: Vec<(&str, i32)> = names.iter().map(|(name, number)| (name.as_str(), *number)).collect();
-    let found = match text {
+    let enum_number = match text {
         Some(text) => find_name(&names, text),
-        None => value.0.parse().ok().filter(|given| names.iter().any(|(_, number)| number == given)),
+        None => value.0.parse().ok().filter(|parsed| names.iter().any(|(_, number)| number == parsed)),
     };
-    found.ok_or_else(|| {
+    enum_number.ok_or_else(|| {
         let names: Vec<&str> = names.iter().skip(1).map(|(name, _)| *name).collect();
         value.expected(&format!("one of {}", names.join(", ")))
     })

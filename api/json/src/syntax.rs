@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::error::{Error, shortened};
+use crate::error::{Error, truncate_for_error};
 use crate::raw::Json;
 
 /// Valid JSON text.
@@ -14,13 +14,13 @@ pub struct Document<'a>(Cow<'a, str>);
 
 impl<'a> Document<'a> {
     /// Checks the text of an object. Empty text, `null` and `[]` count as an empty object.
-    pub fn parse(given: &'a str) -> Result<Document<'a>, Error> {
-        input::file::parse(given, |text| {
+    pub fn parse(original: &'a str) -> Result<Document<'a>, Error> {
+        input::file::parse(original, |text| {
             if is_empty_object(text)? {
                 return Ok(Document("{}".into()));
             }
-            serde_json::from_str::<IgnoredAny>(text).map_err(|error| located(text, &error))?;
-            Ok(Document(if text == given { given.into() } else { text.to_owned().into() }))
+            serde_json::from_str::<IgnoredAny>(text).map_err(|error| error_with_path(text, &error))?;
+            Ok(Document(if text == original { original.into() } else { text.to_owned().into() }))
         })
     }
 
@@ -37,7 +37,7 @@ impl<'a> Document<'a> {
 /// Checks a text with any number of values, such as one on each line.
 pub fn values(text: &str) -> Result<Vec<Json<'_>>, Error> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
-    values.map(|value| value.map(|value| Json(value.get())).map_err(|error| invalid("", &error))).collect()
+    values.map(|value| value.map(|value| Json(value.get())).map_err(|error| syntax_error("", &error))).collect()
 }
 
 /// Applies the rules of [`Document::parse`] to a part of a document.
@@ -51,44 +51,44 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
         "" | "null" | "[]" => Ok(true),
         text if text.starts_with('{') => Ok(false),
         text => {
-            let begins = input::text::line(input::text::cut(text, 20));
+            let beginning = input::text::line(input::text::cut(text, 20));
             let expected = r#"expected an object in JSON such as {"id": "a"}"#;
-            Err(Error::whole(format!("{expected}, got text that begins with {begins}")))
+            Err(Error::without_path(format!("{expected}, got text that begins with {beginning}")))
         }
     }
 }
 
-fn invalid(path: &str, error: &serde_json::Error) -> Error {
-    Error::field(shortened(path.trim_end_matches(['.', '?'])), format!("expected JSON: {error}"))
+fn syntax_error(path: &str, error: &serde_json::Error) -> Error {
+    Error::field(truncate_for_error(path.trim_end_matches(['.', '?'])), format!("expected JSON: {error}"))
 }
 
 /// Parses an invalid text again, to find the path of its error.
-fn located(text: &str, error: &serde_json::Error) -> Error {
+fn error_with_path(text: &str, error: &serde_json::Error) -> Error {
     match serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text)) {
-        Err(error) => invalid(&error.path().to_string(), error.inner()),
-        Ok(Visited) => invalid("", error),
+        Err(error) => syntax_error(&error.path().to_string(), error.inner()),
+        Ok(DiscardedValue) => syntax_error("", error),
     }
 }
 
 /// Discards a value. Unlike [`IgnoredAny`], it visits all parts, so that their paths are tracked.
-struct Visited;
+struct DiscardedValue;
 
-impl<'de> Deserialize<'de> for Visited {
-    fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Visited, D::Error> {
-        parser.deserialize_any(Visited)
+impl<'de> Deserialize<'de> for DiscardedValue {
+    fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<DiscardedValue, D::Error> {
+        parser.deserialize_any(DiscardedValue)
     }
 }
 
 macro_rules! discard {
     ($($method:ident($($kind:ty)?)),*) => {
-        $(fn $method<E: serde::de::Error>(self $(, _: $kind)?) -> Result<Visited, E> {
-            Ok(Visited)
+        $(fn $method<E: serde::de::Error>(self $(, _: $kind)?) -> Result<DiscardedValue, E> {
+            Ok(DiscardedValue)
         })*
     };
 }
 
-impl<'de> Visitor<'de> for Visited {
-    type Value = Visited;
+impl<'de> Visitor<'de> for DiscardedValue {
+    type Value = DiscardedValue;
 
     discard!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
 
@@ -96,13 +96,13 @@ impl<'de> Visitor<'de> for Visited {
         formatter.write_str("any value")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Visited, A::Error> {
-        while items.next_element::<Visited>()?.is_some() {}
-        Ok(Visited)
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<DiscardedValue, A::Error> {
+        while items.next_element::<DiscardedValue>()?.is_some() {}
+        Ok(DiscardedValue)
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Visited, A::Error> {
-        while entries.next_entry::<Visited, Visited>()?.is_some() {}
-        Ok(Visited)
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<DiscardedValue, A::Error> {
+        while entries.next_entry::<DiscardedValue, DiscardedValue>()?.is_some() {}
+        Ok(DiscardedValue)
     }
 }

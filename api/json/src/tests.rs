@@ -199,7 +199,7 @@ fn is_json_request(descriptor: &MessageDescriptor) -> bool {
 fn the_writer_agrees_with_protojson() {
     for_random_messages(&[0, 250_000_000, 7_000, 1], |_, descriptor, message, is_frequent| {
         let (name, bytes) = (descriptor.full_name(), message.encode_to_vec());
-        let is_fast = writer::message(layout::named(name).expect(name), &bytes, &mut Vec::new()).is_some();
+        let is_fast = writer::message(layout::by_name(name).expect(name), &bytes, &mut Vec::new()).is_some();
         assert!(is_fast || !is_frequent, "{name}: {message:?}");
         assert_eq!(json(&Encoded::new(name, bytes).expect(name)), general_json(&message), "{name}");
     });

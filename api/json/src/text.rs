@@ -17,12 +17,12 @@ pub fn length(text: &str) -> Option<Duration> {
 }
 
 /// Finds an enum value by name, ignoring case, with or without the common prefix: `PRIORITY_HIGH`, `HIGH`, `high`. The
-/// first name in `texts` must be that prefix followed by `UNSPECIFIED`.
-pub fn find_name<T: Copy>(texts: &[(&str, T)], given: &str) -> Option<T> {
-    let prefix = texts.first()?.0.strip_suffix("UNSPECIFIED")?;
-    let given = input::text::plain(given).to_ascii_uppercase().replace('-', "_");
-    let found = texts.iter().find(|(text, _)| *text == given || text.strip_prefix(prefix) == Some(given.as_str()));
-    found.map(|(_, value)| *value)
+/// first name in `variants` must be that prefix followed by `UNSPECIFIED`.
+pub fn find_name<T: Copy>(variants: &[(&str, T)], name: &str) -> Option<T> {
+    let prefix = variants.first()?.0.strip_suffix("UNSPECIFIED")?;
+    let name = input::text::plain(name).to_ascii_uppercase().replace('-', "_");
+    let variant = variants.iter().find(|(text, _)| *text == name || text.strip_prefix(prefix) == Some(name.as_str()));
+    variant.map(|(_, value)| *value)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub(crate) fn string(token: &str) -> Result<Option<Cow<'_, str>>, Error> {
         return Ok(Some(inner.into()));
     }
     let expected = "expected whole characters, got half of an emoji: the text was cut inside a surrogate pair";
-    serde_json::from_str(token).map(|text| Some(Cow::Owned(text))).map_err(|_| Error::whole(expected))
+    serde_json::from_str(token).map(|text| Some(Cow::Owned(text))).map_err(|_| Error::without_path(expected))
 }
 
 /// Returns whether a token ends a list, an object or the text.
@@ -68,28 +68,29 @@ fn is_separator(byte: u8) -> bool {
 
 /// Returns the length of the list or object at the start of `bytes`.
 fn nested_length(bytes: &[u8]) -> usize {
-    let (mut at, mut depth) = (0, 0usize);
-    while at < bytes.len() {
-        match bytes[at] {
-            b'"' => at += string_length(&bytes[at..]) - 1,
+    let mut offset = 0;
+    let mut depth = 0usize;
+    while offset < bytes.len() {
+        match bytes[offset] {
+            b'"' => offset += string_length(&bytes[offset..]) - 1,
             b'[' | b'{' => depth += 1,
-            b']' | b'}' if depth == 1 => return at + 1,
+            b']' | b'}' if depth == 1 => return offset + 1,
             b']' | b'}' => depth -= 1,
             _ => {}
         }
-        at += 1;
+        offset += 1;
     }
     bytes.len()
 }
 
 /// Returns the length of the string at the start of `bytes`, including its quotes.
 fn string_length(bytes: &[u8]) -> usize {
-    let mut at = 1;
-    while let Some(plain) = bytes.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
-        if bytes[at + plain] == b'"' {
-            return at + plain + 1;
+    let mut offset = 1;
+    while let Some(plain_length) = bytes.get(offset..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
+        if bytes[offset + plain_length] == b'"' {
+            return offset + plain_length + 1;
         }
-        at += plain + 2;
+        offset += plain_length + 2;
     }
     bytes.len()
 }

@@ -6,7 +6,7 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_va
 
 /// The encoded value of a field.
 #[derive(Clone, Copy)]
-pub(crate) enum Raw<'a> {
+pub(crate) enum WireValue<'a> {
     /// The field is absent, so it has its default value.
     Default,
     Varint(u64),
@@ -15,43 +15,45 @@ pub(crate) enum Raw<'a> {
     Fixed,
 }
 
-impl<'a> Raw<'a> {
+impl<'a> WireValue<'a> {
     pub fn varint(self) -> Option<u64> {
         match self {
-            Raw::Default => Some(0),
-            Raw::Varint(number) => Some(number),
-            Raw::Bytes(_) | Raw::Fixed => None,
+            WireValue::Default => Some(0),
+            WireValue::Varint(number) => Some(number),
+            WireValue::Bytes(_) | WireValue::Fixed => None,
         }
     }
 
     pub fn bytes(self) -> Option<&'a [u8]> {
         match self {
-            Raw::Default => Some(&[]),
-            Raw::Bytes(bytes) => Some(bytes),
-            Raw::Varint(_) | Raw::Fixed => None,
+            WireValue::Default => Some(&[]),
+            WireValue::Bytes(bytes) => Some(bytes),
+            WireValue::Varint(_) | WireValue::Fixed => None,
         }
     }
 }
 
 /// Takes the next field number and its value. Returns `None` at the end, or if the bytes are invalid.
-pub(crate) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, Raw<'a>)> {
+pub(crate) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, WireValue<'a>)> {
     let (number, wire_type) = decode_key(bytes).ok()?;
-    let raw = match wire_type {
-        WireType::Varint => Raw::Varint(take_varint(bytes)?),
+    let value = match wire_type {
+        WireType::Varint => WireValue::Varint(take_varint(bytes)?),
         WireType::LengthDelimited => {
             let length = usize::try_from(take_varint(bytes)?).ok()?;
-            Raw::Bytes(take(bytes, length)?)
+            WireValue::Bytes(take(bytes, length)?)
         }
-        WireType::SixtyFourBit => take(bytes, 8).map(|_| Raw::Fixed)?,
-        WireType::ThirtyTwoBit => take(bytes, 4).map(|_| Raw::Fixed)?,
+        WireType::SixtyFourBit => take(bytes, 8).map(|_| WireValue::Fixed)?,
+        WireType::ThirtyTwoBit => take(bytes, 4).map(|_| WireValue::Fixed)?,
         WireType::StartGroup | WireType::EndGroup => return None,
     };
-    Some((number, raw))
+    Some((number, value))
 }
 
 /// Returns the values of one field of a message.
-pub(crate) fn values(mut bytes: &[u8], number: u32) -> impl Iterator<Item = Raw<'_>> {
-    std::iter::from_fn(move || take_field(&mut bytes)).filter(move |(found, _)| *found == number).map(|(_, raw)| raw)
+pub(crate) fn values(mut bytes: &[u8], number: u32) -> impl Iterator<Item = WireValue<'_>> {
+    std::iter::from_fn(move || take_field(&mut bytes))
+        .filter(move |(field_number, _)| *field_number == number)
+        .map(|(_, value)| value)
 }
 
 fn take<'a>(bytes: &mut &'a [u8], length: usize) -> Option<&'a [u8]> {
@@ -70,20 +72,20 @@ pub(crate) fn put_number(out: &mut Vec<u8>, field: u32, number: u64) {
 }
 
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    let start = begin(out, field);
+    let start = begin_delimited(out, field);
     out.extend_from_slice(bytes);
-    end(out, start);
+    end_delimited(out, start);
 }
 
-/// Begins a value whose length is not known yet. Returns the argument for [`end`].
-pub(crate) fn begin(out: &mut Vec<u8>, field: u32) -> usize {
+/// Begins a value whose length is not known yet. Returns the argument for [`end_delimited`].
+pub(crate) fn begin_delimited(out: &mut Vec<u8>, field: u32) -> usize {
     encode_key(field, WireType::LengthDelimited, out);
     out.push(0);
     out.len()
 }
 
 /// Fills in the length of the value that began at `start`.
-pub(crate) fn end(out: &mut Vec<u8>, start: usize) {
+pub(crate) fn end_delimited(out: &mut Vec<u8>, start: usize) {
     let length = out.len() - start;
     if length < 0x80 {
         out[start - 1] = length as u8;

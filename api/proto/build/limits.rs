@@ -5,11 +5,12 @@ use std::fmt::Write;
 
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
-use crate::Anything;
+use crate::BuildResult;
 
 /// Returns the source of the tables. Fails if a list or a map of a request declares no limit.
-pub fn tables(pool: &DescriptorPool) -> Anything<String> {
-    let (mut methods, mut messages) = (BTreeMap::new(), BTreeMap::new());
+pub fn tables(pool: &DescriptorPool) -> BuildResult<String> {
+    let mut methods = BTreeMap::new();
+    let mut messages = BTreeMap::new();
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let row = format!(
@@ -21,13 +22,15 @@ pub fn tables(pool: &DescriptorPool) -> Anything<String> {
         methods.insert(path, row);
         collect(method.input(), &mut messages);
     }
-    let (mut shapes, mut lists) = (String::new(), 0);
+    let mut shapes = String::new();
+    let mut list_count = 0;
     for (name, message) in &messages {
         write!(shapes, "    Shape {{ name: {name:?}, fields: &[")?;
         for number in 0..=message.fields().map(|field| field.number()).max().unwrap_or(0) {
             match message.get_field(number) {
                 Some(field) => {
-                    let (kind, list) = (kind(&field, &messages), list(&field, &mut lists)?);
+                    let kind = kind(&field, &messages);
+                    let list = list_limit_source(&field, &mut list_count)?;
                     write!(shapes, "Some(Field {{ name: {:?}, kind: Kind::{kind}, list: {list} }}), ", field.name())?;
                 }
                 None => shapes.push_str("None, "),
@@ -38,15 +41,15 @@ pub fn tables(pool: &DescriptorPool) -> Anything<String> {
     let methods: String = methods.into_values().collect();
     Ok(format!(
         "static METHODS: &[Method] = &[\n{methods}];\nstatic SHAPES: &[Shape] = &[\n{shapes}];\n\
-         const LISTS: usize = {lists};\n"
+         const LISTS: usize = {list_count};\n"
     ))
 }
 
-fn collect(message: MessageDescriptor, found: &mut BTreeMap<String, MessageDescriptor>) {
-    if found.insert(message.full_name().to_owned(), message.clone()).is_none() {
+fn collect(message: MessageDescriptor, messages: &mut BTreeMap<String, MessageDescriptor>) {
+    if messages.insert(message.full_name().to_owned(), message.clone()).is_none() {
         for field in message.fields() {
             if let Kind::Message(inner) = field.kind() {
-                collect(inner, found);
+                collect(inner, messages);
             }
         }
     }
@@ -63,8 +66,8 @@ fn kind(field: &FieldDescriptor, messages: &BTreeMap<String, MessageDescriptor>)
     }
 }
 
-/// Returns the limit of a field, and numbers the lists in `count`.
-fn list(field: &FieldDescriptor, count: &mut usize) -> Anything<String> {
+/// Returns the limit of a field, and numbers the lists in `list_count`.
+fn list_limit_source(field: &FieldDescriptor, list_count: &mut usize) -> BuildResult<String> {
     let name = field.full_name();
     if !field.is_list() && !field.is_map() {
         return Ok("None".to_owned());
@@ -78,8 +81,8 @@ fn list(field: &FieldDescriptor, count: &mut usize) -> Anything<String> {
     let Value::U32(max @ 1..) = option(field.parent_pool(), &field.options(), "max_items") else {
         return Err(format!("{name} is part of a request, so it needs [(bosingak.call.v1.max_items) = N]").into());
     };
-    *count += 1;
-    Ok(format!("Some(List {{ max: {max}, counter: {} }})", *count - 1))
+    *list_count += 1;
+    Ok(format!("Some(List {{ max: {max}, counter: {} }})", *list_count - 1))
 }
 
 /// Returns an option of `call.proto`, or its default.

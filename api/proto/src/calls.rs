@@ -1,7 +1,4 @@
-//! Metadata of the declared calls: the unary calls that have the option of [`bosingak/call/v1/call.proto`].
-//!
-//! [`bosingak/call/v1/call.proto`]:
-//! https://github.com/bosingak/bosingak/blob/main/api/proto/proto/bosingak/call/v1/call.proto
+//! Metadata of the declared calls: the unary calls that have the option of `bosingak/call/v1/call.proto`.
 
 /// A declared call.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +23,7 @@ pub struct Call {
     pub record: &'static str,
     /// The request field that holds the id of the created record, if the call creates one.
     pub creates: &'static str,
-    /// Whether a line token is accepted instead of an API key over HTTP.
+    /// Whether the token of a sale's waiting room is accepted instead of an API key over HTTP.
     pub line_token: bool,
     /// The operationId in the OpenAPI description. Empty means the method name in snake case.
     pub operation: &'static str,
@@ -41,9 +38,9 @@ pub struct Call {
 pub enum Place<'a> {
     /// The leader of the partition of the record with this id.
     Record(&'a str),
-    /// The leader of the partition encoded in this code.
+    /// The leader of the partition encoded in this redemption code.
     Code(&'a str),
-    /// The leader of the partition encoded in this link.
+    /// The leader of the partition encoded in this gift link.
     Link(&'a str),
     /// The leader of partition 0, which stores the topic settings.
     Settings,
@@ -68,7 +65,7 @@ pub trait Request: prost::Message + Clone + Default + 'static {
 }
 
 /// Returns the id of the record that stores a payment: the gift, or the sale of the order `SALE=ORDER`.
-fn paid_for(payment: &str) -> &str {
+fn record_of_payment(payment: &str) -> &str {
     payment.split_once('=').map_or(payment, |(sale, _)| sale)
 }
 

@@ -68,7 +68,7 @@ pub fn method(path: &str) -> Option<&'static Method> {
 
 /// Returns the limit of a list or a map, if a request can contain the message with this full name.
 pub fn max_items(message: &str, field_number: u32) -> Option<usize> {
-    Some(shape(message)?.field(field_number)?.list?.max as usize)
+    Some(find_shape(message)?.field(field_number)?.list?.max as usize)
 }
 
 /// Counts the items of an encoded message, without allocating. Returns an estimate of the memory that its decoded form
@@ -76,13 +76,15 @@ pub fn max_items(message: &str, field_number: u32) -> Option<usize> {
 ///
 /// Malformed bytes are rejected too: prost decodes a field that overruns its parent before it notices the error.
 pub fn check(message: &str, bytes: &[u8]) -> Result<usize, Exceeded> {
-    let Some(shape) = shape(message) else { return Ok(0) };
-    let mut estimate = Estimate(0);
-    let expected = match estimate.message(shape, bytes, &mut [0; LISTS], 0) {
+    let Some(shape) = find_shape(message) else { return Ok(0) };
+    let mut estimate = MemoryEstimate(0);
+    let expected = match estimate.add_message(shape, bytes, &mut [0; LISTS], 0) {
         Ok(()) => return Ok(estimate.0),
-        Err(Failure::Items { path, max }) => return Err(Exceeded::items(path, max as usize)),
-        Err(Failure::Total) => "expected fewer items and fields in total: send several smaller requests".to_owned(),
-        Err(Failure::Malformed) => format!("expected a {message}, got malformed protobuf"),
+        Err(CheckFailure::Items { path, max }) => return Err(Exceeded::items(path, max as usize)),
+        Err(CheckFailure::Total) => {
+            "expected fewer items and fields in total: send several smaller requests".to_owned()
+        }
+        Err(CheckFailure::Malformed) => format!("expected a {message}, got malformed protobuf"),
     };
     Err(Exceeded { field: "request".to_owned(), expected })
 }
@@ -105,25 +107,25 @@ enum Kind {
     Bytes,
     /// A message, with its index in `SHAPES`.
     Message(usize),
-    /// An entry of a map, likewise.
+    /// An entry of a map, with its index in `SHAPES`.
     Entry(usize),
 }
 
 #[derive(Clone, Copy)]
 struct List {
     max: u32,
-    /// The index of the list in [`Counts`].
+    /// The index of the list in [`ListLengths`].
     counter: usize,
 }
 
 /// The lengths of the lists of a request or an item, and of its singular messages. Those share the counts of their
 /// parent, because a singular message may be given many times, and its lists are then concatenated.
-type Counts = [u32; LISTS];
+type ListLengths = [u32; LISTS];
 
 // `METHODS` sorted by path, `SHAPES` sorted by name, and the number of `LISTS`.
 include!(concat!(env!("OUT_DIR"), "/limits.rs"));
 
-fn shape(name: &str) -> Option<&'static Shape> {
+fn find_shape(name: &str) -> Option<&'static Shape> {
     SHAPES.binary_search_by_key(&name, |shape| shape.name).ok().map(|index| &SHAPES[index])
 }
 
@@ -133,53 +135,59 @@ impl Shape {
     }
 }
 
-enum Failure {
+enum CheckFailure {
     Items { path: String, max: u32 },
     Total,
     Malformed,
 }
 
-impl Failure {
-    fn within(self, field: &Field, counts: &Counts) -> Failure {
-        let Failure::Items { path, max } = self else { return self };
+impl CheckFailure {
+    fn within(self, field: &Field, counts: &ListLengths) -> CheckFailure {
+        let CheckFailure::Items { path, max } = self else { return self };
         let index = field.list.map(|list| format!("[{}]", counts[list.counter] - 1)).unwrap_or_default();
-        Failure::Items { path: format!("{}{index}.{path}", field.name), max }
+        CheckFailure::Items { path: format!("{}{index}.{path}", field.name), max }
     }
 }
 
-impl From<prost::DecodeError> for Failure {
-    fn from(_: prost::DecodeError) -> Failure {
-        Failure::Malformed
+impl From<prost::DecodeError> for CheckFailure {
+    fn from(_: prost::DecodeError) -> CheckFailure {
+        CheckFailure::Malformed
     }
 }
 
 /// The estimated memory of the fields that have been read.
-struct Estimate(usize);
+struct MemoryEstimate(usize);
 
-impl Estimate {
-    fn add(&mut self, bytes: usize) -> Result<(), Failure> {
+impl MemoryEstimate {
+    fn add(&mut self, bytes: usize) -> Result<(), CheckFailure> {
         self.0 += bytes;
-        if self.0 > DECODED_BYTES_MAX { Err(Failure::Total) } else { Ok(()) }
+        if self.0 > DECODED_BYTES_MAX { Err(CheckFailure::Total) } else { Ok(()) }
     }
 
-    fn message(&mut self, shape: &Shape, mut bytes: &[u8], counts: &mut Counts, depth: usize) -> Result<(), Failure> {
+    fn add_message(
+        &mut self,
+        shape: &Shape,
+        mut bytes: &[u8],
+        counts: &mut ListLengths,
+        depth: usize,
+    ) -> Result<(), CheckFailure> {
         while !bytes.is_empty() {
             let (number, wire_type) = decode_key(&mut bytes)?;
             let Some(field) = shape.field(number) else {
-                self.unknown(wire_type, &mut bytes, depth)?;
+                self.add_unknown_field(wire_type, &mut bytes, depth)?;
                 continue;
             };
             let content = take_value(wire_type, &mut bytes)?;
             match field.list {
-                Some(list) => self.items(field, list, content, &mut counts[list.counter])?,
+                Some(list) => self.add_items(field, list, content, &mut counts[list.counter])?,
                 None => self.add(FIELD_BYTES)?,
             }
             if let Kind::Message(index) | Kind::Entry(index) = field.kind {
                 // prost reads an entry of a map whatever its wire type is, so a wrong one must not be skipped.
-                let content = content.filter(|_| depth < DEPTH_MAX).ok_or(Failure::Malformed)?;
+                let content = content.filter(|_| depth < DEPTH_MAX).ok_or(CheckFailure::Malformed)?;
                 let inner = match field.list {
-                    Some(_) => self.message(&SHAPES[index], content, &mut [0; LISTS], depth + 1),
-                    None => self.message(&SHAPES[index], content, counts, depth + 1),
+                    Some(_) => self.add_message(&SHAPES[index], content, &mut [0; LISTS], depth + 1),
+                    None => self.add_message(&SHAPES[index], content, counts, depth + 1),
                 };
                 inner.map_err(|failure| failure.within(field, counts))?;
             }
@@ -188,26 +196,32 @@ impl Estimate {
     }
 
     /// Counts one occurrence of a repeated field.
-    fn items(&mut self, field: &Field, list: List, content: Option<&[u8]>, count: &mut u32) -> Result<(), Failure> {
-        let room = (list.max - *count) as usize;
+    fn add_items(
+        &mut self,
+        field: &Field,
+        list: List,
+        content: Option<&[u8]>,
+        count: &mut u32,
+    ) -> Result<(), CheckFailure> {
+        let items_left = (list.max - *count) as usize;
         let (items, bytes) = match (field.kind, content) {
             (Kind::Scalar, Some(packed)) => {
                 // Each varint has exactly one byte without the high bit.
-                let items = packed.iter().filter(|byte| **byte < 0x80).take(room + 1).count();
+                let items = packed.iter().filter(|byte| **byte < 0x80).take(items_left + 1).count();
                 (items, items * FIELD_BYTES)
             }
             (Kind::Scalar, None) => (1, 0),
             (Kind::Bytes | Kind::Entry(_), _) => (1, ENTRY_BYTES),
             (Kind::Message(_), _) => (1, ITEM_BYTES),
         };
-        if items > room {
-            return Err(Failure::Items { path: field.name.to_owned(), max: list.max });
+        if items > items_left {
+            return Err(CheckFailure::Items { path: field.name.to_owned(), max: list.max });
         }
         *count += items as u32;
         self.add(FIELD_BYTES + bytes)
     }
 
-    fn unknown(&mut self, wire_type: WireType, bytes: &mut &[u8], depth: usize) -> Result<(), Failure> {
+    fn add_unknown_field(&mut self, wire_type: WireType, bytes: &mut &[u8], depth: usize) -> Result<(), CheckFailure> {
         self.add(UNKNOWN_BYTES)?;
         if wire_type != WireType::StartGroup || depth >= DEPTH_MAX {
             return take_value(wire_type, bytes).map(drop);
@@ -215,22 +229,22 @@ impl Estimate {
         loop {
             match decode_key(bytes)?.1 {
                 WireType::EndGroup => return Ok(()),
-                inner => self.unknown(inner, bytes, depth + 1)?,
+                inner => self.add_unknown_field(inner, bytes, depth + 1)?,
             }
         }
     }
 }
 
 /// Removes the value of a field from `bytes`, and returns it if it is length-delimited. Fails for a group.
-fn take_value<'a>(wire_type: WireType, bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Failure> {
+fn take_value<'a>(wire_type: WireType, bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, CheckFailure> {
     let length = match wire_type {
         WireType::Varint => decode_varint(bytes).map(|_| 0)?,
         WireType::ThirtyTwoBit => 4,
         WireType::SixtyFourBit => 8,
         WireType::LengthDelimited => usize::try_from(decode_varint(bytes)?).unwrap_or(usize::MAX),
-        WireType::StartGroup | WireType::EndGroup => return Err(Failure::Malformed),
+        WireType::StartGroup | WireType::EndGroup => return Err(CheckFailure::Malformed),
     };
-    let (value, rest) = bytes.split_at_checked(length).ok_or(Failure::Malformed)?;
+    let (value, rest) = bytes.split_at_checked(length).ok_or(CheckFailure::Malformed)?;
     *bytes = rest;
     Ok((wire_type == WireType::LengthDelimited).then_some(value))
 }

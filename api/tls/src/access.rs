@@ -1,4 +1,4 @@
-//! Access files.
+//! Reads access files, each of which has everything that a client needs to connect to a cluster.
 
 use std::fmt;
 use std::path::Path;
@@ -51,7 +51,9 @@ impl Access {
 
     /// Returns whether the cluster uses TLS.
     pub fn needs_tls(&self) -> bool {
-        self.ca.is_some() || self.certificate.is_some() || self.addresses.iter().any(|it| it.starts_with("https://"))
+        self.ca.is_some()
+            || self.certificate.is_some()
+            || self.addresses.iter().any(|address| address.starts_with("https://"))
     }
 
     /// Returns a connector that trusts the file's CA and presents its certificate.

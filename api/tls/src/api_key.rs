@@ -23,8 +23,15 @@ pub struct ApiKey {
 impl ApiKey {
     /// Creates a key with a new secret, for all namespaces and topics.
     pub fn new(id: &str, role: &'static str) -> ApiKey {
-        let (namespaces, topics, deny) = Default::default();
-        ApiKey { id: id.into(), secret: new_secret(), role, namespaces, topics, shop: None, deny }
+        ApiKey {
+            id: id.into(),
+            secret: new_secret(),
+            role,
+            namespaces: Vec::new(),
+            topics: Vec::new(),
+            shop: None,
+            deny: Vec::new(),
+        }
     }
 
     /// Returns the bearer token: `ID.SECRET`.

@@ -31,7 +31,7 @@ pub struct Pair {
 impl Authority {
     /// Generates a new CA. Certificate lifetimes count from `now`.
     pub fn generate(now: SystemTime) -> Result<Authority, Error> {
-        Ok(Authority { key: KeyPair::generate().map_err(failed)?, now })
+        Ok(Authority { key: KeyPair::generate().map_err(generation_error)?, now })
     }
 
     /// Restores a CA from its private key.
@@ -42,7 +42,7 @@ impl Authority {
 
     /// Returns the CA's own certificate and key.
     pub fn pair(&self) -> Result<Pair, Error> {
-        let certificate = self.own_params()?.self_signed(&self.key).map_err(failed)?;
+        let certificate = self.ca_params()?.self_signed(&self.key).map_err(generation_error)?;
         Ok(Pair { certificate: certificate.pem(), private_key: self.key.serialize_pem() })
     }
 
@@ -64,12 +64,13 @@ impl Authority {
         params.extended_key_usages = purposes;
         // Strict verifiers, such as Python's, require this extension.
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(failed)?;
-        let certificate = params.signed_by(&key, &Issuer::new(self.own_params()?, &self.key)).map_err(failed)?;
+        let key = KeyPair::generate().map_err(generation_error)?;
+        let certificate =
+            params.signed_by(&key, &Issuer::new(self.ca_params()?, &self.key)).map_err(generation_error)?;
         Ok(Pair { certificate: certificate.pem(), private_key: key.serialize_pem() })
     }
 
-    fn own_params(&self) -> Result<CertificateParams, Error> {
+    fn ca_params(&self) -> Result<CertificateParams, Error> {
         let name = format!("Bosingak CA {}", &sha256(self.key.public_key_raw())[..16]);
         let mut params = self.params(&name, Vec::new(), CA_YEARS)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -78,7 +79,7 @@ impl Authority {
     }
 
     fn params(&self, name: &str, hosts: Vec<String>, years: u32) -> Result<CertificateParams, Error> {
-        let mut params = CertificateParams::new(hosts).map_err(failed)?;
+        let mut params = CertificateParams::new(hosts).map_err(generation_error)?;
         params.distinguished_name.push(DnType::CommonName, name);
         // A node whose clock was reset must still be able to connect.
         params.not_before = rcgen::date_time_ymd(1975, 1, 1);
@@ -87,6 +88,6 @@ impl Authority {
     }
 }
 
-fn failed(error: rcgen::Error) -> Error {
+fn generation_error(error: rcgen::Error) -> Error {
     Error::new("a new certificate", error)
 }

@@ -49,7 +49,7 @@ impl Pem {
     /// Returns the certificates. Fails if there is none.
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         match CertificateDer::pem_slice_iter(self.text.as_bytes()).collect::<Result<Vec<_>, _>>() {
-            Ok(found) if !found.is_empty() => Ok(found),
+            Ok(certificates) if !certificates.is_empty() => Ok(certificates),
             _ => Err(self.error("expected whole certificates in PEM format (BEGIN CERTIFICATE to END CERTIFICATE)")),
         }
     }
@@ -66,10 +66,10 @@ impl Pem {
     /// Pairs the certificate chain with the private key of its first certificate. Fails if the key does not match.
     pub fn with_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
         let chain = self.certificates()?;
-        let private = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
+        let private_key = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
             key.error("expected a private key in PEM format without a password; `openssl pkey -in FILE` removes one")
         })?;
-        CertifiedKey::from_der(chain, private, &provider()).map(Arc::new).map_err(|error| match error {
+        CertifiedKey::from_der(chain, private_key, &provider()).map(Arc::new).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 self.error(format!("the certificate does not match {}; install both files of one pair", key.origin))
             }
@@ -80,28 +80,32 @@ impl Pem {
 
     /// Returns the earliest expiry among the certificates, in seconds since 1970.
     pub fn expires(&self) -> Result<i64, Error> {
-        let earlier = |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
-        self.certificates()?.iter().try_fold(i64::MAX, earlier)
+        let earliest_expiry =
+            |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
+        self.certificates()?.iter().try_fold(i64::MAX, earliest_expiry)
     }
 
     /// Checks that the certificate is valid for `node` under `ca`, both as a server and as a client.
     pub fn verify_node(&self, node: u64, ca: &Pem, now: UnixTime) -> Result<(), Error> {
-        let (chain, name) = (self.certificates()?, node_name(node));
-        let (leaf, intermediates) = (&chain[0], &chain[1..]);
+        let chain = self.certificates()?;
+        let name = node_name(node);
+        let leaf = &chain[0];
+        let intermediates = &chain[1..];
         if node_of(leaf) != Some(node) {
             return Err(self.error(format!(
                 "expected a certificate for {name} and no other node, got one for {:?}; \
                  `bosingak setup` writes it to the folder node-{node}",
-                names(leaf)
+                dns_names(leaf)
             )));
         }
         let name = ServerName::try_from(name).map_err(|error| self.error(error))?;
-        let server = WebPkiServerVerifier::builder_with_provider(ca.roots()?, provider()).build();
-        let client = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider()).build();
-        let (server, client) = (server.map_err(|error| ca.error(error))?, client.map_err(|error| ca.error(error))?);
-        let refused = |error| self.error(explain(&error, &ca.origin));
-        server.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(refused)?;
-        client.verify_client_cert(leaf, intermediates, now).map(drop).map_err(refused)
+        let server_verifier = WebPkiServerVerifier::builder_with_provider(ca.roots()?, provider()).build();
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider()).build();
+        let server_verifier = server_verifier.map_err(|error| ca.error(error))?;
+        let client_verifier = client_verifier.map_err(|error| ca.error(error))?;
+        let rejected = |error| self.error(explain(&error, &ca.origin));
+        server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(rejected)?;
+        client_verifier.verify_client_cert(leaf, intermediates, now).map(drop).map_err(rejected)
     }
 
     /// Returns an error that names this text's origin.
@@ -117,10 +121,10 @@ pub fn node_name(node: u64) -> String {
 
 /// Returns the node that a certificate names, or `None` if it has a wildcard or names several nodes.
 pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let names = names(certificate);
-    let mut ours = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
-    let node = ours.next()?.strip_prefix("node-")?.parse().ok()?;
-    ours.next().is_none().then_some(node)
+    let names = dns_names(certificate);
+    let mut node_names = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
+    let node = node_names.next()?.strip_prefix("node-")?.parse().ok()?;
+    node_names.next().is_none().then_some(node)
 }
 
 /// Returns whether a certificate is valid for a host, by name or by wildcard.
@@ -136,7 +140,7 @@ pub fn is_host(text: &str) -> bool {
     ServerName::try_from(text).is_ok()
 }
 
-fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+fn dns_names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let Ok(certificate) = EndEntityCert::try_from(certificate) else { return Vec::new() };
     certificate.valid_dns_names().map(str::to_ascii_lowercase).collect()
 }
@@ -156,12 +160,12 @@ fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
     })
 }
 
-/// Explains why a certificate was rejected and how to fix it. `trusted` names the CA file.
-pub fn explain(error: &rustls::Error, trusted: &str) -> String {
+/// Explains why a certificate was rejected and how to fix it. `ca_origin` names the CA file.
+pub fn explain(error: &rustls::Error, ca_origin: &str) -> String {
     let rustls::Error::InvalidCertificate(error) = error else { return error.to_string() };
     match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
-            "the certificate was not issued by a CA in {trusted}; use the files that `bosingak setup` wrote for this cluster"
+            "the certificate was not issued by a CA in {ca_origin}; use the files that `bosingak setup` wrote for this cluster"
         ),
         CertificateError::NotValidForNameContext { .. } => format!(
             "{error}; check the address, or add the name with `bosingak setup FOLDER --renew --node N=HOST,NAME`"

@@ -18,7 +18,7 @@ use crate::{Error, Pem, provider};
 #[derive(Clone)]
 pub struct Connector {
     inner: TlsConnector,
-    trusted: Arc<str>,
+    ca_origin: Arc<str>,
 }
 
 /// The error of a TLS handshake.
@@ -47,20 +47,21 @@ impl Connector {
     /// Creates a connector that trusts only the CAs in `ca`, or the system's CAs if that is `None`. It presents
     /// `identity` to servers that request a client certificate.
     pub fn new(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<Connector, Error> {
-        let trusted = ca.map_or("the system's trust store", |ca| &ca.origin);
-        let failed = |error| Error::new(trusted, error);
-        let builder =
-            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().map_err(failed)?;
+        let ca_origin = ca.map_or("the system's trust store", |ca| &ca.origin);
+        let config_error = |error| Error::new(ca_origin, error);
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(config_error)?;
         let builder = match ca {
             Some(ca) => builder.with_root_certificates(ca.roots()?),
-            None => builder.with_platform_verifier().map_err(failed)?,
+            None => builder.with_platform_verifier().map_err(config_error)?,
         };
         let mut config = match identity {
             Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
             None => builder.with_no_client_auth(),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Connector { inner: Arc::new(config).into(), trusted: trusted.into() })
+        Ok(Connector { inner: Arc::new(config).into(), ca_origin: ca_origin.into() })
     }
 
     /// Performs the handshake. The server must have a certificate for `name`, a host name or an IP address.
@@ -69,12 +70,12 @@ impl Connector {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let refused = |reason| HandshakeError::Refused { name: name.to_owned(), reason };
-        let server = ServerName::try_from(name.to_owned()).map_err(|error| refused(error.to_string()))?;
-        self.inner.connect(server, stream).await.map_err(|error| {
+        let server_name = ServerName::try_from(name.to_owned()).map_err(|error| refused(error.to_string()))?;
+        self.inner.connect(server_name, stream).await.map_err(|error| {
             match error.get_ref().and_then(|cause| cause.downcast_ref()) {
                 None => HandshakeError::NoTls(error.to_string()),
                 Some(rustls::Error::InvalidMessage(_)) => HandshakeError::NoTls("the answer is plain text".into()),
-                Some(error) => refused(explain(error, &self.trusted)),
+                Some(error) => refused(explain(error, &self.ca_origin)),
             }
         })
     }

@@ -1,6 +1,12 @@
 //! The folder that holds a cluster's secrets: its CA, a subfolder for each node, and access files.
 //!
 //! Each file is written atomically. After an interrupted run, the next run writes the missing files.
+//!
+//! ```text
+//! ca.pem, ca.key     the certificate authority (CA)
+//! operator.access    one access file for each API key
+//! node-1/            ca.pem, node.pem, node.key, keys.toml and gift.key
+//! ```
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::Write;
@@ -12,19 +18,19 @@ use rustls::pki_types::UnixTime;
 
 use crate::{Access, ApiKey, Authority, Error, Pem, new_secret};
 
-const CA: &str = "ca.pem";
-const CA_KEY: &str = "ca.key";
-const CERTIFICATE: &str = "node.pem";
-const PRIVATE_KEY: &str = "node.key";
+const CA_FILE: &str = "ca.pem";
+const CA_KEY_FILE: &str = "ca.key";
+const CERTIFICATE_FILE: &str = "node.pem";
+const PRIVATE_KEY_FILE: &str = "node.key";
 /// The file for `api.keys_file` in the folder of a node.
 pub const KEYS: &str = "keys.toml";
-/// The file for `gift.key_file` in the folder of a node.
+/// The file for `gift.key_file` in the folder of a node: the cluster's secret that protects links and codes.
 pub const GIFT_KEY: &str = "gift.key";
 /// The id and the role of the first key.
 pub const OPERATOR: &str = "operator";
 /// The TLS options of a node, each with the name of its file in the node's folder.
 pub const TLS_FILES: [(&str, &str); 3] =
-    [("tls.ca_file", CA), ("tls.certificate_file", CERTIFICATE), ("tls.private_key_file", PRIVATE_KEY)];
+    [("tls.ca_file", CA_FILE), ("tls.certificate_file", CERTIFICATE_FILE), ("tls.private_key_file", PRIVATE_KEY_FILE)];
 
 /// An open secrets folder. It holds a lock, so another process that opens the folder waits until this is dropped.
 pub struct Folder {
@@ -39,21 +45,23 @@ impl Folder {
     /// Opens the folder, and creates it and its CA if needed. Certificate lifetimes count from `now`.
     pub fn open(dir: &Path, now: SystemTime) -> Result<Folder, Error> {
         create_dir(dir)?;
-        let lock = File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(about(dir))?;
-        let (ca, key, mut written) = (dir.join(CA), dir.join(CA_KEY), Vec::new());
+        let lock = File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(file_error(dir))?;
+        let ca = dir.join(CA_FILE);
+        let key = dir.join(CA_KEY_FILE);
+        let mut written = Vec::new();
         if !key.exists() {
             if ca.exists() || dir.join(format!("{OPERATOR}.access")).exists() {
                 return Err(Error::new(key.display(), "is missing; put it back to issue certificates"));
             }
-            write(&key, &Authority::generate(now)?.pair()?.private_key)?;
+            write_atomically(&key, &Authority::generate(now)?.pair()?.private_key)?;
             written.push(key.clone());
         }
-        let authority = Authority::with_key(&pem(&key)?, now)?;
+        let authority = Authority::with_key(&read_pem(&key)?, now)?;
         if !ca.exists() {
-            write(&ca, &authority.pair()?.certificate)?;
+            write_atomically(&ca, &authority.pair()?.certificate)?;
             written.push(ca.clone());
         }
-        let ca = pem(&ca)?;
+        let ca = read_pem(&ca)?;
         // Detect a key that belongs to another CA, before any working certificate is replaced.
         let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Pem::new(key.display().to_string(), &authority.node(1, &[])?.certificate).verify_node(1, &ca, now)?;
@@ -82,8 +90,8 @@ impl Folder {
 
     /// Writes a file that only its owner can read, unless it already has this content.
     pub fn write(&mut self, path: PathBuf, text: &str) -> Result<(), Error> {
-        if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
-            write(&path, text)?;
+        if !fs::read(&path).is_ok_and(|existing| existing == text.as_bytes()) {
+            write_atomically(&path, text)?;
             self.written.push(path);
         }
         Ok(())
@@ -93,7 +101,8 @@ impl Folder {
     /// unless `renew` is set.
     pub fn certify(&mut self, node: u64, hosts: &[String], renew: bool) -> Result<(), Error> {
         create_dir(&self.node(node))?;
-        let [ca, certificate, key] = [CA, CERTIFICATE, PRIVATE_KEY].map(|name| self.node(node).join(name));
+        let [ca, certificate, key] =
+            [CA_FILE, CERTIFICATE_FILE, PRIVATE_KEY_FILE].map(|name| self.node(node).join(name));
         if renew || !ca.exists() {
             self.write(ca, self.ca.clone().text())?;
         }
@@ -102,7 +111,7 @@ impl Folder {
             // Remove the old certificate first. A run that is killed here then leaves an incomplete pair, which the
             // next run replaces.
             if certificate.exists() {
-                fs::remove_file(&certificate).map_err(about(&certificate))?;
+                fs::remove_file(&certificate).map_err(file_error(&certificate))?;
             }
             self.write(key, &pair.private_key)?;
             self.write(certificate, &pair.certificate)?;
@@ -112,13 +121,13 @@ impl Folder {
 
     /// Copies the gift key to the nodes that lack it. Generates it if no node has it.
     pub fn share_gift_key(&mut self, nodes: &[u64]) -> Result<(), Error> {
-        self.share(nodes, GIFT_KEY, |_| Ok(new_secret() + "\n"))
+        self.share_file(nodes, GIFT_KEY, |_| Ok(new_secret() + "\n"))
     }
 
     /// Copies the keys file to the nodes that lack it. If no node has it, creates it with an operator key, and writes
     /// that key's access file.
     pub fn share_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
-        self.share(nodes, KEYS, |folder| {
+        self.share_file(nodes, KEYS, |folder| {
             let key = ApiKey::new(OPERATOR, OPERATOR);
             folder.write_access(OPERATOR, Some(key.token()), addresses)?;
             Ok(format!("node_secrets = [\"{}\"]\n\n{}\n", new_secret(), key.row()))
@@ -132,35 +141,37 @@ impl Folder {
     pub fn add_key(&mut self, nodes: &[u64], key: &ApiKey, addresses: &[String]) -> Result<(), Error> {
         let mut files = Vec::new();
         for path in nodes.iter().map(|node| self.node(*node).join(KEYS)) {
-            let text = input::file::read(&path).map_err(about(&path))?;
-            files.push((row_of(&key.id, &text, &path)?, path, text));
+            let text = input::file::read(&path).map_err(file_error(&path))?;
+            files.push((find_key_entry(&key.id, &text, &path)?, path, text));
         }
         // The draft holds the secret until all nodes have the key's entry.
-        let (access, draft) = (self.access(&key.id), self.dir.join(format!("{}.access.part", key.id)));
-        let is_finished = !draft.exists() && files.iter().all(|(row, ..)| row.is_some());
-        let is_begun = files.iter().any(|(row, ..)| row.is_some());
-        let earlier = Access::read(if is_finished { &access } else { &draft }).ok().filter(|_| is_begun);
-        let secret = earlier.as_ref().and_then(|access| access.api_key()?.split_once('.')).map(|(_, secret)| secret);
+        let access = self.access(&key.id);
+        let draft = self.dir.join(format!("{}.access.part", key.id));
+        let is_finished = !draft.exists() && files.iter().all(|(entry, ..)| entry.is_some());
+        let was_started = files.iter().any(|(entry, ..)| entry.is_some());
+        let earlier_access = Access::read(if is_finished { &access } else { &draft }).ok().filter(|_| was_started);
+        let secret =
+            earlier_access.as_ref().and_then(|access| access.api_key()?.split_once('.')).map(|(_, secret)| secret);
         let key = ApiKey { secret: secret.unwrap_or(&key.secret).to_owned(), ..key.clone() };
 
-        let wanted = row_of(&key.id, &key.row(), &access)?;
-        if let Some((_, path, _)) = files.iter().find(|(row, ..)| row.is_some() && *row != wanted) {
+        let wanted_entry = find_key_entry(&key.id, &key.row(), &access)?;
+        if let Some((_, path, _)) = files.iter().find(|(entry, ..)| entry.is_some() && *entry != wanted_entry) {
             let reason = format!("has a key {:?} already; choose another id, or remove that row first", key.id);
             return Err(Error::new(path.display(), reason));
         }
         if is_finished {
             return Ok(());
         }
-        let mut changed = Vec::new();
-        for (_, path, text) in files.into_iter().filter(|(row, ..)| row.is_none()) {
+        let mut changed_files = Vec::new();
+        for (_, path, text) in files.into_iter().filter(|(entry, ..)| entry.is_none()) {
             let text = format!("{}\n\n{}\n", text.trim_end(), key.row());
             // Fails if the file lists its keys in an inline array, to which an entry cannot be appended.
-            row_of(&key.id, &text, &path)?;
-            changed.push((path, text));
+            find_key_entry(&key.id, &text, &path)?;
+            changed_files.push((path, text));
         }
-        write(&draft, &self.access_text(&key.id, Some(key.token()), addresses)?)?;
-        changed.into_iter().try_for_each(|(path, text)| self.write(path, &text))?;
-        fs::rename(&draft, &access).map_err(about(&access))?;
+        write_atomically(&draft, &self.access_text(&key.id, Some(key.token()), addresses)?)?;
+        changed_files.into_iter().try_for_each(|(path, text)| self.write(path, &text))?;
+        fs::rename(&draft, &access).map_err(file_error(&access))?;
         self.written.push(access);
         Ok(())
     }
@@ -169,7 +180,7 @@ impl Folder {
     /// kept.
     pub fn renew_access(&mut self, addresses: &[String]) -> Result<(), Error> {
         let entries = fs::read_dir(&self.dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        for entry in entries.map_err(about(&self.dir))? {
+        for entry in entries.map_err(file_error(&self.dir))? {
             if let Some(id) = entry.file_name().to_string_lossy().strip_suffix(".access") {
                 self.write_access(id, Access::read(entry.path())?.api_key, addresses)?;
             }
@@ -177,7 +188,8 @@ impl Folder {
         Ok(())
     }
 
-    fn share(
+    /// Copies the file `name` to the nodes that lack it. If no node has it, `create` supplies its text.
+    fn share_file(
         &mut self,
         nodes: &[u64],
         name: &str,
@@ -186,7 +198,7 @@ impl Folder {
         let (present, missing): (Vec<_>, Vec<_>) =
             nodes.iter().map(|node| self.node(*node).join(name)).partition(|path| path.exists());
         let text = match present.first() {
-            Some(path) => input::file::read(path).map_err(about(path))?,
+            Some(path) => input::file::read(path).map_err(file_error(path))?,
             None => create(self)?,
         };
         missing.into_iter().try_for_each(|path| self.write(path, &text))
@@ -198,7 +210,8 @@ impl Folder {
     }
 
     fn access_text(&self, id: &str, api_key: Option<String>, addresses: &[String]) -> Result<String, Error> {
-        let (path, pair) = (self.access(id), self.authority.caller(id)?);
+        let path = self.access(id);
+        let pair = self.authority.caller(id)?;
         let access = Access {
             file: String::new(),
             addresses: addresses.to_vec(),
@@ -213,29 +226,29 @@ impl Folder {
 }
 
 /// Returns the entry of a key in the text of a keys file.
-fn row_of(id: &str, text: &str, path: &Path) -> Result<Option<toml::Value>, Error> {
+fn find_key_entry(id: &str, text: &str, path: &Path) -> Result<Option<toml::Value>, Error> {
     let table: toml::Table = input::file::parse(text, |text| toml::from_str(text))
         .map_err(|error| Error::new(path.display(), error.message()))?;
-    let mut rows = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
-    Ok(rows.find(|row| row.get("id").and_then(toml::Value::as_str) == Some(id)).cloned())
+    let mut entries = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
+    Ok(entries.find(|entry| entry.get("id").and_then(toml::Value::as_str) == Some(id)).cloned())
 }
 
-fn pem(path: &Path) -> Result<Pem, Error> {
+fn read_pem(path: &Path) -> Result<Pem, Error> {
     Pem::read(path.display().to_string(), path)
 }
 
 fn create_dir(dir: &Path) -> Result<(), Error> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(about(dir))
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(file_error(dir))
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Error> {
-    let part = path.with_file_name(".part");
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part);
+fn write_atomically(path: &Path, text: &str) -> Result<(), Error> {
+    let temporary_path = path.with_file_name(".part");
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary_path);
     file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&part, path))
-        .map_err(about(path))
+        .and_then(|()| fs::rename(&temporary_path, path))
+        .map_err(file_error(path))
 }
 
-fn about(path: &Path) -> impl Fn(std::io::Error) -> Error {
+fn file_error(path: &Path) -> impl Fn(std::io::Error) -> Error {
     move |error| Error::new(path.display(), error)
 }

@@ -2,8 +2,8 @@
 
 use jiff::civil::Date;
 
-use super::scale::Scale;
-use super::{End, Frequency, Rrule, Skip};
+use super::scale::CalendarScale;
+use super::{Frequency, Rrule, RuleEnd, SkipPolicy};
 
 impl Rrule {
     /// Describes the rule in English.
@@ -35,27 +35,27 @@ impl Rrule {
             parts.push(format!("only the {} of these days in each {unit}", positions.join(" and the ")));
         }
         parts.extend(match self.end {
-            End::Never => None,
-            End::Count(1) => Some("once".to_owned()),
-            End::Count(count) => Some(format!("{count} times")),
-            End::Local(until) => Some(format!("until {until}")),
-            End::Utc(until) => Some(format!("until {until}Z")),
+            RuleEnd::Never => None,
+            RuleEnd::Count(1) => Some("once".to_owned()),
+            RuleEnd::Count(count) => Some(format!("{count} times")),
+            RuleEnd::Local(until) => Some(format!("until {until}")),
+            RuleEnd::Utc(until) => Some(format!("until {until}Z")),
         });
         parts.join(", ") + "." + &self.describe_skip()
     }
 
     /// Describes what happens to the dates of the rule that do not always exist.
     fn describe_skip(&self) -> String {
-        // The descriptions of released rules do not change.
-        if self.is_released {
+        // Release 0.2.0 described such rules without this text, and their descriptions must not change.
+        if self.has_only_basic_parts {
             return String::new();
         }
         let (day, month) = match self.skip {
-            Skip::Omit => ("it is skipped", "are skipped"),
-            Skip::Backward => ("the day before it is used", "use the regular month of the same number"),
-            Skip::Forward => ("the day after it is used", "use the next month"),
+            SkipPolicy::Omit => ("it is skipped", "are skipped"),
+            SkipPolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
+            SkipPolicy::Forward => ("the day after it is used", "use the next month"),
         };
-        let days_min = if self.scale == Scale::Dangi { 29 } else { 28 };
+        let days_min = if self.scale == CalendarScale::Dangi { 29 } else { 28 };
         let mut text = String::new();
         if self.frequency == Frequency::Yearly && self.months.iter().any(|month| month.is_leap) {
             text += &format!(" Years without that leap month {month}.");

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use jiff::civil::{Date, DateTime, Weekday};
 use parking_lot::Mutex;
 
-use scale::{Days, Month, MonthCode, Scale};
+use scale::{CalendarScale, DayRange, Month, MonthCode};
 
 /// A rule with its start. Parts that the text omits are derived from the start.
 #[derive(Debug)]
@@ -31,13 +31,13 @@ pub struct Rrule {
     weekdays: Vec<(i32, Weekday)>,
     /// BYSETPOS. Negative positions count from the end of the period.
     positions: Vec<i32>,
-    scale: Scale,
-    skip: Skip,
-    end: End,
+    scale: CalendarScale,
+    skip: SkipPolicy,
+    end: RuleEnd,
     /// Whether the rule has only the parts that release 0.2.0 accepts. Its description then stays as it was.
-    is_released: bool,
+    has_only_basic_parts: bool,
     /// The period that was listed last, and its dates. Callers test consecutive days.
-    cache: Mutex<Option<(Days, BTreeSet<Date>)>>,
+    cache: Mutex<Option<(DayRange, BTreeSet<Date>)>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ enum Frequency {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+enum RuleEnd {
     Never,
     Count(usize),
     Local(DateTime),
@@ -58,7 +58,7 @@ enum End {
 
 /// The treatment of a day or a leap month that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Skip {
+enum SkipPolicy {
     Omit,
     Backward,
     Forward,
@@ -67,7 +67,7 @@ enum Skip {
 impl Rrule {
     /// Returns whether the rule matches this day, which must not be before the start. Ignores the end of the rule.
     pub fn matches(&self, day: Date) -> bool {
-        if self.positions.is_empty() && self.skip == Skip::Omit {
+        if self.positions.is_empty() && self.skip == SkipPolicy::Omit {
             return self.passes_filters(day) && self.is_in_interval(day);
         }
         let mut cache = self.cache.lock();
@@ -80,9 +80,9 @@ impl Rrule {
     /// Returns the last local time that the rule allows, or `limit` if that is earlier.
     pub fn last(&self, limit: DateTime) -> DateTime {
         match self.end {
-            End::Never | End::Utc(_) => limit,
-            End::Local(until) => until.min(limit),
-            End::Count(count) => {
+            RuleEnd::Never | RuleEnd::Utc(_) => limit,
+            RuleEnd::Local(until) => until.min(limit),
+            RuleEnd::Count(count) => {
                 let days = std::iter::successors(Some(self.start.date()), |day| day.tomorrow().ok());
                 let last = days.take_while(|day| *day <= limit.date()).filter(|day| self.matches(*day)).nth(count - 1);
                 last.map_or(limit, |day| day.to_datetime(self.start.time()).min(limit))
@@ -92,30 +92,30 @@ impl Rrule {
 
     /// Returns the end of the rule, if it is given in UTC.
     pub fn until_utc(&self) -> Option<DateTime> {
-        if let End::Utc(until) = self.end { Some(until) } else { None }
+        if let RuleEnd::Utc(until) = self.end { Some(until) } else { None }
     }
 
     /// Returns whether the rule has neither COUNT nor UNTIL.
     pub fn is_endless(&self) -> bool {
-        self.end == End::Never
+        self.end == RuleEnd::Never
     }
 
     /// Returns whether the rule counts lunar months and years.
     pub fn is_lunar(&self) -> bool {
-        self.scale == Scale::Dangi
+        self.scale == CalendarScale::Dangi
     }
 
     /// Returns whether a day matches BYMONTH, BYMONTHDAY and BYDAY.
     fn passes_filters(&self, day: Date) -> bool {
         let Some(month) = self.scale.month_of(day) else { return false };
-        let is_month_day = |wanted: &i32| from_start(*wanted, month.days.length) == month.days.position(day);
+        let is_month_day = |wanted: &i32| position_from_start(*wanted, month.days.length) == month.days.position(day);
         (self.months.is_empty() || self.months.contains(&month.code))
             && (self.month_days.is_empty() || self.month_days.iter().any(is_month_day))
-            && self.is_weekday(day)
+            && self.matches_weekday(day)
     }
 
     /// Returns whether a day matches BYDAY.
-    fn is_weekday(&self, day: Date) -> bool {
+    fn matches_weekday(&self, day: Date) -> bool {
         let has_ordinal = |number: i32| {
             let range = match self.frequency == Frequency::Yearly && self.months.is_empty() {
                 true => self.scale.year_of(day),
@@ -145,44 +145,45 @@ impl Rrule {
         periods.is_some_and(|periods| periods >= 0 && periods % self.interval == 0)
     }
 
-    fn period_of(&self, day: Date) -> Option<Days> {
-        let alone = Days { first: day, length: 1 };
+    fn period_of(&self, day: Date) -> Option<DayRange> {
+        let single_day = DayRange { first: day, length: 1 };
         match self.frequency {
-            Frequency::Daily => Some(alone),
-            Frequency::Weekly => {
-                Some(Days { first: alone.at(1 - i32::from(day.weekday().since(self.week_start)))?, length: 7 })
-            }
+            Frequency::Daily => Some(single_day),
+            Frequency::Weekly => Some(DayRange {
+                first: single_day.day_at(1 - i32::from(day.weekday().since(self.week_start)))?,
+                length: 7,
+            }),
             Frequency::Monthly => self.scale.month_of(day).map(|month| month.days),
             Frequency::Yearly => self.scale.year_of(day),
         }
     }
 
     /// Returns the dates of a period. With SKIP it adds those of both neighbours, which can move into the period.
-    fn dates_around(&self, period: Days) -> BTreeSet<Date> {
-        let neighbours = [0, period.length + 1].into_iter().filter(|_| self.skip != Skip::Omit);
-        let periods = neighbours.filter_map(|position| self.period_of(period.at(position)?)).chain([period]);
+    fn dates_around(&self, period: DayRange) -> BTreeSet<Date> {
+        let neighbours = [0, period.length + 1].into_iter().filter(|_| self.skip != SkipPolicy::Omit);
+        let periods = neighbours.filter_map(|position| self.period_of(period.day_at(position)?)).chain([period]);
         periods.filter(|period| self.is_in_interval(period.first)).flat_map(|period| self.dates_of(period)).collect()
     }
 
     /// Returns the dates that a period generates, after BYSETPOS.
-    fn dates_of(&self, period: Days) -> Vec<Date> {
-        let mut dates: Vec<Date> = if self.skip == Skip::Omit {
+    fn dates_of(&self, period: DayRange) -> Vec<Date> {
+        let mut dates: Vec<Date> = if self.skip == SkipPolicy::Omit {
             period.iter().filter(|day| self.passes_filters(*day)).collect()
         } else {
             let days = self.months_of(period).into_iter().flat_map(|month| self.days_of(month.days));
-            days.filter(|day| self.is_weekday(*day)).collect()
+            days.filter(|day| self.matches_weekday(*day)).collect()
         };
         dates.sort_unstable();
         dates.dedup();
         if self.positions.is_empty() {
             return dates;
         }
-        let index = |position: &i32| usize::try_from(from_start(*position, dates.len() as i32) - 1).ok();
+        let index = |position: &i32| usize::try_from(position_from_start(*position, dates.len() as i32) - 1).ok();
         self.positions.iter().filter_map(|position| dates.get(index(position)?).copied()).collect()
     }
 
     /// Returns the months that BYMONTH selects in a month or a year. In a year, SKIP replaces a missing leap month.
-    fn months_of(&self, period: Days) -> Vec<Month> {
+    fn months_of(&self, period: DayRange) -> Vec<Month> {
         let Some(first) = self.scale.month_of(period.first) else { return Vec::new() };
         let is_listed = |month: &Month| self.months.is_empty() || self.months.contains(&month.code);
         if self.frequency == Frequency::Monthly {
@@ -193,9 +194,9 @@ impl Rrule {
         let replacements = missing.filter_map(|code| {
             let regular = year.iter().find(|month| month.code.number == code.number)?;
             match self.skip {
-                Skip::Omit => None,
-                Skip::Backward => Some(*regular),
-                Skip::Forward => self.scale.month_of(regular.days.at(regular.days.length + 1)?),
+                SkipPolicy::Omit => None,
+                SkipPolicy::Backward => Some(*regular),
+                SkipPolicy::Forward => self.scale.month_of(regular.days.day_at(regular.days.length + 1)?),
             }
         });
         year.iter().copied().filter(is_listed).chain(replacements).collect()
@@ -203,21 +204,21 @@ impl Rrule {
 
     /// Returns the days that BYMONTHDAY selects in a month. SKIP replaces a missing day by the nearest day before or
     /// after it, which can be in another month.
-    fn days_of(&self, month: Days) -> Vec<Date> {
+    fn days_of(&self, month: DayRange) -> Vec<Date> {
         if self.month_days.is_empty() {
             return month.iter().collect();
         }
-        let positions = self.month_days.iter().map(|day| from_start(*day, month.length));
+        let positions = self.month_days.iter().map(|day| position_from_start(*day, month.length));
         let days = positions.filter_map(|position| match self.skip {
-            Skip::Omit => month.at(position).filter(|_| (1..=month.length).contains(&position)),
-            Skip::Backward => month.at(position.clamp(0, month.length)),
-            Skip::Forward => month.at(position.clamp(1, month.length + 1)),
+            SkipPolicy::Omit => month.day_at(position).filter(|_| (1..=month.length).contains(&position)),
+            SkipPolicy::Backward => month.day_at(position.clamp(0, month.length)),
+            SkipPolicy::Forward => month.day_at(position.clamp(1, month.length + 1)),
         });
         days.collect()
     }
 }
 
 /// Converts a position that is negative, and so counts from the end, to one that counts from 1.
-fn from_start(position: i32, length: i32) -> i32 {
+fn position_from_start(position: i32, length: i32) -> i32 {
     if position < 0 { length + 1 + position } else { position }
 }

@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 use jiff::civil::{DateTime, Time, Weekday};
 use parking_lot::Mutex;
 
-use super::scale::{MonthCode, Scale};
-use super::{End, Frequency, Rrule, Skip};
+use super::scale::{CalendarScale, MonthCode};
+use super::{Frequency, Rrule, RuleEnd, SkipPolicy};
 use crate::lunar;
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
@@ -32,59 +32,61 @@ impl Rrule {
             month_days: Vec::new(),
             weekdays: Vec::new(),
             positions: Vec::new(),
-            scale: Scale::Gregorian,
-            skip: Skip::Omit,
-            end: End::Never,
-            is_released: true,
+            scale: CalendarScale::Gregorian,
+            skip: SkipPolicy::Omit,
+            end: RuleEnd::Never,
+            has_only_basic_parts: true,
             cache: Mutex::default(),
         };
         let text = text.to_ascii_uppercase().replace(' ', "");
         if text.contains("DTSTART") {
             return Err("expected no DTSTART: use the field start instead".into());
         }
-        let mut seen = BTreeSet::new();
+        let mut part_names = BTreeSet::new();
         for part in text.trim_start_matches("RRULE:").split(';').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            if !seen.insert(name) {
+            if !part_names.insert(name) {
                 return Err(format!("expected {name} only once"));
             }
-            rule.set(name, value).map_err(|expected| format!("expected {expected}, got {part:?}"))?;
+            rule.parse_part(name, value).map_err(|expected| format!("expected {expected}, got {part:?}"))?;
         }
-        let is_numbered = rule.weekdays.iter().any(|(number, _)| *number != 0);
-        let has_days = ["BYDAY", "BYMONTHDAY", "BYMONTH"].iter().any(|name| seen.contains(name));
-        rule.is_released = !["BYSETPOS", "RSCALE", "SKIP"].iter().any(|name| seen.contains(name));
+        let has_numbered_weekday = rule.weekdays.iter().any(|(number, _)| *number != 0);
+        let has_days = ["BYDAY", "BYMONTHDAY", "BYMONTH"].iter().any(|name| part_names.contains(name));
+        rule.has_only_basic_parts = !["BYSETPOS", "RSCALE", "SKIP"].iter().any(|name| part_names.contains(name));
         match rule.frequency {
-            _ if !seen.contains("FREQ") => Err("expected FREQ, as in \"FREQ=WEEKLY;BYDAY=WE\"".into()),
-            _ if seen.contains("COUNT") && seen.contains("UNTIL") => Err("expected COUNT or UNTIL, not both".into()),
-            Frequency::Daily | Frequency::Weekly if is_numbered => {
+            _ if !part_names.contains("FREQ") => Err("expected FREQ, as in \"FREQ=WEEKLY;BYDAY=WE\"".into()),
+            _ if part_names.contains("COUNT") && part_names.contains("UNTIL") => {
+                Err("expected COUNT or UNTIL, not both".into())
+            }
+            Frequency::Daily | Frequency::Weekly if has_numbered_weekday => {
                 Err("expected a number in BYDAY only with FREQ=MONTHLY or YEARLY".into())
             }
             Frequency::Weekly if !rule.month_days.is_empty() => Err("expected no BYMONTHDAY with FREQ=WEEKLY".into()),
-            _ if seen.contains("BYSETPOS") && !has_days => {
+            _ if part_names.contains("BYSETPOS") && !has_days => {
                 Err("expected BYSETPOS only with BYDAY, BYMONTHDAY or BYMONTH".into())
             }
-            _ if seen.contains("SKIP") && !seen.contains("RSCALE") => {
+            _ if part_names.contains("SKIP") && !part_names.contains("RSCALE") => {
                 Err("expected SKIP only with RSCALE=GREGORIAN or RSCALE=DANGI".into())
             }
-            Frequency::Daily | Frequency::Weekly if rule.skip != Skip::Omit => {
+            Frequency::Daily | Frequency::Weekly if rule.skip != SkipPolicy::Omit => {
                 Err("expected SKIP only with FREQ=MONTHLY or YEARLY".into())
             }
-            _ if rule.scale == Scale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
+            _ if rule.scale == CalendarScale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
                 Err("expected a leap month in BYMONTH only with RSCALE=DANGI".into())
             }
-            _ if rule.scale == Scale::Dangi && rule.month_days.iter().any(|day| day.abs() > 30) => {
+            _ if rule.scale == CalendarScale::Dangi && rule.month_days.iter().any(|day| day.abs() > 30) => {
                 Err("expected BYMONTHDAY from 1 to 30, or from -30 to -1, with RSCALE=DANGI".into())
             }
-            _ => rule.filled(),
+            _ => rule.with_defaults_from_start(),
         }
     }
 
     /// Parses one part of the rule. The error states what was expected.
-    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+    fn parse_part(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
         match name {
             "FREQ" => self.frequency = frequency(value).ok_or("FREQ to be DAILY, WEEKLY, MONTHLY or YEARLY")?,
             "INTERVAL" => self.interval = number(value, 1..=1_000).ok_or("INTERVAL from 1 to 1000")?,
-            "COUNT" => self.end = End::Count(number(value, 1..=1_000).ok_or("COUNT from 1 to 1000")? as usize),
+            "COUNT" => self.end = RuleEnd::Count(number(value, 1..=1_000).ok_or("COUNT from 1 to 1000")? as usize),
             "UNTIL" => self.end = until(value).ok_or("UNTIL such as 20270103, 20270103T090000 or 20270103T000000Z")?,
             "WKST" => self.week_start = weekday(value).ok_or("WKST such as MO")?,
             "BYMONTH" => self.months = list(value, month).ok_or("BYMONTH from 1 to 12, or a leap month such as 5L")?,
@@ -109,7 +111,7 @@ impl Rrule {
     }
 
     /// Derives the parts that the text omits from the start.
-    fn filled(mut self) -> Result<Rrule, String> {
+    fn with_defaults_from_start(mut self) -> Result<Rrule, String> {
         let Some(month) = self.scale.month_of(self.start.date()) else {
             let (first, last) = lunar::YEARS.into_inner();
             return Err(format!("expected a start in the lunar years {first} to {last} with RSCALE=DANGI"));
@@ -138,19 +140,19 @@ fn frequency(text: &str) -> Option<Frequency> {
     }
 }
 
-fn scale(text: &str) -> Option<Scale> {
+fn scale(text: &str) -> Option<CalendarScale> {
     match text {
-        "GREGORIAN" => Some(Scale::Gregorian),
-        "DANGI" => Some(Scale::Dangi),
+        "GREGORIAN" => Some(CalendarScale::Gregorian),
+        "DANGI" => Some(CalendarScale::Dangi),
         _ => None,
     }
 }
 
-fn skip(text: &str) -> Option<Skip> {
+fn skip(text: &str) -> Option<SkipPolicy> {
     match text {
-        "OMIT" => Some(Skip::Omit),
-        "BACKWARD" => Some(Skip::Backward),
-        "FORWARD" => Some(Skip::Forward),
+        "OMIT" => Some(SkipPolicy::Omit),
+        "BACKWARD" => Some(SkipPolicy::Backward),
+        "FORWARD" => Some(SkipPolicy::Forward),
         _ => None,
     }
 }
@@ -179,11 +181,13 @@ fn numbered_weekday(text: &str) -> Option<(i32, Weekday)> {
 }
 
 /// Parses UNTIL. A date without a time includes the whole day.
-fn until(text: &str) -> Option<End> {
+fn until(text: &str) -> Option<RuleEnd> {
     let local = |text: &str| DateTime::strptime("%Y%m%dT%H%M%S", text).ok().filter(|_| text.len() == 15);
     match text.strip_suffix('Z') {
-        Some(text) => local(text).map(End::Utc),
-        None if text.contains('T') => local(text).map(End::Local),
-        None => Some(End::Local(local(&format!("{text}T000000"))?.date().to_datetime(Time::constant(23, 59, 59, 0)))),
+        Some(text) => local(text).map(RuleEnd::Utc),
+        None if text.contains('T') => local(text).map(RuleEnd::Local),
+        None => {
+            Some(RuleEnd::Local(local(&format!("{text}T000000"))?.date().to_datetime(Time::constant(23, 59, 59, 0))))
+        }
     }
 }

@@ -5,7 +5,7 @@ use jiff::civil::Date;
 use crate::lunar;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scale {
+pub(super) enum CalendarScale {
     Gregorian,
     /// The Korean lunar calendar.
     Dangi,
@@ -25,46 +25,50 @@ pub(super) struct Month {
     pub code: MonthCode,
     /// A number that grows by one from each month to the next.
     pub index: i32,
-    pub days: Days,
+    pub days: DayRange,
 }
 
 /// A range of consecutive days.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Days {
+pub(super) struct DayRange {
     pub first: Date,
     pub length: i32,
 }
 
-impl Scale {
+impl CalendarScale {
     /// Returns the month that contains a day, or `None` outside the years of this calendar.
     pub fn month_of(self, day: Date) -> Option<Month> {
         match self {
-            Scale::Gregorian => Some(Month {
+            CalendarScale::Gregorian => Some(Month {
                 year: day.year(),
                 code: MonthCode { number: day.month(), is_leap: false },
                 index: i32::from(day.year()) * 12 + i32::from(day.month()),
-                days: Days { first: day.first_of_month(), length: day.days_in_month().into() },
+                days: DayRange { first: day.first_of_month(), length: day.days_in_month().into() },
             }),
-            Scale::Dangi => lunar::month_of(day).as_ref().map(Month::lunar),
+            CalendarScale::Dangi => lunar::month_of(day).as_ref().map(Month::lunar),
         }
     }
 
     /// Returns the months of a year, in order.
     pub fn months_of_year(self, year: i16) -> Vec<Month> {
         match self {
-            Scale::Gregorian => (1..=12).filter_map(|month| self.month_of(Date::new(year, month, 1).ok()?)).collect(),
-            Scale::Dangi => lunar::months_of_year(year).iter().map(Month::lunar).collect(),
+            CalendarScale::Gregorian => {
+                (1..=12).filter_map(|month| self.month_of(Date::new(year, month, 1).ok()?)).collect()
+            }
+            CalendarScale::Dangi => lunar::months_of_year(year).iter().map(Month::lunar).collect(),
         }
     }
 
     /// Returns the days of the year that contains a day.
-    pub fn year_of(self, day: Date) -> Option<Days> {
+    pub fn year_of(self, day: Date) -> Option<DayRange> {
         match self {
-            Scale::Gregorian => Some(Days { first: day.first_of_year(), length: day.days_in_year().into() }),
-            Scale::Dangi => {
+            CalendarScale::Gregorian => {
+                Some(DayRange { first: day.first_of_year(), length: day.days_in_year().into() })
+            }
+            CalendarScale::Dangi => {
                 let months = lunar::months_of_year(lunar::month_of(day)?.year);
                 let length = months.iter().map(|month| i32::from(month.days)).sum();
-                Some(Days { first: months.first()?.first, length })
+                Some(DayRange { first: months.first()?.first, length })
             }
         }
     }
@@ -76,19 +80,19 @@ impl Month {
             year: month.year,
             code: MonthCode { number: month.number, is_leap: month.is_leap },
             index: month.index as i32,
-            days: Days { first: month.first, length: month.days.into() },
+            days: DayRange { first: month.first, length: month.days.into() },
         }
     }
 }
 
-impl Days {
+impl DayRange {
     /// Returns the position of a day. The first day has position 1.
     pub fn position(self, day: Date) -> i32 {
         day.duration_since(self.first).as_hours() as i32 / 24 + 1
     }
 
     /// Returns the day at a position, which may be outside the range.
-    pub fn at(self, position: i32) -> Option<Date> {
+    pub fn day_at(self, position: i32) -> Option<Date> {
         self.first.checked_add(jiff::SignedDuration::from_hours(24 * i64::from(position - 1))).ok()
     }
 
