@@ -17,7 +17,7 @@ use crate::transport::dial;
 #[derive(Clone, Default)]
 pub struct Builder {
     settings: Settings,
-    given_key: Option<String>,
+    api_key_text: Option<String>,
     access: Access,
 }
 
@@ -92,7 +92,7 @@ impl Builder {
 
     /// Sets the API key that is sent with every call, as `ID.SECRET`. Default: none.
     pub fn api_key(mut self, key: impl Into<String>) -> Self {
-        self.given_key = Some(key.into());
+        self.api_key_text = Some(key.into());
         self
     }
 
@@ -123,8 +123,8 @@ impl Builder {
             let addresses = self.access.addresses().to_vec();
             self = self.endpoints(addresses);
         }
-        if let Some(given) = self.given_key.take().or_else(|| self.access.api_key().map(str::to_owned)) {
-            self.settings.api_key = ApiKey::new(&given)?;
+        if let Some(key) = self.api_key_text.take().or_else(|| self.access.api_key().map(str::to_owned)) {
+            self.settings.api_key = ApiKey::new(&key)?;
         }
         let Builder { mut settings, access, .. } = self;
         if settings.endpoints.is_empty() {
@@ -133,10 +133,11 @@ impl Builder {
         if settings.policy.total.is_zero() || settings.policy.attempt.is_zero() {
             return Err(Error::invalid("timeout", "must be greater than zero"));
         }
-        settings.secure = access.needs_tls() || settings.endpoints.iter().any(|it| it.starts_with("https://"));
-        let seeds = settings.endpoints.iter().map(|endpoint| Ok(settings.checked(endpoint)?.uri().clone()));
+        settings.secure =
+            access.needs_tls() || settings.endpoints.iter().any(|endpoint| endpoint.starts_with("https://"));
+        let seeds = settings.endpoints.iter().map(|endpoint| Ok(settings.parse_endpoint(endpoint)?.uri().clone()));
         let seeds = seeds.collect::<Result<Vec<_>, Error>>()?;
-        settings.endpoints = settings.endpoints.iter().map(|endpoint| settings.normal(endpoint)).collect();
+        settings.endpoints = settings.endpoints.iter().map(|endpoint| settings.normalize_endpoint(endpoint)).collect();
         if settings.secure && settings.dial.is_none() {
             let connector = access.connector().map_err(|error| Error::invalid("access", error.to_string()))?;
             settings.dial = Some(dial::secure(connector, seeds));
@@ -159,7 +160,8 @@ mod tests {
     #[test]
     fn a_list_of_addresses_is_split_and_completed() {
         let settings = Builder::default().endpoints(["a:1, http://b:2/", "c:3"]).settings;
-        let endpoints: Vec<_> = settings.endpoints.iter().map(|endpoint| settings.normal(endpoint)).collect();
+        let endpoints: Vec<_> =
+            settings.endpoints.iter().map(|endpoint| settings.normalize_endpoint(endpoint)).collect();
         assert_eq!(endpoints, ["http://a:1", "http://b:2", "http://c:3"]);
     }
 

@@ -21,9 +21,9 @@ use tokio::sync::Notify;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
 /// The maximum number of buffered bytes. Further writes wait.
-const WAITING_BYTES_MAX: usize = 256 << 10;
+const BUFFERED_BYTES_MAX: usize = 256 << 10;
 /// The largest buffer that an idle connection keeps.
-const KEPT_BYTES_MAX: usize = 16 << 10;
+const IDLE_BUFFER_BYTES_MAX: usize = 16 << 10;
 /// How long buffered bytes may take to be sent after the stream is dropped or shut down.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -40,21 +40,22 @@ pub struct CoalescingStream {
     remote: Option<SocketAddr>,
 }
 
+/// The buffer between the stream and its sending task.
 #[derive(Debug, Default)]
 struct Outbox {
     /// The wrapper keeps the public stream unwind safe.
-    state: AssertUnwindSafe<Mutex<State>>,
+    state: AssertUnwindSafe<Mutex<OutboxState>>,
     wake: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
-    waiting: Vec<u8>,
+struct OutboxState {
+    buffered: Vec<u8>,
     /// The task that waits for buffer space, the shutdown or an error. Only one task owns a connection.
-    owner: Option<Waker>,
+    writer_waker: Option<Waker>,
     closing: bool,
     /// The result of the sending task, once it has ended.
-    ended: Option<Result<(), io::ErrorKind>>,
+    send_result: Option<Result<(), io::ErrorKind>>,
 }
 
 impl Outbox {
@@ -64,37 +65,38 @@ impl Outbox {
     }
 
     fn end(&self, outcome: Result<(), io::ErrorKind>) {
-        let owner = {
+        let writer_waker = {
             let mut state = self.state.lock();
-            state.ended = Some(outcome);
-            state.waiting = Vec::new();
-            state.owner.take()
+            state.send_result = Some(outcome);
+            state.buffered = Vec::new();
+            state.writer_waker.take()
         };
-        if let Some(owner) = owner {
-            owner.wake();
+        if let Some(writer_waker) = writer_waker {
+            writer_waker.wake();
         }
     }
 
     /// Swaps the buffered bytes for an empty buffer. Returns `None` if the stream is closing and nothing is left.
     fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
-        let (taken, owner) = {
+        let (bytes, writer_waker) = {
             let mut state = self.state.lock();
-            if state.waiting.is_empty() && state.closing {
+            if state.buffered.is_empty() && state.closing {
                 return None;
             }
-            (std::mem::replace(&mut state.waiting, empty), state.owner.take())
+            (std::mem::replace(&mut state.buffered, empty), state.writer_waker.take())
         };
-        if let Some(owner) = owner {
-            owner.wake();
+        if let Some(writer_waker) = writer_waker {
+            writer_waker.wake();
         }
-        Some(taken)
+        Some(bytes)
     }
 }
 
 impl CoalescingStream {
     /// Wraps a connection and spawns its sending task. Must be called within a tokio runtime.
     pub fn new(stream: TcpStream) -> CoalescingStream {
-        let (local, remote) = (stream.local_addr().ok(), stream.peer_addr().ok());
+        let local = stream.local_addr().ok();
+        let remote = stream.peer_addr().ok();
         let (read, write) = stream.into_split();
         let outbox = Arc::<Outbox>::default();
         tokio::spawn(send(outbox.clone(), write));
@@ -102,27 +104,27 @@ impl CoalescingStream {
     }
 
     /// Buffers as many of the bytes as fit.
-    fn add(&self, cx: &Context<'_>, slices: &mut dyn Iterator<Item = &[u8]>) -> Poll<io::Result<usize>> {
+    fn buffer_slices(&self, cx: &Context<'_>, slices: &mut dyn Iterator<Item = &[u8]>) -> Poll<io::Result<usize>> {
         let mut state = self.outbox.state.lock();
-        match state.ended {
+        match state.send_result {
             Some(Err(kind)) => return Poll::Ready(Err(kind.into())),
             Some(Ok(())) => return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
             None => {}
         }
-        let room = WAITING_BYTES_MAX - state.waiting.len();
-        if room == 0 {
-            state.owner = Some(cx.waker().clone());
+        let free_bytes = BUFFERED_BYTES_MAX - state.buffered.len();
+        if free_bytes == 0 {
+            state.writer_waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let first = state.waiting.is_empty();
+        let was_empty = state.buffered.is_empty();
         let mut added = 0;
         for slice in slices {
-            let part = &slice[..slice.len().min(room - added)];
-            state.waiting.extend_from_slice(part);
+            let part = &slice[..slice.len().min(free_bytes - added)];
+            state.buffered.extend_from_slice(part);
             added += part.len();
         }
         drop(state);
-        if first && added > 0 {
+        if was_empty && added > 0 {
             self.outbox.wake.notify_one();
         }
         Poll::Ready(Ok(added))
@@ -140,7 +142,7 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     let outcome = async {
         let mut chunk = Vec::new();
         loop {
-            if chunk.capacity() > KEPT_BYTES_MAX {
+            if chunk.capacity() > IDLE_BUFFER_BYTES_MAX {
                 chunk = Vec::new();
             }
             outbox.wake.notified().await;
@@ -150,14 +152,14 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
                 chunk.clear();
                 match outbox.take(chunk) {
                     None => return write.shutdown().await,
-                    Some(taken) => chunk = taken,
+                    Some(bytes) => chunk = bytes,
                 }
                 if chunk.is_empty() {
                     break;
                 }
                 tokio::select! {
                     sent = write.write_all(&chunk) => sent?,
-                    () = closed_for(&outbox, LINGER) => return Err(io::ErrorKind::TimedOut.into()),
+                    () = wait_after_close(&outbox, LINGER) => return Err(io::ErrorKind::TimedOut.into()),
                 }
             }
         }
@@ -166,13 +168,13 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     outbox.end(outcome.map_err(|error: io::Error| error.kind()));
 }
 
-/// Returns `patience` after the stream began to close.
-async fn closed_for(outbox: &Outbox, patience: Duration) {
+/// Returns `delay` after the stream began to close.
+async fn wait_after_close(outbox: &Outbox, delay: Duration) {
     // Consuming notifications here is safe: `send` checks the outbox again before it waits for one.
     while !outbox.state.lock().closing {
         outbox.wake.notified().await;
     }
-    tokio::time::sleep(patience).await;
+    tokio::time::sleep(delay).await;
 }
 
 impl AsyncRead for CoalescingStream {
@@ -183,7 +185,7 @@ impl AsyncRead for CoalescingStream {
 
 impl AsyncWrite for CoalescingStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.add(cx, &mut std::iter::once(bytes))
+        self.buffer_slices(cx, &mut std::iter::once(bytes))
     }
 
     fn poll_write_vectored(
@@ -191,7 +193,7 @@ impl AsyncWrite for CoalescingStream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.add(cx, &mut slices.iter().map(|slice| &**slice))
+        self.buffer_slices(cx, &mut slices.iter().map(|slice| &**slice))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -199,8 +201,8 @@ impl AsyncWrite for CoalescingStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let ended = self.outbox.state.lock().ended;
-        match ended {
+        let send_result = self.outbox.state.lock().send_result;
+        match send_result {
             Some(Err(kind)) => Poll::Ready(Err(kind.into())),
             _ => Poll::Ready(Ok(())),
         }
@@ -209,10 +211,10 @@ impl AsyncWrite for CoalescingStream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         {
             let mut state = self.outbox.state.lock();
-            if let Some(outcome) = state.ended {
+            if let Some(outcome) = state.send_result {
                 return Poll::Ready(outcome.map_err(io::Error::from));
             }
-            state.owner = Some(cx.waker().clone());
+            state.writer_waker = Some(cx.waker().clone());
         }
         self.outbox.close();
         Poll::Pending
@@ -288,7 +290,7 @@ mod tests {
         drop(writer.await.unwrap());
     }
 
-    /// Fails if `add` exceeds the buffer limit.
+    /// Fails if `buffer_slices` exceeds the buffer limit.
     #[tokio::test]
     async fn a_writer_waits_for_a_stalled_reader() {
         let (mut ours, theirs) = pair().await;
@@ -308,7 +310,7 @@ mod tests {
             assert!(taken < 1 << 30, "nobody reads and everything is taken");
             tokio::task::yield_now().await;
         }
-        assert!(ours.outbox.state.lock().waiting.len() <= WAITING_BYTES_MAX);
+        assert!(ours.outbox.state.lock().buffered.len() <= BUFFERED_BYTES_MAX);
         drop(theirs);
     }
 

@@ -166,7 +166,7 @@ impl fmt::Display for Refusal {
             ("", Code::Unimplemented) => "the server does not support this call",
             (message, _) => message,
         })?;
-        let fields = self.fields.iter().map(|one| format!("{}: {}", one.field, one.description));
+        let fields = self.fields.iter().map(|violation| format!("{}: {}", violation.field, violation.description));
         // Most messages already include their field violations.
         for field in fields.filter(|field| !self.message.contains(field)) {
             write!(f, "; {field}")?;
@@ -197,8 +197,9 @@ impl Error {
     /// Returns whether this error only shows that the last attempt had no effect. An earlier attempt may have had one.
     pub(crate) fn had_no_effect(&self) -> bool {
         // These may persist, which makes a retry useless, but the attempt still had no effect.
-        let lasting = matches!(self.reason(), Some(Reason::DiskLow | Reason::ClockHeld | Reason::TerminalLocked));
-        lasting || self.repeat() == Repeat::NotExecuted
+        let needs_operator =
+            matches!(self.reason(), Some(Reason::DiskLow | Reason::ClockHeld | Reason::TerminalLocked));
+        needs_operator || self.repeat() == Repeat::NotExecuted
     }
 
     /// Returns the server's reason, if the server rejected the call.
@@ -241,11 +242,11 @@ impl Error {
         if status.details().is_empty() && std::error::Error::source(status).is_some() {
             return match status.code() {
                 Code::Cancelled | Code::DeadlineExceeded if is_timeout(status) => Error::TimedOut { after: timeout },
-                _ => Error::Disconnected { endpoint: endpoint.to_owned(), message: causes(status) },
+                _ => Error::Disconnected { endpoint: endpoint.to_owned(), message: root_cause(status) },
             };
         }
-        let raw = pb::Status::decode(status.details()).unwrap_or_default();
-        Error::refused(status.code(), status.message(), &raw, status.get_error_details())
+        let rpc_status = pb::Status::decode(status.details()).unwrap_or_default();
+        Error::refused(status.code(), status.message(), &rpc_status, status.get_error_details())
     }
 
     /// Converts the status of one item of a batch or a stream.
@@ -259,8 +260,8 @@ impl Error {
     }
 
     /// Fails if a request has an order or a filter that the responding node has ignored.
-    pub(crate) fn check_applied(is_asked: bool, is_applied: bool) -> Result<(), Error> {
-        if is_applied || !is_asked {
+    pub(crate) fn check_options_applied(has_options: bool, is_applied: bool) -> Result<(), Error> {
+        if is_applied || !has_options {
             return Ok(());
         }
         let message = "the node runs a release before 0.4.0, which cannot order by time or filter dead letters";
@@ -268,22 +269,25 @@ impl Error {
         Err(Error::refused(Code::Unimplemented, message, &pb::Status::default(), details))
     }
 
-    fn refused(code: Code, message: &str, raw: &pb::Status, details: ErrorDetails) -> Error {
+    fn refused(code: Code, message: &str, rpc_status: &pb::Status, details: ErrorDetails) -> Error {
         let (reason, metadata) = match details.error_info() {
-            Some(info) => {
-                (Reason::from_wire(&info.reason), info.metadata.iter().map(|(k, v)| (k.clone(), v.clone())).collect())
-            }
+            Some(info) => (Reason::from_wire(&info.reason), info.metadata.clone().into_iter().collect()),
             None => (Reason::Other(String::new()), BTreeMap::new()),
         };
-        let fields = details.bad_request().map_or_else(Vec::new, |bad| {
-            let violations = bad.field_violations.iter();
-            violations.map(|v| FieldViolation { field: v.field.clone(), description: v.description.clone() }).collect()
+        let fields = details.bad_request().map_or_else(Vec::new, |bad_request| {
+            let violations = bad_request.field_violations.iter();
+            violations
+                .map(|violation| FieldViolation {
+                    field: violation.field.clone(),
+                    description: violation.description.clone(),
+                })
+                .collect()
         });
-        let receipt = raw
+        let receipt = rpc_status
             .details
             .iter()
-            .find(|any| any.type_url.ends_with("/bosingak.v1.Receipt"))
-            .and_then(|any| Receipt::decode(any.value.as_slice()).ok());
+            .find(|detail| detail.type_url.ends_with("/bosingak.v1.Receipt"))
+            .and_then(|detail| Receipt::decode(detail.value.as_slice()).ok());
         Error::Refused(Box::new(Refusal {
             code,
             reason,
@@ -359,14 +363,14 @@ fn is_timeout(status: &Status) -> bool {
 }
 
 /// Returns the innermost cause, such as "connection refused". The outer errors only report "transport error".
-fn causes(status: &Status) -> String {
-    let mut last = status.message().to_owned();
+fn root_cause(status: &Status) -> String {
+    let mut message = status.message().to_owned();
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {
-        last = error.to_string();
+        message = error.to_string();
         cause = error.source();
     }
-    last
+    message
 }
 
 /// Returns the error for an item without a response. Its outcome is unknown, as after a timeout.

@@ -2,6 +2,8 @@
 //!
 //! This module does no I/O, and takes the time as an argument. A stale entry causes a forwarded call, never a wrong
 //! result.
+//!
+//! The **seeds** are the endpoints that the client was configured with. It discovers the others from responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +14,7 @@ pub const COOL_DOWN: Duration = Duration::from_secs(1);
 pub const REFRESH: Duration = Duration::from_secs(10);
 
 /// The maximum number of discovered nodes to remember, in addition to the seeds. It exceeds any cluster's size.
-const LEARNED_MAX: usize = 32;
+const DISCOVERED_NODES_MAX: usize = 32;
 
 /// The cached leader of each partition, and the endpoints to fall back to.
 #[derive(Clone, Debug)]
@@ -20,19 +22,19 @@ pub struct Leaders {
     /// The seeds in their configured order, then the discovered nodes, which take over if the seeds fail.
     endpoints: Vec<String>,
     /// The number of seeds.
-    seeds: usize,
+    seed_count: usize,
     /// Index in `endpoints` of the one in use.
     current: usize,
-    by_partition: BTreeMap<u32, Leader>,
+    by_partition: BTreeMap<u32, CachedLeader>,
     partitions: u32,
     /// The time until which each failed endpoint is skipped.
-    cooling: BTreeMap<String, Duration>,
+    skipped_until: BTreeMap<String, Duration>,
     /// The time of the next refresh.
     refresh_at: Duration,
 }
 
 #[derive(Clone, Debug)]
-struct Leader {
+struct CachedLeader {
     endpoint: String,
     term: u64,
 }
@@ -46,12 +48,12 @@ impl Leaders {
     pub fn new(seeds: Vec<String>) -> Self {
         assert!(!seeds.is_empty(), "a client needs at least one endpoint");
         Leaders {
-            seeds: seeds.len(),
+            seed_count: seeds.len(),
             endpoints: seeds,
             current: 0,
             by_partition: BTreeMap::new(),
             partitions: 0,
-            cooling: BTreeMap::new(),
+            skipped_until: BTreeMap::new(),
             refresh_at: Duration::ZERO,
         }
     }
@@ -63,9 +65,9 @@ impl Leaders {
 
     /// Records a node's list of leaders, as (partition, endpoint, term). An empty endpoint means that the partition has
     /// no leader. An entry older than the cached term is ignored, because nodes learn of elections at different times.
-    pub fn learned(&mut self, now: Duration, news: impl IntoIterator<Item = (u32, String, u64)>) {
+    pub fn learned(&mut self, now: Duration, reported_leaders: impl IntoIterator<Item = (u32, String, u64)>) {
         let mut count = 0;
-        for (partition, endpoint, term) in news {
+        for (partition, endpoint, term) in reported_leaders {
             count = count.max(partition + 1);
             match self.by_partition.get(&partition) {
                 Some(known) if known.term > term => {}
@@ -74,7 +76,7 @@ impl Leaders {
                 }
                 _ => {
                     self.met(&endpoint);
-                    self.by_partition.insert(partition, Leader { endpoint, term });
+                    self.by_partition.insert(partition, CachedLeader { endpoint, term });
                 }
             }
         }
@@ -88,9 +90,9 @@ impl Leaders {
         if self.endpoints.iter().any(|known| known == endpoint) {
             return;
         }
-        if self.endpoints.len() >= self.seeds + LEARNED_MAX {
+        if self.endpoints.len() >= self.seed_count + DISCOVERED_NODES_MAX {
             // Evict the oldest discovered node, unless it is in use.
-            let oldest = if self.current == self.seeds { self.seeds + 1 } else { self.seeds };
+            let oldest = if self.current == self.seed_count { self.seed_count + 1 } else { self.seed_count };
             self.endpoints.remove(oldest);
             self.current -= usize::from(self.current > oldest);
         }
@@ -100,16 +102,16 @@ impl Leaders {
     /// Records a leader hint from an error response. It replaces the cached leader, although its term is unknown.
     pub fn hinted(&mut self, partition: u32, endpoint: &str) {
         let term = self.by_partition.get(&partition).map_or(0, |known| known.term);
-        self.by_partition.insert(partition, Leader { endpoint: endpoint.to_owned(), term });
+        self.by_partition.insert(partition, CachedLeader { endpoint: endpoint.to_owned(), term });
         self.met(endpoint);
-        self.cooling.remove(endpoint);
+        self.skipped_until.remove(endpoint);
     }
 
     /// Records that a call to this endpoint failed, and might succeed on another node.
     pub fn failed(&mut self, now: Duration, endpoint: &str) {
         self.by_partition.retain(|_, leader| leader.endpoint != endpoint);
-        self.cooling.retain(|_, until| *until > now);
-        self.cooling.insert(endpoint.to_owned(), now.saturating_add(COOL_DOWN));
+        self.skipped_until.retain(|_, until| *until > now);
+        self.skipped_until.insert(endpoint.to_owned(), now.saturating_add(COOL_DOWN));
         if self.endpoints[self.current] == endpoint {
             self.current = (self.current + 1) % self.endpoints.len();
         }
@@ -124,19 +126,20 @@ impl Leaders {
     pub fn pick(&self, now: Duration, partition: Option<u32>) -> &str {
         let known = partition.and_then(|partition| self.by_partition.get(&partition));
         if let Some(leader) = known
-            && !self.is_cooling(now, &leader.endpoint)
+            && !self.has_failed_recently(now, &leader.endpoint)
         {
             return &leader.endpoint;
         }
-        let order = (0..self.endpoints.len()).map(|i| &self.endpoints[(self.current + i) % self.endpoints.len()]);
-        let rested = order.clone().find(|endpoint| !self.is_cooling(now, endpoint));
-        rested.unwrap_or(&self.endpoints[self.current])
+        let candidates =
+            (0..self.endpoints.len()).map(|offset| &self.endpoints[(self.current + offset) % self.endpoints.len()]);
+        let usable = candidates.clone().find(|endpoint| !self.has_failed_recently(now, endpoint));
+        usable.unwrap_or(&self.endpoints[self.current])
     }
 
     /// Returns the endpoint after this one, and skips those that failed recently.
     pub(crate) fn next_after(&self, now: Duration, endpoint: &str) -> Option<String> {
         let later = self.endpoints.iter().skip_while(|known| *known != endpoint).skip(1);
-        later.chain(&self.endpoints).find(|known| !self.is_cooling(now, known)).cloned()
+        later.chain(&self.endpoints).find(|known| !self.has_failed_recently(now, known)).cloned()
     }
 
     /// Returns the cached leader of a partition.
@@ -146,15 +149,15 @@ impl Leaders {
 
     /// Returns true, at most once per [`COOL_DOWN`], if a refresh is due. The caller must then fetch the leaders.
     pub fn take_refresh(&mut self, now: Duration) -> bool {
-        let due = now >= self.refresh_at;
-        if due {
+        let is_due = now >= self.refresh_at;
+        if is_due {
             self.refresh_at = now.saturating_add(COOL_DOWN);
         }
-        due
+        is_due
     }
 
-    fn is_cooling(&self, now: Duration, endpoint: &str) -> bool {
-        self.cooling.get(endpoint).is_some_and(|until| *until > now)
+    fn has_failed_recently(&self, now: Duration, endpoint: &str) -> bool {
+        self.skipped_until.get(endpoint).is_some_and(|until| *until > now)
     }
 }
 
@@ -230,7 +233,7 @@ mod tests {
             leaders.met(&format!("n{n}"));
             assert_eq!(leaders.pick(S, None), "b");
         }
-        assert_eq!(leaders.endpoints.len(), 1 + LEARNED_MAX);
+        assert_eq!(leaders.endpoints.len(), 1 + DISCOVERED_NODES_MAX);
         assert_eq!((leaders.endpoints[0].as_str(), leaders.endpoints[1].as_str()), ("a", "b"));
     }
 

@@ -29,15 +29,15 @@ impl Backoff {
     /// callers that failed together do not retry together.
     pub fn delay(&self, failures: u32, random: u32) -> Duration {
         let max = if self.max == Backoff::default().max { self.max.max(self.initial) } else { self.max };
-        let mut full = self.initial.min(max);
+        let mut delay = self.initial.min(max);
         for _ in 1..failures {
-            if full >= max {
+            if delay >= max {
                 break;
             }
-            full = full.saturating_mul(self.multiplier_percent.max(100)) / 100;
+            delay = delay.saturating_mul(self.multiplier_percent.max(100)) / 100;
         }
-        let full = full.min(max);
-        full - full.mul_f64(f64::from(random) / f64::from(u32::MAX) / 2.0)
+        let delay = delay.min(max);
+        delay - delay.mul_f64(f64::from(random) / f64::from(u32::MAX) / 2.0)
     }
 }
 
@@ -98,14 +98,15 @@ pub struct Attempts {
     deadline: Duration,
     /// Whether the call is idempotent.
     repeatable: bool,
-    made: u32,
+    attempt_count: u32,
     /// The time from the start of the call to its latest failure.
-    spent: Duration,
+    elapsed: Duration,
+    /// Whether the latest attempt followed a leader hint without a delay.
     followed_hint: bool,
     /// The error of the latest attempt that may have taken effect.
-    unknown: Option<Error>,
+    unknown_outcome: Option<Error>,
     /// The message of the latest node that responded, and reported why the cluster cannot serve the call.
-    outage: Option<String>,
+    outage_message: Option<String>,
 }
 
 impl Attempts {
@@ -115,11 +116,11 @@ impl Attempts {
             policy,
             deadline: now.saturating_add(policy.total),
             repeatable,
-            made: 0,
-            spent: Duration::ZERO,
+            attempt_count: 0,
+            elapsed: Duration::ZERO,
             followed_hint: false,
-            unknown: None,
-            outage: None,
+            unknown_outcome: None,
+            outage_message: None,
         }
     }
 
@@ -130,29 +131,29 @@ impl Attempts {
 
     /// Begins an attempt and returns its time limit, or `None` if the call's deadline has passed.
     pub fn begin(&mut self, now: Duration) -> Option<Duration> {
-        let left = self.deadline.checked_sub(now).filter(|left| !left.is_zero())?;
-        self.made += 1;
-        Some(left.min(self.policy.attempt))
+        let time_left = self.deadline.checked_sub(now).filter(|time_left| !time_left.is_zero())?;
+        self.attempt_count += 1;
+        Some(time_left.min(self.policy.attempt))
     }
 
     /// Records a failed attempt, and decides whether to retry.
     pub fn failed(&mut self, now: Duration, error: &Error, random: u32) -> Next {
-        self.spent = self.policy.total.saturating_sub(self.deadline.saturating_sub(now));
+        self.elapsed = self.policy.total.saturating_sub(self.deadline.saturating_sub(now));
         if error.reason().is_some_and(|reason| *reason != Reason::ShuttingDown) && error.leader_endpoint().is_none() {
-            self.outage = Some(error.to_string());
+            self.outage_message = Some(error.to_string());
         }
-        let allowed = match error.repeat() {
+        let may_retry = match error.repeat() {
             Repeat::Never => false,
             Repeat::NotExecuted => true,
             Repeat::MaybeExecuted => {
-                self.unknown = Some(error.clone());
+                self.unknown_outcome = Some(error.clone());
                 self.repeatable
             }
         };
-        if !allowed || self.made >= self.policy.attempts_max {
+        if !may_retry || self.attempt_count >= self.policy.attempts_max {
             return Next::GiveUp;
         }
-        let (after, target) = self.wait(error, random);
+        let (after, target) = self.delay_and_target(error, random);
         // Waiting past the deadline would only delay the error.
         if now.saturating_add(after) >= self.deadline {
             return Next::GiveUp;
@@ -163,28 +164,32 @@ impl Attempts {
     /// Records an attempt that was interrupted, for example by a broken stream. Its outcome is unknown whatever `error`
     /// reports, because the error need not be about this call.
     pub fn broken_off(&mut self, error: &Error) {
-        let unknown = error.repeat() == Repeat::MaybeExecuted;
-        self.unknown = Some(if unknown { error.clone() } else { Error::TimedOut { after: self.policy.attempt } });
+        let is_unknown = error.repeat() == Repeat::MaybeExecuted;
+        self.unknown_outcome =
+            Some(if is_unknown { error.clone() } else { Error::TimedOut { after: self.policy.attempt } });
     }
 
     /// Returns the error of the whole call, given the error of its last attempt.
     pub fn verdict(&self, last: Error) -> Error {
-        match (verdict(self.unknown.as_ref(), last), &self.outage) {
-            // Without the second part, a lost partition or a full disk would look like a wrong address.
-            (Error::Disconnected { endpoint, message }, Some(outage)) => {
-                Error::Disconnected { endpoint, message: format!("{message}; another node reported: {outage}") }
+        match (verdict(self.unknown_outcome.as_ref(), last), &self.outage_message) {
+            // Add what another node reported. Otherwise a lost partition or a full disk would look like a wrong
+            // address.
+            (Error::Disconnected { endpoint, message }, Some(outage_message)) => {
+                Error::Disconnected { endpoint, message: format!("{message}; another node reported: {outage_message}") }
             }
             // The deadline of the call cut this attempt short.
-            (Error::TimedOut { after }, _) if self.made > 1 && after < self.policy.attempt => {
+            (Error::TimedOut { after }, _) if self.attempt_count > 1 && after < self.policy.attempt => {
                 Error::TimedOut { after: self.policy.total }
             }
-            (Error::TimedOut { after }, _) if self.made > 1 => Error::TimedOut { after: after.max(self.spent) },
+            (Error::TimedOut { after }, _) if self.attempt_count > 1 => {
+                Error::TimedOut { after: after.max(self.elapsed) }
+            }
             (error, _) => error,
         }
     }
 
-    fn wait(&mut self, error: &Error, random: u32) -> (Duration, Target) {
-        let backoff = self.policy.backoff.delay(self.made, random);
+    fn delay_and_target(&mut self, error: &Error, random: u32) -> (Duration, Target) {
+        let backoff = self.policy.backoff.delay(self.attempt_count, random);
         if let Some(leader) = error.leader_endpoint() {
             // Avoid a tight loop between two nodes that each name the other as the leader.
             let after = if self.followed_hint { backoff } else { Duration::ZERO };
@@ -193,7 +198,7 @@ impl Attempts {
         }
         self.followed_hint = false;
         // The server's delay is a lower bound. Add the backoff, so that clients with the same delay spread out.
-        let after = error.retry_after().map_or(backoff, |asked| asked.saturating_add(backoff));
+        let after = error.retry_after().map_or(backoff, |server_delay| server_delay.saturating_add(backoff));
         let target = match error {
             Error::Refused(refusal) if refusal.reason == Reason::ShuttingDown => {
                 return (Duration::ZERO.max(error.retry_after().unwrap_or_default()), Target::Other);
@@ -212,7 +217,7 @@ impl Attempts {
             Error::Invalid { .. } | Error::Closed => Target::Same,
         };
         // The first failover is immediate, so that a dead node does not delay calls.
-        if self.made == 1 && target == Target::Other && error.retry_after().is_none() {
+        if self.attempt_count == 1 && target == Target::Other && error.retry_after().is_none() {
             return (Duration::ZERO, target);
         }
         (after, target)

@@ -1,5 +1,13 @@
 //! The state of the items on a schedule stream: which are in flight, which must be sent again, and which have timed
 //! out. This module does no I/O, and takes the time as an argument.
+//!
+//! ```text
+//! offered -> Unsent -> InFlight -> final result
+//!             ^  ^       |  |
+//!             |  +-------+  | retryable error
+//!             | stream broke|
+//!             +- BackingOff +
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,12 +34,12 @@ pub struct Window<T> {
 struct Item<T> {
     value: T,
     attempts: Attempts,
-    state: State,
+    state: ItemState,
     last_error: Option<Error>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ItemState {
     Unsent,
     InFlight,
     BackingOff(Duration),
@@ -79,7 +87,7 @@ impl<T> Window<T> {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         let attempts = Attempts::new(self.policy, now, true);
-        self.items.insert(sequence, Item { value, attempts, state: State::Unsent, last_error: None });
+        self.items.insert(sequence, Item { value, attempts, state: ItemState::Unsent, last_error: None });
         self.unsent.insert(sequence);
         sequence
     }
@@ -97,7 +105,7 @@ impl<T> Window<T> {
                 self.progress_at = now;
             }
             self.in_flight += 1;
-            item.state = State::InFlight;
+            item.state = ItemState::InFlight;
             break sequence;
         };
         self.items.get(&sequence).map(|item| (sequence, &item.value))
@@ -108,30 +116,30 @@ impl<T> Window<T> {
         !self.unsent.is_empty()
     }
 
-    /// Records the server's response to an item. `refused` is its error, if it failed.
-    pub fn answered(&mut self, now: Duration, sequence: u64, refused: Option<&Error>, random: u32) -> Answered<T> {
+    /// Records the server's response to an item. `rejection` is its error, if it failed.
+    pub fn answered(&mut self, now: Duration, sequence: u64, rejection: Option<&Error>, random: u32) -> Answered<T> {
         self.progress_at = now;
         let Some(item) = self.items.get_mut(&sequence) else {
             return Answered::Unknown;
         };
-        if item.state == State::InFlight {
+        if item.state == ItemState::InFlight {
             self.in_flight -= 1;
         }
-        let next = refused.map(|error| (item.attempts.failed(now, error, random), error));
+        let next = rejection.map(|error| (item.attempts.failed(now, error, random), error));
         if let Some((Next::Again { after, target }, error)) = next {
             item.last_error = Some(error.clone());
             // A duplicate response must not queue the item twice.
-            if let State::BackingOff(until) = item.state {
+            if let ItemState::BackingOff(until) = item.state {
                 self.backing_off.remove(&(until, sequence));
             }
             self.unsent.remove(&sequence);
             let until = now.saturating_add(after);
-            item.state = State::BackingOff(until);
+            item.state = ItemState::BackingOff(until);
             self.backing_off.insert((until, sequence));
             return Answered::Again(target);
         }
-        let Some(item) = self.forget(sequence) else { return Answered::Unknown };
-        match refused {
+        let Some(item) = self.remove_item(sequence) else { return Answered::Unknown };
+        match rejection {
             Some(error) => Answered::Failed(item.value, item.attempts.verdict(error.clone())),
             None => Answered::Settled(item.value),
         }
@@ -141,8 +149,8 @@ impl<T> Window<T> {
     /// idempotency key.
     pub fn disconnected(&mut self, error: &Error) {
         for (sequence, item) in &mut self.items {
-            if item.state == State::InFlight {
-                item.state = State::Unsent;
+            if item.state == ItemState::InFlight {
+                item.state = ItemState::Unsent;
                 item.last_error = Some(error.clone());
                 item.attempts.broken_off(error);
                 self.unsent.insert(*sequence);
@@ -159,7 +167,7 @@ impl<T> Window<T> {
         {
             self.backing_off.pop_first();
             if let Some(item) = self.items.get_mut(&sequence) {
-                item.state = State::Unsent;
+                item.state = ItemState::Unsent;
                 self.unsent.insert(sequence);
             }
         }
@@ -168,14 +176,16 @@ impl<T> Window<T> {
         while let Some((&sequence, item)) = self.items.first_key_value()
             && item.attempts.deadline() <= now
         {
-            let Some(item) = self.forget(sequence) else {
+            let Some(item) = self.remove_item(sequence) else {
                 break;
             };
-            let time_out = Error::TimedOut { after: self.policy.total };
+            let timed_out = Error::TimedOut { after: self.policy.total };
             let error = match item.state {
                 // The attempt in flight has an unknown outcome.
-                State::InFlight => time_out,
-                State::Unsent | State::BackingOff(_) => item.attempts.verdict(item.last_error.unwrap_or(time_out)),
+                ItemState::InFlight => timed_out,
+                ItemState::Unsent | ItemState::BackingOff(_) => {
+                    item.attempts.verdict(item.last_error.unwrap_or(timed_out))
+                }
             };
             expired.push((item.value, error));
         }
@@ -195,10 +205,10 @@ impl<T> Window<T> {
         [deadline, backoff_end, stall].into_iter().flatten().min()
     }
 
-    fn forget(&mut self, sequence: u64) -> Option<Item<T>> {
+    fn remove_item(&mut self, sequence: u64) -> Option<Item<T>> {
         let item = self.items.remove(&sequence)?;
         self.unsent.remove(&sequence);
-        if let State::BackingOff(until) = item.state {
+        if let ItemState::BackingOff(until) = item.state {
             self.backing_off.remove(&(until, sequence));
         }
         Some(item)
@@ -318,7 +328,8 @@ mod tests {
         fn every_item_ends_exactly_once(events in prop::collection::vec(0u8..6, 1..400)) {
             let mut window = Window::new(Policy::default());
             let mut now = Duration::ZERO;
-            let (mut offered, mut ended) = (0u32, Vec::new());
+            let mut offered = 0u32;
+            let mut ended = Vec::new();
             let mut in_flight = Vec::new();
             for (i, event) in events.into_iter().enumerate() {
                 now += 37 * MS;

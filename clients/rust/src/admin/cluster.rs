@@ -19,15 +19,15 @@ impl Client {
     /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum. The response has
     /// `not_member` only if no member responds at any of the configured endpoints.
     pub async fn cluster_status(&self) -> Result<StatusResponse, Error> {
-        let first = self.send(StatusRequest {}).await?;
-        if first.not_member {
+        let first_status = self.send(StatusRequest {}).await?;
+        if first_status.not_member {
             for endpoint in self.endpoints() {
                 if let Some(status) = self.cluster_status_of(endpoint).await.ok().filter(|status| !status.not_member) {
                     return Ok(status);
                 }
             }
         }
-        Ok(first)
+        Ok(first_status)
     }
 
     /// Lists the most recent late triggers and their causes, from one node or all nodes.
@@ -43,9 +43,10 @@ impl Client {
 
     /// Moves the leadership of a partition and pins it there. The call is retried only if it names the target.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, Error> {
-        let how =
+        let options =
             CallOptions { partition: Some(request.partition), repeatable: request.to != 0, ..CallOptions::default() };
-        self.call(how, request, |channel, request| async move { service(channel).transfer_leader(request).await }).await
+        self.call(options, request, |channel, request| async move { service(channel).transfer_leader(request).await })
+            .await
     }
 
     /// Adds a running, empty node to every partition. Returns when it is a voter in all of them, which may take longer
@@ -76,8 +77,9 @@ impl Client {
     /// Accepts the clock of a partition's leader after a jump that no majority confirmed. It is not retried after an
     /// unknown outcome, because the clock may have changed again.
     pub async fn accept_clock(&self, request: AcceptClockRequest) -> Result<AcceptClockResponse, Error> {
-        let how = CallOptions { partition: Some(request.partition), ..CallOptions::once() };
-        self.call(how, request, |channel, request| async move { service(channel).accept_clock(request).await }).await
+        let options = CallOptions { partition: Some(request.partition), ..CallOptions::once() };
+        self.call(options, request, |channel, request| async move { service(channel).accept_clock(request).await })
+            .await
     }
 
     /// Advances the virtual clock. It is not retried after an unknown outcome, because the clock would move twice. The

@@ -34,47 +34,49 @@ impl Client {
             *id = self.new_request_id();
         }
         let namespace = request.namespace().cloned().unwrap_or_default();
-        let about = match request.place() {
-            Place::Record(id) => self.about(&namespace, id),
+        let routing = match request.place() {
+            Place::Record(id) => self.options_for_id(&namespace, id),
             Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::repeatable(),
         };
-        let how = CallOptions { repeatable: request.is_repeatable(), ..about };
+        let options = CallOptions { repeatable: request.is_repeatable(), ..routing };
         let request = erased::Request::new(request);
-        let response = self.send_erased(how, R::CALL.path, request, erased::Codec::of::<R>()).await?;
+        let response = self.send_erased(options, R::CALL.path, request, erased::Codec::of::<R>()).await?;
         Ok(*response.downcast().expect("the codec decodes the response type of the request"))
     }
 
     /// Makes the call. If the request has an empty request id, it generates one, which the server uses to deduplicate.
     fn send_erased(
         &self,
-        how: CallOptions,
+        options: CallOptions,
         path: &'static str,
         mut request: erased::Request,
         codec: erased::Codec,
     ) -> BoxFuture<'_, Result<erased::Response, Error>> {
         Box::pin(async move {
-            let tries = AtomicU32::new(0);
+            let attempt_count = AtomicU32::new(0);
             let send = |channel: Connection, request: tonic::Request<erased::Request>| {
-                tries.fetch_add(1, Ordering::Relaxed);
+                attempt_count.fetch_add(1, Ordering::Relaxed);
                 async move {
                     let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-                    let closed = |error: tonic::transport::Error| Status::from_error(error.into());
-                    service.ready().await.map_err(closed)?;
+                    let to_status = |error: tonic::transport::Error| Status::from_error(error.into());
+                    service.ready().await.map_err(to_status)?;
                     service.unary(request, PathAndQuery::from_static(path), codec).await
                 }
             };
             let Some(id) = request.request_id().filter(|id| id.is_empty()) else {
-                return self.call(how, request, send).await;
+                return self.call(options, request, send).await;
             };
             *id = self.new_request_id();
-            match self.call(how, request.clone(), send).await {
-                // The server's clock is far from ours, which we have only now learned. This was the only attempt and it
-                // had no effect, so a new id is safe.
-                Err(error) if tries.load(Ordering::Relaxed) == 1 && error.reason() == Some(&Reason::RequestTooOld) => {
+            match self.call(options, request.clone(), send).await {
+                // A request id contains a time, and this one was too far from the server's clock. The rejection has
+                // brought the server's time. The only attempt had no effect, so it is safe to try again with a new id.
+                Err(error)
+                    if attempt_count.load(Ordering::Relaxed) == 1 && error.reason() == Some(&Reason::RequestTooOld) =>
+                {
                     if let Some(id) = request.request_id() {
                         *id = self.new_request_id();
                     }
-                    self.call(how, request, send).await
+                    self.call(options, request, send).await
                 }
                 result => result,
             }

@@ -14,15 +14,15 @@ use tonic::codec::{self, DecodeBuf, EncodeBuf};
 pub(crate) type Response = Box<dyn Any + Send + Sync>;
 
 /// The request of any declared call.
-pub(crate) struct Request(Box<dyn Declared>);
+pub(crate) struct Request(Box<dyn AnyRequest>);
 
-trait Declared: Send + Sync {
+trait AnyRequest: Send + Sync {
     fn id(&mut self) -> Option<&mut String>;
     fn encoded(&self) -> Vec<u8>;
     fn cloned(&self) -> Request;
 }
 
-impl<R: calls::Request> Declared for R {
+impl<R: calls::Request> AnyRequest for R {
     fn id(&mut self) -> Option<&mut String> {
         self.request_id()
     }

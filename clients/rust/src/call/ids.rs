@@ -12,13 +12,13 @@ pub fn new_id() -> String {
 
 /// The server's time, estimated from its last response.
 #[derive(Debug, Default)]
-pub(crate) struct ServerTime(Mutex<Option<Sample>>);
+pub(crate) struct ServerTime(Mutex<Option<TimeSample>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Sample {
+struct TimeSample {
     unix_ms: u64,
     /// The time of the response on the client's own clock.
-    at: Duration,
+    received_at: Duration,
 }
 
 impl ServerTime {
@@ -26,16 +26,16 @@ impl ServerTime {
     pub(crate) fn observe(&self, now: Duration, headers: &MetadataMap) {
         let time = headers.get(proto::TIME_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
         if let Some(unix_ms) = time {
-            *self.0.lock() = Some(Sample { unix_ms, at: now });
+            *self.0.lock() = Some(TimeSample { unix_ms, received_at: now });
         }
     }
 
     /// Returns a new UUIDv7 with the server's current time, or this machine's until a server has responded. The server
     /// uses that timestamp to reject retries that are too old to deduplicate.
     pub(crate) fn new_id(&self, now: Duration) -> String {
-        let Some(Sample { unix_ms, at }) = *self.0.lock() else { return new_id() };
-        let since = u64::try_from(now.saturating_sub(at).as_millis()).unwrap_or(u64::MAX);
-        uuid::Builder::from_unix_timestamp_millis(unix_ms.saturating_add(since), &rand::random())
+        let Some(TimeSample { unix_ms, received_at }) = *self.0.lock() else { return new_id() };
+        let elapsed_ms = u64::try_from(now.saturating_sub(received_at).as_millis()).unwrap_or(u64::MAX);
+        uuid::Builder::from_unix_timestamp_millis(unix_ms.saturating_add(elapsed_ms), &rand::random())
             .into_uuid()
             .to_string()
     }

@@ -36,12 +36,12 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 80 << 20;
 /// on a majority of a partition's replicas. Dropping a call's future leaves its outcome unknown.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<SharedState>,
     pub(crate) policy: Policy,
 }
 
 /// The state that clones of a client share.
-pub(crate) struct Inner {
+pub(crate) struct SharedState {
     started: Instant,
     leaders: Mutex<Leaders>,
     channels: Mutex<HashMap<String, Connection>>,
@@ -57,7 +57,7 @@ pub(crate) struct CallOptions {
     /// Whether the call is idempotent.
     pub repeatable: bool,
     /// The time that the server may wait in a long poll. It is added to the call's time limits.
-    pub patience: Duration,
+    pub long_poll_wait: Duration,
 }
 
 impl CallOptions {
@@ -74,7 +74,7 @@ impl CallOptions {
 
 impl Client {
     pub(crate) fn new(settings: Settings) -> Client {
-        let inner = Inner {
+        let inner = SharedState {
             started: Instant::now(),
             leaders: Mutex::new(Leaders::new(settings.endpoints.clone())),
             channels: Mutex::default(),
@@ -106,20 +106,24 @@ impl Client {
 
     /// Fetches the leader of each partition, and updates the leader cache.
     pub async fn leaders(&self) -> Result<LeadersResponse, Error> {
-        let answer = self
+        let response = self
             .call(CallOptions::repeatable(), LeadersRequest {}, |channel, request| async move {
                 ExecutorServiceClient::new(channel).leaders(request).await
             })
             .await?;
         // Ignore invalid endpoints.
         let settings = &self.inner.settings;
-        let usable = |endpoint: &String| settings.checked(endpoint).ok().map(|_| settings.normal(endpoint));
-        let reported = answer.leaders.iter().map(|l| (l.partition, usable(&l.endpoint).unwrap_or_default(), l.term));
+        let valid_endpoint =
+            |endpoint: &String| settings.parse_endpoint(endpoint).ok().map(|_| settings.normalize_endpoint(endpoint));
+        let reported = response
+            .leaders
+            .iter()
+            .map(|leader| (leader.partition, valid_endpoint(&leader.endpoint).unwrap_or_default(), leader.term));
         let mut leaders = self.inner.leaders.lock();
         leaders.learned(self.now(), reported);
-        answer.endpoints.iter().filter_map(usable).for_each(|endpoint| leaders.met(&endpoint));
+        response.endpoints.iter().filter_map(valid_endpoint).for_each(|endpoint| leaders.met(&endpoint));
         drop(leaders);
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns the time since the client was created.
@@ -132,7 +136,7 @@ impl Client {
     }
 
     /// Fills in the default namespace and a new request id, where they are empty.
-    pub(crate) fn fill(&self, namespace: &mut String, request_id: &mut String) {
+    pub(crate) fn fill_namespace_and_id(&self, namespace: &mut String, request_id: &mut String) {
         self.fill_namespace(namespace);
         if request_id.is_empty() {
             *request_id = self.new_request_id();
@@ -146,7 +150,7 @@ impl Client {
     }
 
     /// Returns the options for an idempotent call to the leader for an id.
-    pub(crate) fn about(&self, namespace: &str, id: &str) -> CallOptions {
+    pub(crate) fn options_for_id(&self, namespace: &str, id: &str) -> CallOptions {
         let partition =
             if self.inner.settings.routing { route::partition(namespace, id, self.partitions()) } else { None };
         CallOptions { partition, ..CallOptions::repeatable() }
@@ -156,58 +160,59 @@ impl Client {
     pub fn endpoint_of(&self, namespace: &str, id: &str) -> String {
         let mut namespace = namespace.to_owned();
         self.fill_namespace(&mut namespace);
-        self.inner.pick(self.now(), self.about(&namespace, id).partition)
+        self.inner.pick(self.now(), self.options_for_id(&namespace, id).partition)
     }
 
     /// Makes a call, and retries it as the policy allows. `request` is cloned for each attempt.
-    pub(crate) async fn call<Req, Res, F, Fut>(&self, how: CallOptions, request: Req, send: F) -> Result<Res, Error>
+    pub(crate) async fn call<Req, Res, F, Fut>(&self, options: CallOptions, request: Req, send: F) -> Result<Res, Error>
     where
         Req: Clone,
         F: Fn(Connection, Request<Req>) -> Fut,
         Fut: Future<Output = Result<Response<Res>, Status>>,
     {
-        self.refresh_in_background(how);
+        self.refresh_in_background(options);
         let policy = Policy {
-            total: self.policy.total.saturating_add(how.patience),
-            attempt: self.policy.attempt.saturating_add(how.patience),
+            total: self.policy.total.saturating_add(options.long_poll_wait),
+            attempt: self.policy.attempt.saturating_add(options.long_poll_wait),
             ..self.policy
         };
-        let mut attempts = Attempts::new(policy, self.now(), how.repeatable);
-        let mut named: Option<String> = None;
-        let mut last = None;
-        // The first node that could not serve the call's partition. It is at fault only if another node can.
+        let mut attempts = Attempts::new(policy, self.now(), options.repeatable);
+        let mut next_endpoint: Option<String> = None;
+        let mut last_error = None;
+        // The first node that could not serve the call's partition. The whole partition may be down, so the node is
+        // marked as failed only if another node then succeeds.
         let mut suspect: Option<String> = None;
         loop {
             let Some(timeout) = attempts.begin(self.now()) else {
-                return Err(attempts.verdict(last.unwrap_or(Error::TimedOut { after: policy.total })));
+                return Err(attempts.verdict(last_error.unwrap_or(Error::TimedOut { after: policy.total })));
             };
-            let endpoint = named.take().unwrap_or_else(|| self.inner.pick(self.now(), how.partition));
+            let endpoint = next_endpoint.take().unwrap_or_else(|| self.inner.pick(self.now(), options.partition));
             let error = match self.attempt(&endpoint, timeout, request.clone(), &send).await {
-                Ok(answer) => {
+                Ok(response) => {
                     if let Some(suspect) = suspect.filter(|suspect| *suspect != endpoint) {
                         self.inner.leaders.lock().failed(self.now(), &suspect);
                     }
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) => error,
             };
             match attempts.failed(self.now(), &error, rand::random()) {
                 Next::GiveUp => {
                     // A call that cannot be retried, such as a poll, must not meet the same node the next time.
-                    if !how.repeatable && error.is_retryable() {
-                        self.follow(how.partition, &endpoint, Target::Other);
+                    if !options.repeatable && error.is_retryable() {
+                        self.record_failure(options.partition, &endpoint, Target::Other);
                     }
                     return Err(attempts.verdict(error));
                 }
                 Next::Again { after, target } => {
-                    named = match (target, error.reason()) {
+                    next_endpoint = match (target, error.reason()) {
                         (Target::Other, Some(Reason::NotLeader | Reason::NoQuorum | Reason::OutcomeUnknown)) => {
                             suspect.get_or_insert_with(|| endpoint.clone());
                             self.inner.leaders.lock().next_after(self.now(), &endpoint)
                         }
-                        (target, _) => self.follow(how.partition, &endpoint, target),
+                        (target, _) => self.record_failure(options.partition, &endpoint, target),
                     };
-                    last = Some(error);
+                    last_error = Some(error);
                     if !after.is_zero() {
                         tokio::time::sleep(after).await;
                     }
@@ -244,7 +249,7 @@ impl Client {
     }
 
     /// Updates the leader cache after a failure. Returns the endpoint for the next attempt, or `None` to pick one.
-    pub(crate) fn follow(&self, partition: Option<u32>, endpoint: &str, target: Target) -> Option<String> {
+    pub(crate) fn record_failure(&self, partition: Option<u32>, endpoint: &str, target: Target) -> Option<String> {
         let mut leaders = self.inner.leaders.lock();
         match target {
             Target::Same => Some(endpoint.to_owned()),
@@ -253,9 +258,9 @@ impl Client {
                 None
             }
             // Ignore an invalid leader hint.
-            Target::Leader(leader) if self.inner.settings.checked(&leader).is_err() => None,
+            Target::Leader(leader) if self.inner.settings.parse_endpoint(&leader).is_err() => None,
             Target::Leader(leader) => {
-                let leader = self.inner.settings.normal(&leader);
+                let leader = self.inner.settings.normalize_endpoint(&leader);
                 if let Some(partition) = partition {
                     leaders.hinted(partition, &leader);
                 }
@@ -265,8 +270,8 @@ impl Client {
     }
 
     /// Refreshes the leader cache in a background task, if the call is routed by partition and a refresh is due.
-    fn refresh_in_background(&self, how: CallOptions) {
-        if how.partition.is_none() || !self.inner.leaders.lock().take_refresh(self.now()) {
+    fn refresh_in_background(&self, options: CallOptions) {
+        if options.partition.is_none() || !self.inner.leaders.lock().take_refresh(self.now()) {
             return;
         }
         let client = self.clone();
@@ -288,21 +293,21 @@ pub(crate) async fn open_stream<T>(
     response.map(Response::into_inner).map_err(|status| Error::from_status(&status, endpoint, timeout))
 }
 
-impl Inner {
+impl SharedState {
     pub(crate) fn pick(&self, now: Duration, partition: Option<u32>) -> String {
         self.leaders.lock().pick(now, partition).to_owned()
     }
 
     /// Returns the connection to an endpoint. It is created on first use, is never evicted, and reconnects by itself.
     pub(crate) fn channel(&self, endpoint: &str) -> Result<Connection, Error> {
-        let endpoint = &self.settings.normal(endpoint);
+        let endpoint = &self.settings.normalize_endpoint(endpoint);
         let mut channels = self.channels.lock();
         if let Some(channel) = channels.get(endpoint) {
             return Ok(channel.clone());
         }
-        let dialled = self
+        let parsed_endpoint = self
             .settings
-            .checked(endpoint)?
+            .parse_endpoint(endpoint)?
             .connect_timeout(self.settings.connect_timeout)
             .tcp_nodelay(true)
             // Only a connection with an open call sends pings. Some proxies close an idle one for "too many pings".
@@ -311,7 +316,7 @@ impl Inner {
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         let dial = self.settings.dial.as_deref().unwrap_or(&crate::transport::dial::plain);
-        let channel = Connection::new(dial(dialled), self.settings.api_key.clone());
+        let channel = Connection::new(dial(parsed_endpoint), self.settings.api_key.clone());
         channels.insert(endpoint.to_owned(), channel.clone());
         Ok(channel)
     }

@@ -14,17 +14,19 @@ impl Client {
     /// returns the items of a response and the token of the next page.
     pub(crate) fn all_pages<R: Request, Item>(
         &self,
-        first: R,
+        first_request: R,
         set_token: fn(&mut R, String),
         split: fn(R::Response) -> (Vec<Item>, String),
     ) -> impl Stream<Item = Result<Item, Error>> {
-        self.all_pages_of(first, set_token, move |client, request| async move { client.send(request).await.map(split) })
+        self.all_pages_of(first_request, set_token, move |client, request| async move {
+            client.send(request).await.map(split)
+        })
     }
 
     /// Like [`all_pages`](Self::all_pages). `page` makes the call, and returns the items and the next token.
     pub(crate) fn all_pages_of<R: Clone, Item, Fut>(
         &self,
-        first: R,
+        first_request: R,
         set_token: fn(&mut R, String),
         page: impl Fn(Client, R) -> Fut,
     ) -> impl Stream<Item = Result<Item, Error>>
@@ -32,7 +34,7 @@ impl Client {
         Fut: Future<Output = Result<(Vec<Item>, String), Error>>,
     {
         let client = self.clone();
-        items(first, move |mut request: R| {
+        stream_items(first_request, move |mut request: R| {
             let page = page(client.clone(), request.clone());
             async move {
                 let (items, token) = page.await?;
@@ -46,23 +48,23 @@ impl Client {
 
 /// Streams the items of all pages in order, and ends after the first error. `page` returns a page, which may be empty,
 /// and the request for the next page if there is one.
-fn items<Req, Item, F, Fut>(first: Req, page: F) -> impl Stream<Item = Result<Item, Error>>
+fn stream_items<Req, Item, F, Fut>(first_request: Req, fetch_page: F) -> impl Stream<Item = Result<Item, Error>>
 where
     F: Fn(Req) -> Fut,
     Fut: Future<Output = Result<(Vec<Item>, Option<Req>), Error>>,
 {
-    let state = (VecDeque::new(), Some(first), page);
-    futures::stream::unfold(state, |(mut items, mut next, page)| async move {
+    let state = (VecDeque::new(), Some(first_request), fetch_page);
+    futures::stream::unfold(state, |(mut items, mut next_request, fetch_page)| async move {
         loop {
             if let Some(item) = items.pop_front() {
-                return Some((Ok(item), (items, next, page)));
+                return Some((Ok(item), (items, next_request, fetch_page)));
             }
-            match page(next.take()?).await {
-                Ok((more, following)) => {
-                    items.extend(more);
-                    next = following;
+            match fetch_page(next_request.take()?).await {
+                Ok((page_items, request_after)) => {
+                    items.extend(page_items);
+                    next_request = request_after;
                 }
-                Err(error) => return Some((Err(error), (items, None, page))),
+                Err(error) => return Some((Err(error), (items, None, fetch_page))),
             }
         }
     })
@@ -83,7 +85,7 @@ mod tests {
                 _ => Err(Error::Closed),
             }
         };
-        let all: Vec<_> = items(0, pages).collect().await;
+        let all: Vec<_> = stream_items(0, pages).collect().await;
         let good: Vec<i32> = all.iter().filter_map(|item| item.as_ref().ok().copied()).collect();
         assert_eq!(good, [1, 2, 3]);
         assert!(all.last().is_some_and(Result::is_err));

@@ -11,14 +11,14 @@ use crate::transport::connection::Connection;
 pub(crate) struct Reconnect {
     pub client: Client,
     /// The endpoint for the next connection, if the last error determined one.
-    named: Option<String>,
+    next_endpoint: Option<String>,
     /// The connection attempts since the last [`reset`](Self::reset).
     attempts: Option<Attempts>,
 }
 
 impl Reconnect {
     pub fn new(client: &Client) -> Self {
-        Reconnect { client: client.clone(), named: None, attempts: None }
+        Reconnect { client: client.clone(), next_endpoint: None, attempts: None }
     }
 
     /// Gives the next failure the client's whole timeout again.
@@ -36,7 +36,7 @@ impl Reconnect {
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
         let now = self.client.now();
-        let endpoint = self.named.take().unwrap_or_else(|| self.client.inner.pick(now, partition));
+        let endpoint = self.next_endpoint.take().unwrap_or_else(|| self.client.inner.pick(now, partition));
         let Some(timeout) = self.attempts().begin(now) else {
             return Err((endpoint, Error::TimedOut { after: self.client.policy.total }));
         };
@@ -54,7 +54,7 @@ impl Reconnect {
             self.reset();
             return Err(failure);
         };
-        self.named = self.client.follow(None, endpoint, target);
+        self.next_endpoint = self.client.record_failure(None, endpoint, target);
         tokio::time::sleep(after).await;
         Ok(())
     }

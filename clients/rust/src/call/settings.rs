@@ -22,11 +22,11 @@ pub(crate) struct Settings {
     pub dial: Option<Dial>,
     /// Whether all connections use TLS. Set when the client is built.
     pub secure: bool,
-    pub ids: Option<Ids>,
+    pub ids: Option<IdGenerator>,
 }
 
 /// A generator of request ids.
-pub(crate) type Ids = Arc<dyn Fn() -> String + Send + Sync>;
+pub(crate) type IdGenerator = Arc<dyn Fn() -> String + Send + Sync>;
 
 impl Default for Settings {
     fn default() -> Self {
@@ -46,23 +46,24 @@ impl Default for Settings {
 
 impl Settings {
     /// Normalizes an endpoint, so that each has one spelling. Nodes advertise endpoints without a scheme.
-    pub(crate) fn normal(&self, text: &str) -> String {
-        let (text, scheme) = (text.trim_end_matches('/'), if self.secure { "https" } else { "http" });
+    pub(crate) fn normalize_endpoint(&self, text: &str) -> String {
+        let text = text.trim_end_matches('/');
+        let scheme = if self.secure { "https" } else { "http" };
         if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") }
     }
 
     /// Parses and validates an endpoint, whether it is configured or comes from a leader hint.
-    pub(crate) fn checked(&self, endpoint: &str) -> Result<Endpoint, Error> {
-        let endpoint = self.normal(endpoint);
+    pub(crate) fn parse_endpoint(&self, endpoint: &str) -> Result<Endpoint, Error> {
+        let endpoint = self.normalize_endpoint(endpoint);
         let invalid = |message: &str| Error::invalid("endpoint", format!("{endpoint:?} {message}"));
-        let dialled = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is not a valid address"))?;
-        let uri = dialled.uri();
+        let parsed_endpoint = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is not a valid address"))?;
+        let uri = parsed_endpoint.uri();
         match (uri.scheme_str(), uri.port_u16()) {
-            (Some("https"), _) if self.secure => Ok(dialled),
+            (Some("https"), _) if self.secure => Ok(parsed_endpoint),
             _ if self.secure => {
                 Err(invalid("is not https://host:port, but the access file or another address has TLS"))
             }
-            (Some("http"), Some(_)) => Ok(dialled),
+            (Some("http"), Some(_)) => Ok(parsed_endpoint),
             (Some("http"), None) => Err(invalid("has no port; the server's default is 7300")),
             _ => Err(invalid("is not http://host:port or https://host:port")),
         }

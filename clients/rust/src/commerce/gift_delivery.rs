@@ -16,9 +16,11 @@ fn service(channel: Connection) -> GiftDeliveryServiceClient<Connection> {
 }
 
 impl Client {
-    /// Begins a send attempt for a gift, and records it durably. A retry after an unknown outcome returns the same
-    /// response. Without a [`nonce`](BeginSendRequest::nonce), it has a new turn, and `resumed` is true although
-    /// nothing was sent.
+    /// Begins a send attempt for a gift, and records it durably. The response has a **turn**: the numbered permission
+    /// to send.
+    ///
+    /// With a [`nonce`](BeginSendRequest::nonce), a retry after an unknown outcome returns the same response. Without
+    /// one, it gets a new turn, and `resumed` is true although nothing was sent.
     pub async fn begin_send(&self, request: BeginSendRequest) -> Result<BeginSendResponse, Error> {
         self.send(request).await
     }
@@ -32,19 +34,20 @@ impl Client {
         for item in &mut items {
             self.fill_namespace(&mut item.namespace);
         }
-        let how =
-            items.first().map_or_else(CallOptions::repeatable, |first| self.about(&first.namespace, &first.gift_id));
-        let once = self.with_policy(Policy { attempts_max: 1, ..self.policy });
-        let asked = items.len();
+        let options = items
+            .first()
+            .map_or_else(CallOptions::repeatable, |first| self.options_for_id(&first.namespace, &first.gift_id));
+        let without_retries = self.with_policy(Policy { attempts_max: 1, ..self.policy });
+        let item_count = items.len();
         let request = BatchBeginSendRequest { items };
-        let answer =
-            once.call(how, request, |channel, request| async move { service(channel).batch_begin_send(request).await });
-        let results = answer.await?.results.into_iter().map(|result| match result.result {
+        let response = without_retries
+            .call(options, request, |channel, request| async move { service(channel).batch_begin_send(request).await });
+        let results = response.await?.results.into_iter().map(|result| match result.result {
             Some(batch_begin_send_result::Result::Ok(turn)) => Ok(turn),
             Some(batch_begin_send_result::Result::Error(error)) => Err(Error::from_item(&error)),
             None => Err(no_response()),
         });
-        Ok(results.chain(std::iter::repeat_with(|| Err(no_response()))).take(asked).collect())
+        Ok(results.chain(std::iter::repeat_with(|| Err(no_response()))).take(item_count).collect())
     }
 
     /// Returns the link of a gift, and the details of a message that may have been sent.

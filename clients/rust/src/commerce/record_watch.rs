@@ -73,15 +73,16 @@ impl Client {
 pub struct RecordWatch<R: WatchRecord> {
     reconnect: Reconnect,
     request: R,
-    open: Option<(String, tonic::Streaming<R::Response>)>,
+    /// The open stream, with its endpoint.
+    stream: Option<(String, tonic::Streaming<R::Response>)>,
     /// The last version returned. After a reconnection, the new node may begin with this or an older version.
-    seen: Option<u64>,
-    over: bool,
+    last_version: Option<u64>,
+    has_ended: bool,
 }
 
 impl<R: WatchRecord> RecordWatch<R> {
     pub(crate) fn new(client: &Client, request: R) -> Self {
-        RecordWatch { reconnect: Reconnect::new(client), request, open: None, seen: None, over: false }
+        RecordWatch { reconnect: Reconnect::new(client), request, stream: None, last_version: None, has_ended: false }
     }
 
     /// Returns the current record on the first call. Later calls wait for the next change without a time limit, and
@@ -90,33 +91,33 @@ impl<R: WatchRecord> RecordWatch<R> {
     /// An error means that the watch could not reconnect within the client's timeout, or that the server rejected it
     /// permanently. Calling `next` again makes new attempts.
     pub async fn next(&mut self) -> Result<Option<R::Record>, Error> {
-        while !self.over {
-            let (endpoint, failure) = match self.change().await {
-                Ok(Some((version, record))) if Some(version) > self.seen => {
-                    self.seen = Some(version);
+        while !self.has_ended {
+            let (endpoint, failure) = match self.next_message().await {
+                Ok(Some((version, record))) if Some(version) > self.last_version => {
+                    self.last_version = Some(version);
                     return Ok(Some(record));
                 }
                 Ok(Some(_)) => continue,
                 // The server ends the stream without an error only after the final state.
                 Ok(None) => {
-                    self.over = true;
+                    self.has_ended = true;
                     continue;
                 }
                 Err(failed) => failed,
             };
-            self.open = None;
+            self.stream = None;
             self.reconnect.back_off(&endpoint, failure).await?;
         }
         Ok(None)
     }
 
     /// Returns the next message, and opens the stream first if needed. An error includes the failed endpoint.
-    async fn change(&mut self) -> Result<Option<(u64, R::Record)>, (String, Error)> {
-        let (endpoint, stream) = match self.open.take() {
+    async fn next_message(&mut self) -> Result<Option<(u64, R::Record)>, (String, Error)> {
+        let (endpoint, stream) = match self.stream.take() {
             Some(open) => open,
             None => {
                 let (namespace, id) = self.request.place();
-                let partition = self.reconnect.client.about(namespace, id).partition;
+                let partition = self.reconnect.client.options_for_id(namespace, id).partition;
                 let request = tonic::Request::new(self.request.clone());
                 let open = |channel: Connection| async move {
                     let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
@@ -128,7 +129,7 @@ impl<R: WatchRecord> RecordWatch<R> {
             }
         };
         // Store the stream before the await, so that `next` is cancel-safe.
-        let stream = &mut self.open.insert((endpoint.clone(), stream)).1;
+        let stream = &mut self.stream.insert((endpoint.clone(), stream)).1;
         match stream.message().await {
             Ok(message) => {
                 // Every stream begins with the current state, so one that fails before it counts as a failed attempt.

@@ -1,4 +1,6 @@
 //! Batch calls. Items that fail with a retryable error are sent again, without the others, until the call's deadline.
+//!
+//! A **round** is one such call, with the items that are still to be sent.
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use crate::error::{Error, Repeat, no_response};
 use crate::retry::verdict;
 
 /// The results of a batch's items so far, in request order.
-struct Results<T> {
+struct BatchResults<T> {
     results: Vec<Option<Result<T, Error>>>,
     /// For each item, the latest error that left its outcome unknown.
     unknown: Vec<Option<Error>>,
@@ -21,19 +23,23 @@ struct Results<T> {
     round: Vec<usize>,
 }
 
-impl<T> Results<T> {
+impl<T> BatchResults<T> {
     fn new(items: usize) -> Self {
-        Results { results: (0..items).map(|_| None).collect(), unknown: vec![None; items], round: (0..items).collect() }
+        BatchResults {
+            results: (0..items).map(|_| None).collect(),
+            unknown: vec![None; items],
+            round: (0..items).collect(),
+        }
     }
 
     /// Records the results of a round. Items with a retryable error form the next round. An item that the server
     /// omitted has an unknown outcome.
-    fn answered(&mut self, answers: impl IntoIterator<Item = Result<T, Error>>) {
+    fn record_round(&mut self, outcomes: impl IntoIterator<Item = Result<T, Error>>) {
         let round = std::mem::take(&mut self.round);
-        let mut answers = answers.into_iter();
+        let mut outcomes = outcomes.into_iter();
         for index in round {
-            let answer = answers.next().unwrap_or_else(|| Err(no_response()));
-            if let Err(error) = &answer {
+            let outcome = outcomes.next().unwrap_or_else(|| Err(no_response()));
+            if let Err(error) = &outcome {
                 if error.is_retryable() {
                     self.round.push(index);
                 }
@@ -41,26 +47,26 @@ impl<T> Results<T> {
                     self.unknown[index] = Some(error.clone());
                 }
             }
-            self.results[index] = Some(answer);
+            self.results[index] = Some(outcome);
         }
     }
 
     /// Fails every item of the current round with the error of the call.
     fn fail_round(&mut self, error: &Error) {
-        self.answered(std::iter::repeat_with(|| Err(error.clone())));
+        self.record_round(std::iter::repeat_with(|| Err(error.clone())));
     }
 
     /// Returns the longest retry delay that the server requested for an item of the next round.
     fn requested_wait(&self) -> Option<Duration> {
-        let errors = self.round.iter().filter_map(|&i| self.results[i].as_ref()?.as_ref().err());
+        let errors = self.round.iter().filter_map(|&index| self.results[index].as_ref()?.as_ref().err());
         errors.filter_map(Error::retry_after).max()
     }
 
     fn finish(self) -> Vec<Result<T, Error>> {
-        let ended = self.results.into_iter().zip(self.unknown);
-        ended
+        let items = self.results.into_iter().zip(self.unknown);
+        items
             .map(|(result, unknown)| {
-                result.unwrap_or_else(|| Err(no_response())).map_err(|last| verdict(unknown.as_ref(), last))
+                result.unwrap_or_else(|| Err(no_response())).map_err(|last_error| verdict(unknown.as_ref(), last_error))
             })
             .collect()
     }
@@ -84,12 +90,12 @@ impl Client {
         }
         let send = |items: Vec<ScheduleRequest>| async {
             let request = BatchScheduleRequest { items };
-            let answer = self
+            let response = self
                 .call(CallOptions::repeatable(), request, |channel, request| async move {
                     service(channel).batch_schedule(request).await
                 })
                 .await?;
-            let results = answer.results.into_iter();
+            let results = response.results.into_iter();
             Ok(results
                 .map(|result| match result.result {
                     Some(batch_schedule_result::Result::Ok(ok)) => Ok(ok),
@@ -98,7 +104,7 @@ impl Client {
                 })
                 .collect())
         };
-        self.in_rounds(items, send).await
+        self.send_in_rounds(items, send).await
     }
 
     /// Cancels up to 1,000 triggers, and returns their results in request order. Retries and errors are as in
@@ -108,16 +114,16 @@ impl Client {
         mut items: Vec<CancelRequest>,
     ) -> Result<Vec<Result<CancelResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill(&mut item.namespace, &mut item.request_id);
+            self.fill_namespace_and_id(&mut item.namespace, &mut item.request_id);
         }
         let send = |items: Vec<CancelRequest>| async {
             let request = BatchCancelRequest { items };
-            let answer = self
+            let response = self
                 .call(CallOptions::repeatable(), request, |channel, request| async move {
                     service(channel).batch_cancel(request).await
                 })
                 .await?;
-            let results = answer.results.into_iter();
+            let results = response.results.into_iter();
             Ok(results
                 .map(|result| match result.result {
                     Some(batch_cancel_result::Result::Ok(ok)) => Ok(ok),
@@ -126,35 +132,35 @@ impl Client {
                 })
                 .collect())
         };
-        self.in_rounds(items, send).await
+        self.send_in_rounds(items, send).await
     }
 
-    async fn in_rounds<Item, T, F, Fut>(&self, items: Vec<Item>, send: F) -> Result<Vec<Result<T, Error>>, Error>
+    async fn send_in_rounds<Item, T, F, Fut>(&self, items: Vec<Item>, send: F) -> Result<Vec<Result<T, Error>>, Error>
     where
         Item: Clone,
         F: Fn(Vec<Item>) -> Fut,
         Fut: Future<Output = Result<Vec<Result<T, Error>>, Error>>,
     {
         let deadline = self.now().saturating_add(self.policy.total);
-        let mut results = Results::new(items.len());
-        for failures in 1.. {
-            let round: Vec<Item> = results.round.iter().map(|&i| items[i].clone()).collect();
+        let mut results = BatchResults::new(items.len());
+        for round_number in 1.. {
+            let round: Vec<Item> = results.round.iter().map(|&index| items[index].clone()).collect();
             if round.is_empty() {
                 break;
             }
             match send(round).await {
-                Ok(answers) => results.answered(answers),
+                Ok(outcomes) => results.record_round(outcomes),
                 // Keep the results of the earlier rounds.
-                Err(error) if failures > 1 => {
+                Err(error) if round_number > 1 => {
                     results.fail_round(&error);
                     break;
                 }
                 Err(error) => return Err(error),
             }
-            let backoff = self.policy.backoff.delay(failures, rand::random());
+            let backoff = self.policy.backoff.delay(round_number, rand::random());
             let wait = results.requested_wait().unwrap_or_default().saturating_add(backoff);
             if results.round.is_empty()
-                || failures >= self.policy.attempts_max
+                || round_number >= self.policy.attempts_max
                 || self.now().saturating_add(wait) >= deadline
             {
                 break;
@@ -172,11 +178,11 @@ mod tests {
 
     #[test]
     fn only_retryable_items_are_sent_again_and_order_is_kept() {
-        let mut results = Results::new(4);
+        let mut results = BatchResults::new(4);
         let passing = || Error::TimedOut { after: Duration::ZERO };
-        results.answered([Ok('a'), Err(passing()), Err(Error::Closed)]);
+        results.record_round([Ok('a'), Err(passing()), Err(Error::Closed)]);
         assert_eq!(results.round, [1, 3]);
-        results.answered([Ok('b'), Err(passing())]);
+        results.record_round([Ok('b'), Err(passing())]);
         assert_eq!(results.round, [3]);
         let shown: Vec<String> =
             results.finish().iter().map(|r| r.as_ref().map_or_else(|e| e.to_string(), |c| c.to_string())).collect();
@@ -189,9 +195,9 @@ mod tests {
         let refused = |reason| Error::Refused(Box::new(Refusal::of(tonic::Code::ResourceExhausted, reason)));
         let full = || Err(refused(Reason::Overloaded));
         let unknown = || Err(Error::TimedOut { after: Duration::ZERO });
-        let mut results = Results::<char>::new(6);
-        results.answered([full(), unknown(), unknown(), unknown(), unknown()]);
-        results.answered([
+        let mut results = BatchResults::<char>::new(6);
+        results.record_round([full(), unknown(), unknown(), unknown(), unknown()]);
+        results.record_round([
             full(),
             full(),
             Ok('c'),
@@ -199,14 +205,16 @@ mod tests {
             Err(refused(Reason::DiskLow)),
             full(),
         ]);
-        let repeats = |results: Results<char>| -> Vec<_> {
+        let repeats = |results: BatchResults<char>| -> Vec<_> {
             results.finish().into_iter().map(|result| result.map_err(|error| error.repeat())).collect()
         };
-        let (nothing, maybe, never) = (Err(Repeat::NotExecuted), Err(Repeat::MaybeExecuted), Err(Repeat::Never));
+        let nothing = Err(Repeat::NotExecuted);
+        let maybe = Err(Repeat::MaybeExecuted);
+        let never = Err(Repeat::Never);
         assert_eq!(repeats(results), [nothing, maybe, Ok('c'), never, maybe, maybe]);
 
-        let mut results = Results::<char>::new(2);
-        results.answered([Ok('a'), full()]);
+        let mut results = BatchResults::<char>::new(2);
+        results.record_round([Ok('a'), full()]);
         results.fail_round(&Error::TimedOut { after: Duration::ZERO });
         assert_eq!(repeats(results), [Ok('a'), maybe]);
     }

@@ -14,19 +14,19 @@ impl Client {
     /// Counts the triggers that a change would affect, over all pages. The response has the token for
     /// [`Client::apply_bulk`].
     pub async fn preview_bulk(&self, mut request: PreviewBulkRequest) -> Result<PreviewBulkResponse, Error> {
-        let mut sum = PreviewBulkResponse::default();
+        let mut total = PreviewBulkResponse::default();
         loop {
             let page = self.send(request.clone()).await?;
-            page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
-            sum.kept += page.kept;
-            sum.kept_debounced += page.kept_debounced;
-            sum.kept_series += page.kept_series;
-            sum.left_pending += page.left_pending;
-            sum.first.extend(page.first);
-            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
-            sum.first.truncate(SAMPLES_MAX);
+            page.topics.into_iter().for_each(|(topic, count)| *total.topics.entry(topic).or_default() += count);
+            total.kept += page.kept;
+            total.kept_debounced += page.kept_debounced;
+            total.kept_series += page.kept_series;
+            total.left_pending += page.left_pending;
+            total.first.extend(page.first);
+            total.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
+            total.first.truncate(SAMPLES_MAX);
             if page.next_page_token.is_empty() {
-                return Ok(PreviewBulkResponse { token: page.token, earlier_shifts: page.earlier_shifts, ..sum });
+                return Ok(PreviewBulkResponse { token: page.token, earlier_shifts: page.earlier_shifts, ..total });
             }
             request.page_token = page.next_page_token;
         }
@@ -35,14 +35,14 @@ impl Client {
     /// Changes what a preview counted, over all pages. After an error, call it again with the same token: nothing is
     /// changed twice. Prefer `changed_total` to `changed`, which misses the pages whose response was lost.
     pub async fn apply_bulk(&self, mut request: ApplyBulkRequest) -> Result<ApplyBulkResponse, Error> {
-        let mut sum = ApplyBulkResponse::default();
+        let mut total = ApplyBulkResponse::default();
         loop {
             let page = self.send(request.clone()).await?;
-            sum.changed += page.changed;
-            sum.fired += page.fired;
-            sum.outstanding += page.outstanding;
+            total.changed += page.changed;
+            total.fired += page.fired;
+            total.outstanding += page.outstanding;
             if page.next_page_token.is_empty() {
-                return Ok(ApplyBulkResponse { changed_total: page.changed_total, ..sum });
+                return Ok(ApplyBulkResponse { changed_total: page.changed_total, ..total });
             }
             request.page_token = page.next_page_token;
         }
@@ -78,7 +78,7 @@ impl Client {
     async fn preview_and_apply(&self, action: BulkAction, filter: TriggerFilter) -> Result<u64, Error> {
         let change = Some(BulkChange { action: action.into(), filter: Some(filter), ..Default::default() });
         let token = self.preview_bulk(PreviewBulkRequest { change: change.clone(), ..Default::default() }).await?.token;
-        let sum = self.apply_bulk(ApplyBulkRequest { change, token, ..Default::default() }).await?;
-        Ok(sum.changed_total.unwrap_or(sum.changed))
+        let total = self.apply_bulk(ApplyBulkRequest { change, token, ..Default::default() }).await?;
+        Ok(total.changed_total.unwrap_or(total.changed))
     }
 }

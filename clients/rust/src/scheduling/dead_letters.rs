@@ -13,10 +13,10 @@ impl Client {
     /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`]. Fails with NO_SUCH_CALL if a
     /// node of an older release has ignored the order, or a condition on the error or the time.
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
-        let has_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
-        let is_asked = request.order != 0 || has_error || request.died_from.or(request.died_to).is_some();
+        let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
+        let has_options = request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
         let page = self.send(request).await?;
-        Error::check_applied(is_asked, page.options_applied).map(|()| page)
+        Error::check_options_applied(has_options, page.options_applied).map(|()| page)
     }
 
     /// Streams all dead letters, fetching pages as needed. The stream ends after the first error.

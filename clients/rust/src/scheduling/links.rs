@@ -60,30 +60,33 @@ impl Client {
     pub async fn wait(&self, mut request: WaitRequest, timeout: Duration) -> Result<Trigger, Error> {
         self.fill_namespace(&mut request.namespace);
         let deadline = self.now().saturating_add(timeout);
-        let left = || deadline.saturating_sub(self.now());
+        let time_left = || deadline.saturating_sub(self.now());
         let send = |channel, mut request: tonic::Request<WaitRequest>| {
-            request.get_mut().wait = left().clamp(WAIT_MIN, WAIT_MAX).try_into().ok();
+            request.get_mut().wait = time_left().clamp(WAIT_MIN, WAIT_MAX).try_into().ok();
             async move { service(channel).wait(request).await }
         };
-        let (mut failures, mut last) = (0, Error::TimedOut { after: timeout });
+        let mut failures = 0;
+        let mut last_error = Error::TimedOut { after: timeout };
         loop {
-            let how = CallOptions { patience: WAIT_MAX, ..self.about(&request.namespace, &request.id) };
-            let limit = left().saturating_add(self.policy.attempt);
-            match tokio::time::timeout(limit, self.call(how, request.clone(), send)).await {
+            let options =
+                CallOptions { long_poll_wait: WAIT_MAX, ..self.options_for_id(&request.namespace, &request.id) };
+            let call_timeout = time_left().saturating_add(self.policy.attempt);
+            match tokio::time::timeout(call_timeout, self.call(options, request.clone(), send)).await {
                 Ok(Ok(response)) if response.ended => return Ok(response.trigger.unwrap_or_default()),
-                Ok(Ok(_)) => (failures, last) = (0, Error::TimedOut { after: timeout }),
+                Ok(Ok(_)) => (failures, last_error) = (0, Error::TimedOut { after: timeout }),
                 Ok(Err(error)) if !error.is_retryable() => return Err(error),
                 Ok(Err(error)) => {
                     if failures == 0 {
                         tracing::warn!(id = request.id, %error, "could not wait for the trigger; trying again");
                     }
-                    (failures, last) = (failures + 1, error);
-                    tokio::time::sleep(self.policy.backoff.delay(failures, rand::random()).min(left())).await;
+                    failures += 1;
+                    last_error = error;
+                    tokio::time::sleep(self.policy.backoff.delay(failures, rand::random()).min(time_left())).await;
                 }
                 Err(_) => {}
             }
-            if left().is_zero() {
-                return Err(last);
+            if time_left().is_zero() {
+                return Err(last_error);
             }
         }
     }

@@ -31,14 +31,14 @@ use crate::zoned;
 /// ```
 #[must_use = "nothing is scheduled before send().await"]
 pub struct Schedule<'a> {
-    via: Via<'a>,
+    transport: Transport<'a>,
     request: ScheduleRequest,
     error: Option<Error>,
 }
 
 /// The transport that sends the finished request.
 #[derive(Clone, Copy)]
-enum Via<'a> {
+enum Transport<'a> {
     Client(&'a Client),
     Stream(&'a StreamScheduler),
 }
@@ -46,26 +46,26 @@ enum Via<'a> {
 impl Client {
     /// Starts building a trigger for `topic`. `id` is its idempotency key, and is generated if it is empty.
     pub fn schedule(&self, topic: impl Into<String>, id: impl Into<String>) -> Schedule<'_> {
-        Schedule::new(Via::Client(self), topic.into(), id.into())
+        Schedule::new(Transport::Client(self), topic.into(), id.into())
     }
 }
 
 impl StreamScheduler {
     /// Starts building a trigger for `topic`. `id` is its idempotency key, and is generated if it is empty.
     pub fn schedule(&self, topic: impl Into<String>, id: impl Into<String>) -> Schedule<'_> {
-        Schedule::new(Via::Stream(self), topic.into(), id.into())
+        Schedule::new(Transport::Stream(self), topic.into(), id.into())
     }
 }
 
 impl<'a> Schedule<'a> {
-    fn new(via: Via<'a>, topic: String, id: String) -> Self {
+    fn new(transport: Transport<'a>, topic: String, id: String) -> Self {
         let request = ScheduleRequest { topic, id, ..ScheduleRequest::default() };
-        Schedule { via, request, error: None }
+        Schedule { transport, request, error: None }
     }
 
     /// Sets the due time, rounded up to a millisecond. A time in the past fires at once.
-    pub fn at(mut self, moment: impl Into<prost_types::Timestamp>) -> Self {
-        self.request.when = Some(When { when: Some(when::When::At(moment.into())) });
+    pub fn at(mut self, due: impl Into<prost_types::Timestamp>) -> Self {
+        self.request.when = Some(When { when: Some(when::When::At(due.into())) });
         self
     }
 
@@ -216,7 +216,8 @@ impl<'a> Schedule<'a> {
     /// Lets at most `limit` (1 to 100) triggers with this key run at once, in order of due time and then of arrival.
     pub fn concurrency(mut self, key: impl Into<String>, limit: u32) -> Self {
         let concurrency = self.request.concurrency.get_or_insert_default();
-        (concurrency.key, concurrency.limit) = (key.into(), limit);
+        concurrency.key = key.into();
+        concurrency.limit = limit;
         self
     }
 
@@ -244,11 +245,11 @@ impl<'a> Schedule<'a> {
     /// If the id was used before, check the `state` of the response: the trigger may have run or been cancelled since.
     /// [`IfExists::Restart`] starts a new trigger in that case.
     pub async fn send(self) -> Result<ScheduleResponse, Error> {
-        let via = self.via;
+        let transport = self.transport;
         let request = self.into_request()?;
-        match via {
-            Via::Client(client) => client.schedule_request(request).await,
-            Via::Stream(stream) => stream.schedule_request(request).await,
+        match transport {
+            Transport::Client(client) => client.schedule_request(request).await,
+            Transport::Stream(stream) => stream.schedule_request(request).await,
         }
     }
 }

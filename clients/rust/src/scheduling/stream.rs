@@ -1,4 +1,9 @@
 //! Multiplexing of concurrent `schedule` calls over a few streams.
+//!
+//! ```text
+//! callers -> StreamScheduler -> StreamHandle -> StreamDriver <-> leader
+//!            picks a partition  waits for room  sends and retries
+//! ```
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,21 +54,21 @@ impl Default for StreamOptions {
 #[derive(Clone)]
 pub struct StreamScheduler {
     client: Client,
-    lanes: Arc<[Lane]>,
+    streams: Arc<[StreamHandle]>,
 }
 
 /// A handle to the task that drives one stream.
-struct Lane {
-    offers: mpsc::UnboundedSender<Offer>,
+struct StreamHandle {
+    queue: mpsc::UnboundedSender<PendingRequest>,
     /// Limits the queued and in-flight items together.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 /// A request, and the channel for its result.
-struct Offer {
+struct PendingRequest {
     request: ScheduleRequest,
     reply: oneshot::Sender<Result<ScheduleResponse, Error>>,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Client {
@@ -74,15 +79,15 @@ impl Client {
             // A single stream is slower, but still correct.
             let _ = self.leaders().await;
         }
-        let lanes = if options.per_partition { self.partitions().max(1) } else { 1 };
+        let stream_count = if options.per_partition { self.partitions().max(1) } else { 1 };
         let window = options.window.clamp(1, IN_FLIGHT_MAX);
-        let lanes = (0..lanes).map(|lane| {
-            let partition = (lanes > 1).then_some(lane);
-            let (offers, taken) = mpsc::unbounded_channel();
-            tokio::spawn(Driver::new(self.clone(), partition, window).run(taken));
-            Lane { offers, room: Arc::new(Semaphore::new(window)) }
+        let streams = (0..stream_count).map(|index| {
+            let partition = (stream_count > 1).then_some(index);
+            let (queue, receiver) = mpsc::unbounded_channel();
+            tokio::spawn(StreamDriver::new(self.clone(), partition, window).run(receiver));
+            StreamHandle { queue, permits: Arc::new(Semaphore::new(window)) }
         });
-        StreamScheduler { client: self.clone(), lanes: lanes.collect() }
+        StreamScheduler { client: self.clone(), streams: streams.collect() }
     }
 }
 
@@ -91,74 +96,74 @@ impl StreamScheduler {
     /// outcome unknown.
     pub async fn schedule_request(&self, mut request: ScheduleRequest) -> Result<ScheduleResponse, Error> {
         self.client.fill_schedule(&mut request);
-        let lanes = u32::try_from(self.lanes.len()).unwrap_or(1);
-        let index = route::partition(&request.namespace, &request.id, lanes).unwrap_or(0);
-        let lane = &self.lanes[index as usize];
-        let room = lane.room.clone().acquire_owned().await.map_err(|_| Error::Closed)?;
-        let (reply, answer) = oneshot::channel();
-        let offer = Offer { request, reply, _room: room };
-        lane.offers.send(offer).map_err(|_| Error::Closed)?;
+        let stream_count = u32::try_from(self.streams.len()).unwrap_or(1);
+        let index = route::partition(&request.namespace, &request.id, stream_count).unwrap_or(0);
+        let stream = &self.streams[index as usize];
+        let permit = stream.permits.clone().acquire_owned().await.map_err(|_| Error::Closed)?;
+        let (reply, response) = oneshot::channel();
+        let pending = PendingRequest { request, reply, _permit: permit };
+        stream.queue.send(pending).map_err(|_| Error::Closed)?;
         // The stream's task was dropped with its runtime. It may already have sent this item.
-        answer.await.unwrap_or_else(|_| Err(no_response()))
+        response.await.unwrap_or_else(|_| Err(no_response()))
     }
 }
 
 /// The task that drives one stream. It performs the I/O for the decisions of its [`Window`].
-struct Driver {
+struct StreamDriver {
     client: Client,
     partition: Option<u32>,
     capacity: usize,
-    window: Window<Offer>,
-    open: Option<Open>,
+    window: Window<PendingRequest>,
+    open: Option<OpenStream>,
     /// The endpoint for the next stream, after a leader hint.
-    named: Option<String>,
-    /// The number of consecutive stream failures, which determines `closed_until`.
+    next_endpoint: Option<String>,
+    /// The number of consecutive stream failures, which determines `reopen_at`.
     failures: u32,
-    closed_until: Duration,
+    reopen_at: Duration,
 }
 
-struct Open {
+struct OpenStream {
     endpoint: String,
     requests: mpsc::Sender<ScheduleStreamRequest>,
-    answers: Streaming<ScheduleStreamResponse>,
+    responses: Streaming<ScheduleStreamResponse>,
 }
 
-impl Driver {
+impl StreamDriver {
     fn new(client: Client, partition: Option<u32>, capacity: usize) -> Self {
         let window = Window::new(client.policy);
-        Driver {
+        StreamDriver {
             client,
             partition,
             capacity,
             window,
             open: None,
-            named: None,
+            next_endpoint: None,
             failures: 0,
-            closed_until: Duration::ZERO,
+            reopen_at: Duration::ZERO,
         }
     }
 
-    async fn run(mut self, mut offers: mpsc::UnboundedReceiver<Offer>) {
+    async fn run(mut self, mut queue: mpsc::UnboundedReceiver<PendingRequest>) {
         let mut received = Vec::with_capacity(BATCH_MAX);
-        let mut accepting = true;
-        while accepting || !self.window.is_empty() {
+        let mut has_callers = true;
+        while has_callers || !self.window.is_empty() {
             self.tick();
-            if self.open.is_none() && self.window.has_unsent() && self.client.now() >= self.closed_until {
+            if self.open.is_none() && self.window.has_unsent() && self.client.now() >= self.reopen_at {
                 self.reopen().await;
             }
             if let Some(open) = &self.open {
                 self.send(&open.requests.clone());
             }
-            let wake = self.wake();
+            let wake = self.next_wakeup();
             tokio::select! {
-                count = offers.recv_many(&mut received, BATCH_MAX), if accepting => {
-                    accepting = count > 0;
+                count = queue.recv_many(&mut received, BATCH_MAX), if has_callers => {
+                    has_callers = count > 0;
                     let now = self.client.now();
-                    for offer in received.drain(..) {
-                        self.window.offered(now, offer);
+                    for pending in received.drain(..) {
+                        self.window.offered(now, pending);
                     }
                 }
-                answer = next_answer(&mut self.open), if self.open.is_some() => self.answered(answer),
+                response = next_response(&mut self.open), if self.open.is_some() => self.handle_response(response),
                 () = wake => {}
             }
         }
@@ -167,9 +172,9 @@ impl Driver {
     /// Fails the items that have timed out, and closes the stream if it has stalled.
     fn tick(&mut self) {
         let now = self.client.now();
-        for (offer, error) in self.window.tick(now) {
+        for (pending, error) in self.window.tick(now) {
             // The caller may have dropped its future.
-            let _ = offer.reply.send(Err(error));
+            let _ = pending.reply.send(Err(error));
         }
         if self.open.is_some() && self.window.is_stalled(now) {
             let after = self.client.policy.attempt;
@@ -177,13 +182,13 @@ impl Driver {
         }
     }
 
-    fn wake(&self) -> impl Future<Output = ()> + use<> {
-        let reopen = (self.open.is_none() && self.window.has_unsent()).then_some(self.closed_until);
-        let at = [self.window.wake_at(), reopen].into_iter().flatten().min();
+    fn next_wakeup(&self) -> impl Future<Output = ()> + use<> {
+        let reopen = (self.open.is_none() && self.window.has_unsent()).then_some(self.reopen_at);
+        let wake_at = [self.window.wake_at(), reopen].into_iter().flatten().min();
         let now = self.client.now();
         async move {
-            match at {
-                Some(at) => tokio::time::sleep(at.saturating_sub(now)).await,
+            match wake_at {
+                Some(wake_at) => tokio::time::sleep(wake_at.saturating_sub(now)).await,
                 None => std::future::pending().await,
             }
         }
@@ -193,20 +198,20 @@ impl Driver {
         let now = self.client.now();
         // The channel is as large as the window, so it has room unless the stream is broken.
         while requests.capacity() > 0
-            && let Some((sequence, offer)) = self.window.take_unsent(now)
+            && let Some((sequence, pending)) = self.window.take_unsent(now)
         {
-            let item = Some(offer.request.clone());
+            let item = Some(pending.request.clone());
             if requests.try_send(ScheduleStreamRequest { sequence, item }).is_err() {
-                // `answered` detects that the stream has ended.
+                // `handle_response` detects that the stream has ended.
                 return;
             }
         }
     }
 
-    fn answered(&mut self, answer: Result<Option<ScheduleStreamResponse>, tonic::Status>) {
+    fn handle_response(&mut self, response: Result<Option<ScheduleStreamResponse>, tonic::Status>) {
         let endpoint = self.open.as_ref().map(|open| open.endpoint.clone()).unwrap_or_default();
-        let answer = match answer {
-            Ok(Some(answer)) => answer,
+        let response = match response {
+            Ok(Some(response)) => response,
             Ok(None) => {
                 let message = "the stream ended".to_owned();
                 return self.close(&Error::Disconnected { endpoint, message });
@@ -217,26 +222,27 @@ impl Driver {
             }
         };
         self.failures = 0;
-        let result = match answer.result {
+        let result = match response.result {
             Some(schedule_stream_response::Result::Ok(ok)) => Ok(ok),
             Some(schedule_stream_response::Result::Error(error)) => Err(Error::from_item(&error)),
             None => Err(Error::Disconnected { endpoint, message: "the response has no result".to_owned() }),
         };
         let now = self.client.now();
-        let refused = result.as_ref().err();
-        match self.window.answered(now, answer.sequence, refused, rand::random()) {
-            Answered::Settled(offer) => {
-                let _ = offer.reply.send(result);
+        let rejection = result.as_ref().err();
+        match self.window.answered(now, response.sequence, rejection, rand::random()) {
+            Answered::Settled(pending) => {
+                let _ = pending.reply.send(result);
             }
-            Answered::Failed(offer, error) => {
-                let _ = offer.reply.send(Err(error));
+            Answered::Failed(pending, error) => {
+                let _ = pending.reply.send(Err(error));
             }
             // The other items would get the same leader hint, so move the whole stream.
             Answered::Again(Target::Leader(leader)) => {
-                let moved = result.err().unwrap_or(Error::Closed);
-                self.close(&moved);
-                self.named = self.client.follow(self.partition, &leader, Target::Leader(leader.clone()));
-                self.closed_until = now;
+                let not_leader = result.err().unwrap_or(Error::Closed);
+                self.close(&not_leader);
+                self.next_endpoint =
+                    self.client.record_failure(self.partition, &leader, Target::Leader(leader.clone()));
+                self.reopen_at = now;
             }
             Answered::Again(Target::Same | Target::Other) | Answered::Unknown => {}
         }
@@ -244,8 +250,8 @@ impl Driver {
 
     async fn reopen(&mut self) {
         let now = self.client.now();
-        let picked = || self.client.inner.pick(now, self.partition);
-        let endpoint = self.named.take().unwrap_or_else(picked);
+        let pick_endpoint = || self.client.inner.pick(now, self.partition);
+        let endpoint = self.next_endpoint.take().unwrap_or_else(pick_endpoint);
         let timeout = self.client.policy.attempt;
         let (requests, outbound) = mpsc::channel(self.capacity);
         // Queue the items first: a server may send its headers only after it has read a message.
@@ -255,10 +261,10 @@ impl Driver {
             open_stream(&endpoint, timeout, service.schedule_stream(ReceiverStream::new(outbound))).await
         };
         match opened.await {
-            Ok(answers) => self.open = Some(Open { endpoint, requests, answers }),
+            Ok(responses) => self.open = Some(OpenStream { endpoint, requests, responses }),
             Err(error) => {
                 self.window.disconnected(&error);
-                self.failed_at(&endpoint, &error);
+                self.handle_stream_failure(&endpoint, &error);
             }
         }
     }
@@ -266,32 +272,32 @@ impl Driver {
     fn close(&mut self, error: &Error) {
         self.window.disconnected(error);
         if let Some(open) = self.open.take() {
-            self.failed_at(&open.endpoint, error);
+            self.handle_stream_failure(&open.endpoint, error);
         }
     }
 
     /// Handles a stream that broke or could not be opened. The next one goes to another node, without a delay after the
     /// first failure.
-    fn failed_at(&mut self, endpoint: &str, error: &Error) {
+    fn handle_stream_failure(&mut self, endpoint: &str, error: &Error) {
         tracing::debug!(endpoint, %error, "schedule stream lost");
         self.failures += 1;
         let target = match error.leader_endpoint() {
             Some(leader) => Target::Leader(leader.to_owned()),
             None => Target::Other,
         };
-        self.named = self.client.follow(self.partition, endpoint, target);
+        self.next_endpoint = self.client.record_failure(self.partition, endpoint, target);
         let wait = match self.failures {
             1 => Duration::ZERO,
             failures => self.client.policy.backoff.delay(failures - 1, rand::random()),
         };
-        let asked = error.retry_after().unwrap_or_default();
-        self.closed_until = self.client.now().saturating_add(wait.max(asked));
+        let server_delay = error.retry_after().unwrap_or_default();
+        self.reopen_at = self.client.now().saturating_add(wait.max(server_delay));
     }
 }
 
-async fn next_answer(open: &mut Option<Open>) -> Result<Option<ScheduleStreamResponse>, tonic::Status> {
+async fn next_response(open: &mut Option<OpenStream>) -> Result<Option<ScheduleStreamResponse>, tonic::Status> {
     match open {
-        Some(open) => open.answers.message().await,
+        Some(open) => open.responses.message().await,
         None => std::future::pending().await,
     }
 }

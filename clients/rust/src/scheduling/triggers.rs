@@ -80,10 +80,10 @@ impl Client {
             self.fill_namespace(&mut request.namespace);
             self.fill_linked_ids(request);
         } else {
-            self.fill(&mut request.namespace, &mut request.id);
+            self.fill_namespace_and_id(&mut request.namespace, &mut request.id);
         }
         if request.replaces() {
-            self.fill(&mut request.namespace, &mut request.request_id);
+            self.fill_namespace_and_id(&mut request.namespace, &mut request.request_id);
         }
     }
 
@@ -95,9 +95,10 @@ impl Client {
     /// Returns one page of triggers. See also [`Client::list_all`]. Fails with NO_SUCH_CALL if a node of an older
     /// release has ignored the order, or the conditions on dead letters.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, Error> {
-        let is_asked = request.order != 0 || request.filter.as_ref().is_some_and(|it| it.dead_letters.is_some());
+        let has_options =
+            request.order != 0 || request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
         let page = self.send(request).await?;
-        Error::check_applied(is_asked, page.options_applied).map(|()| page)
+        Error::check_options_applied(has_options, page.options_applied).map(|()| page)
     }
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.

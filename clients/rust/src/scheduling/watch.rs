@@ -15,14 +15,15 @@ use crate::transport::connection::Connection;
 pub struct Watch {
     reconnect: Reconnect,
     request: WatchRequest,
-    open: Option<(String, tonic::Streaming<WatchResponse>)>,
+    /// The open stream, with its endpoint.
+    stream: Option<(String, tonic::Streaming<WatchResponse>)>,
 }
 
 impl Client {
     /// Watches the matching triggers: their current state, then every change. The watch reconnects if a node fails.
     pub fn watch(&self, mut request: WatchRequest) -> Watch {
         self.fill_namespace(&mut request.namespace);
-        Watch { reconnect: Reconnect::new(self), request, open: None }
+        Watch { reconnect: Reconnect::new(self), request, stream: None }
     }
 }
 
@@ -38,10 +39,11 @@ impl Watch {
     /// permanently. After STALE_CURSOR, start a new watch without a cursor. Calling `next` again makes new attempts.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         loop {
-            let (endpoint, failure) = match self.event().await {
+            let (endpoint, failure) = match self.next_event().await {
                 Ok(event) => {
-                    let is_asked = self.request.filter.as_ref().is_some_and(|it| it.dead_letters.is_some());
-                    Error::check_applied(is_asked, event.options_applied).inspect_err(|_| self.open = None)?;
+                    let has_options = self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
+                    Error::check_options_applied(has_options, event.options_applied)
+                        .inspect_err(|_| self.stream = None)?;
                     self.reconnect.reset();
                     if !event.cursor.is_empty() {
                         self.request.cursor.clone_from(&event.cursor);
@@ -50,7 +52,7 @@ impl Watch {
                 }
                 Err(failed) => failed,
             };
-            self.open = None;
+            self.stream = None;
             self.reconnect.back_off(&endpoint, failure).await?;
         }
     }
@@ -67,13 +69,13 @@ impl Watch {
     }
 
     /// Returns the next event, and opens the stream first if needed. An error includes the failed endpoint.
-    async fn event(&mut self) -> Result<WatchResponse, (String, Error)> {
-        let (endpoint, stream) = match self.open.take() {
+    async fn next_event(&mut self) -> Result<WatchResponse, (String, Error)> {
+        let (endpoint, stream) = match self.stream.take() {
             Some(open) => open,
             None => {
                 let partition = match self.request.id.as_str() {
                     "" => None,
-                    id => self.reconnect.client.about(&self.request.namespace, id).partition,
+                    id => self.reconnect.client.options_for_id(&self.request.namespace, id).partition,
                 };
                 let request = self.request.clone();
                 let open = |channel: Connection| async move { service(channel).watch(request).await };
@@ -87,7 +89,7 @@ impl Watch {
             }
         };
         // Store the stream before the await, so that `next` is cancel-safe.
-        let stream = &mut self.open.insert((endpoint.clone(), stream)).1;
+        let stream = &mut self.stream.insert((endpoint.clone(), stream)).1;
         match stream.message().await {
             Ok(Some(event)) => Ok(event),
             // A node ends its streams when it shuts down. Fail over to another node.

@@ -43,9 +43,9 @@ impl Client {
     /// deliveries in a lost response stay leased until their leases expire.
     pub async fn poll(&self, mut request: PollRequest) -> Result<PollResponse, Error> {
         self.fill_namespace(&mut request.namespace);
-        let patience = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
-        let how = CallOptions { patience, ..CallOptions::once() };
-        self.call(how, request, |channel, request| async move { service(channel).poll(request).await }).await
+        let long_poll_wait = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
+        let options = CallOptions { long_poll_wait, ..CallOptions::once() };
+        self.call(options, request, |channel, request| async move { service(channel).poll(request).await }).await
     }
 
     /// Reports outcomes, and returns their results in request order. A retry gets the verdict ALREADY_DECIDED.

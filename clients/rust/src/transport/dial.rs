@@ -16,7 +16,8 @@ pub(crate) type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
 
 /// Returns a channel that connects over TCP on first use.
 pub(crate) fn plain(endpoint: Endpoint) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(|uri| async move { tcp(&uri).await.map(TokioIo::new) }))
+    endpoint
+        .connect_with_connector_lazy(tower::service_fn(|uri| async move { connect_tcp(&uri).await.map(TokioIo::new) }))
 }
 
 /// Returns a dialer that connects over TLS on first use. `seeds` are the configured endpoints.
@@ -25,14 +26,15 @@ pub(crate) fn plain(endpoint: Endpoint) -> Channel {
 /// present a certificate for the name of the first seed instead.
 pub(crate) fn secure(connector: Connector, seeds: Vec<Uri>) -> Dial {
     Arc::new(move |endpoint| {
-        let alias = seeds.first().filter(|_| !seeds.contains(endpoint.uri())).cloned();
+        let fallback_seed = seeds.first().filter(|_| !seeds.contains(endpoint.uri())).cloned();
         let connector = connector.clone();
         endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-            let (connector, alias) = (connector.clone(), alias.clone());
+            let connector = connector.clone();
+            let fallback_seed = fallback_seed.clone();
             async move {
-                let stream = match (connector.connect(host(&uri), tcp(&uri).await?).await, alias) {
-                    (Err(first @ HandshakeError::Refused { .. }), Some(alias)) => {
-                        connector.connect(host(&alias), tcp(&uri).await?).await.map_err(|_| first)
+                let stream = match (connector.connect(host(&uri), connect_tcp(&uri).await?).await, fallback_seed) {
+                    (Err(first_error @ HandshakeError::Refused { .. }), Some(fallback_seed)) => {
+                        connector.connect(host(&fallback_seed), connect_tcp(&uri).await?).await.map_err(|_| first_error)
                     }
                     (outcome, _) => outcome,
                 };
@@ -42,7 +44,7 @@ pub(crate) fn secure(connector: Connector, seeds: Vec<Uri>) -> Dial {
     })
 }
 
-async fn tcp(uri: &Uri) -> io::Result<CoalescingStream> {
+async fn connect_tcp(uri: &Uri) -> io::Result<CoalescingStream> {
     // Only https endpoints may omit the port.
     let stream = TcpStream::connect((host(uri), uri.port_u16().unwrap_or(443))).await?;
     stream.set_nodelay(true)?;
