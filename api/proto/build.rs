@@ -198,7 +198,7 @@ fn rust_path(name: &str) -> String {
     name.trim_start_matches("bosingak.").replace('.', "::")
 }
 
-/// Returns an expression that reads the string field `field_expression` or `message.field` of `self`.
+/// Returns an expression that reads the string field `field` or `message.field` of `self`.
 fn field_expression(path: &str) -> String {
     match path.split_once('.') {
         Some((message, field)) => format!("self.{message}.as_ref().map_or(\"\", |it| &it.{field})"),

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 #[derive(Clone)]
-struct Admin {
+struct PageState {
     node: Node,
     metrics: PrometheusHandle,
 }
@@ -42,7 +42,7 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready_page))
         .route("/canaryz", get(canary_page))
-        .with_state(Admin { node: node.clone(), metrics });
+        .with_state(PageState { node: node.clone(), metrics });
     tokio::select! {
         () = listener::serve(node, listener::PortRole::Admin, router, listener, closing.clone()) => {}
         () = upkeep => {}
@@ -56,28 +56,28 @@ pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
         .route("/metrics", get(metrics_page))
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(public_ready_page))
-        .with_state(Admin { node, metrics })
+        .with_state(PageState { node, metrics })
 }
 
 /// Gives no reasons, because the caller has no key.
-async fn public_ready_page(State(admin): State<Admin>) -> (StatusCode, &'static str) {
-    if admin.node.is_available() {
+async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'static str) {
+    if state.node.is_available() {
         return (StatusCode::OK, "ready\n");
     }
     (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
 }
 
-async fn metrics_page(State(admin): State<Admin>) -> Response {
-    let mut page = admin.metrics.render();
-    page.push_str(&crate::scrape::page(&admin.node).await);
+async fn metrics_page(State(state): State<PageState>) -> Response {
+    let mut page = state.metrics.render();
+    page.push_str(&crate::scrape::page(&state.node).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
 }
 
-async fn canary_page(State(admin): State<Admin>) -> Response {
-    if admin.node.config().canary_interval.is_none() {
+async fn canary_page(State(state): State<PageState>) -> Response {
+    if state.node.config().canary_interval.is_none() {
         return "off\n".into_response();
     }
-    let overdue = admin.node.overdue_canaries();
+    let overdue = state.node.overdue_canaries();
     if overdue.is_empty() {
         return "ok\n".into_response();
     }
@@ -86,16 +86,17 @@ async fn canary_page(State(admin): State<Admin>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
-async fn ready_page(State(admin): State<Admin>) -> Response {
-    if !admin.node.wants_calls() {
+async fn ready_page(State(state): State<PageState>) -> Response {
+    if !state.node.wants_calls() {
         return (StatusCode::SERVICE_UNAVAILABLE, "this node is drained or shutting down\nnot ready\n").into_response();
     }
-    if admin.node.is_available() {
+    if state.node.is_available() {
         return "ready\n".into_response();
     }
-    let (mut reasons, awaited) = (alarms::of(&admin.node), admin.node.awaited_replicas());
-    if admin.node.is_member() && !awaited.is_empty() {
-        reasons.push(format!("this node is new, and does not vote in {} yet", partition_list(&awaited)));
+    let mut reasons = alarms::of(&state.node);
+    let awaited_partitions = state.node.awaited_replicas();
+    if state.node.is_member() && !awaited_partitions.is_empty() {
+        reasons.push(format!("this node is new, and does not vote in {} yet", partition_list(&awaited_partitions)));
     }
     let text = reasons.join("\n") + "\nnot ready\n";
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()

@@ -6,22 +6,22 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-const VARIABLE: &str = "MALLOC_CONF";
+const JEMALLOC_VARIABLE: &str = "MALLOC_CONF";
 /// One arena, which unmaps freed memory: a limit on the data size also counts pages that are not resident.
-const FRUGAL: &str = "narenas:1,retain:false";
-const SMALL_BYTES_MAX: u64 = 2 << 30;
+const LOW_MEMORY_SETTINGS: &str = "narenas:1,retain:false";
+const LOW_MEMORY_BYTES_MAX: u64 = 2 << 30;
 
-/// Replaces the process with one that uses the frugal settings, if it has little memory and the operator has not
+/// Replaces the process with one that uses the low-memory settings, if it has little memory and the operator has not
 /// chosen others. jemalloc reads its settings only at startup. Call it before any thread is started.
 pub fn fit_to_memory() {
-    let is_small = node::config::memory_limit().is_some_and(|bytes| bytes <= SMALL_BYTES_MAX);
-    if is_small
-        && std::env::var_os(VARIABLE).is_none()
+    let has_little_memory = node::config::memory_limit().is_some_and(|bytes| bytes <= LOW_MEMORY_BYTES_MAX);
+    if has_little_memory
+        && std::env::var_os(JEMALLOC_VARIABLE).is_none()
         && let Ok(program) = std::env::current_exe()
     {
         let mut arguments = std::env::args_os();
         let name = arguments.next().unwrap_or_default();
         // It returns only if it fails, and the node then runs with the usual settings.
-        let _ = Command::new(program).arg0(name).args(arguments).env(VARIABLE, FRUGAL).exec();
+        let _ = Command::new(program).arg0(name).args(arguments).env(JEMALLOC_VARIABLE, LOW_MEMORY_SETTINGS).exec();
     }
 }

@@ -47,7 +47,7 @@ impl Cluster {
         secure: bool,
         clock_start: Option<Timestamp>,
     ) -> anyhow::Result<Cluster> {
-        check_size(options)?;
+        check_node_count(options)?;
         let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), machine_time())).transpose()?;
         let scheme = if secure { "https" } else { "http" };
         let mut configs = Vec::new();
@@ -56,40 +56,9 @@ impl Cluster {
         let default_link_base = Values::defaults().text("gift.link_base")?;
         let mut link_base = None;
         for node in 1..=options.nodes {
-            let mut values = values.clone();
-            let port = |offset: u16| match options.port {
-                0 => 0,
-                port => port + (node as u16 - 1) * 10 + offset,
-            };
-            values.set("node.id", node.to_string(), Origin::Flag);
-            values.set("node.data", options.data.join(format!("node-{node}")).display().to_string(), Origin::Flag);
-            for (key, offset) in [("listen.client", 0), ("listen.peers", 1), ("listen.admin", 2)] {
-                values.set(key, format!("127.0.0.1:{}", port(offset)), Origin::Flag);
-            }
-            if values.text("gift.key_file")?.is_empty() {
-                // All nodes share one key, which is created if it does not exist.
-                std::fs::create_dir_all(&options.data)?;
-                let key = options.data.join("gift.key");
-                Vault::open(&key, true)?;
-                values.set("gift.key_file", key.display().to_string(), Origin::Flag);
-            }
-            if let Some(folder) = &mut folder {
-                certify(folder, node.into(), &mut values)?;
-            }
-            let mut config = Config::check(&values)?;
-            if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
-                // The nodes share one machine.
-                let share = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
-                (config.cache_bytes, config.write_buffer_bytes) =
-                    (share(config.cache_bytes), share(config.write_buffer_bytes));
-            }
-            // Every node of the cluster is an initial member.
-            config.founder_wait = std::time::Duration::ZERO;
-            config.trial_page = true;
-            config.loopback_hosts_only = true;
-            config.wallet_enabled |= values.is_default("wallet.enabled");
-            let bound = Listeners::bind(&config).await?;
-            let addresses = bound.addresses()?;
+            let mut config = node_config(options, values, node, folder.as_mut())?;
+            let node_listeners = Listeners::bind(&config).await?;
+            let addresses = node_listeners.addresses()?;
             // By default, gift links point to the first node's actual port.
             if config.gift_link_base == default_link_base {
                 config.gift_link_base =
@@ -101,19 +70,19 @@ impl Cluster {
                 peer_endpoint: addresses.peers.to_string(),
             });
             configs.push(config);
-            listeners.push(bound);
+            listeners.push(node_listeners);
         }
         let access = folder.map(|folder| write_keys(folder, &members)).transpose()?;
         let clock = match configs.first() {
             Some(config) if !options.virtual_clock => Clock::of(config),
             _ => clock_start.map_or_else(Clock::standing_now, Clock::standing_at),
         };
-        let starting = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
+        let startups = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
             config.members = members.clone();
             // All nodes share the clock, so that advancing it on one node advances it on all.
             Server::start(config, listeners, clock.clone())
         });
-        let servers = futures::future::try_join_all(starting).await?;
+        let servers = futures::future::try_join_all(startups).await?;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
         Node::introduce(&nodes);
         Ok(Cluster { servers, access })
@@ -151,16 +120,56 @@ impl Cluster {
 }
 
 /// Fails if the directory has a smaller cluster, which the further nodes could not join.
-fn check_size(options: &Options) -> anyhow::Result<()> {
+fn check_node_count(options: &Options) -> anyhow::Result<()> {
     let has_data = |node: &u32| {
         std::fs::read_dir(options.data.join(format!("node-{node}"))).is_ok_and(|mut files| files.next().is_some())
     };
     match (1..=options.nodes).rfind(has_data) {
-        Some(last) if last < options.nodes => {
-            anyhow::bail!("{} has a smaller cluster: use --nodes {last}, or another --data", options.data.display())
+        Some(last_node) if last_node < options.nodes => {
+            anyhow::bail!(
+                "{} has a smaller cluster: use --nodes {last_node}, or another --data",
+                options.data.display()
+            )
         }
         _ => Ok(()),
     }
+}
+
+/// Returns the configuration of one node, and creates the gift key and the certificate that it needs.
+fn node_config(options: &Options, values: &Values, node: u32, folder: Option<&mut Folder>) -> anyhow::Result<Config> {
+    let mut values = values.clone();
+    let port = |offset: u16| match options.port {
+        0 => 0,
+        port => port + (node as u16 - 1) * 10 + offset,
+    };
+    values.set("node.id", node.to_string(), Origin::Flag);
+    values.set("node.data", options.data.join(format!("node-{node}")).display().to_string(), Origin::Flag);
+    for (key, offset) in [("listen.client", 0), ("listen.peers", 1), ("listen.admin", 2)] {
+        values.set(key, format!("127.0.0.1:{}", port(offset)), Origin::Flag);
+    }
+    if values.text("gift.key_file")?.is_empty() {
+        // All nodes share one key, which is created if it does not exist.
+        std::fs::create_dir_all(&options.data)?;
+        let key = options.data.join("gift.key");
+        Vault::open(&key, true)?;
+        values.set("gift.key_file", key.display().to_string(), Origin::Flag);
+    }
+    if let Some(folder) = folder {
+        certify(folder, node.into(), &mut values)?;
+    }
+    let mut config = Config::check(&values)?;
+    if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
+        // The nodes share one machine.
+        let share = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
+        config.cache_bytes = share(config.cache_bytes);
+        config.write_buffer_bytes = share(config.write_buffer_bytes);
+    }
+    // Every node of the cluster is an initial member.
+    config.founder_wait = std::time::Duration::ZERO;
+    config.trial_page = true;
+    config.loopback_hosts_only = true;
+    config.wallet_enabled |= values.is_default("wallet.enabled");
+    Ok(config)
 }
 
 /// Issues the certificate of a node, and sets the options of TLS and keys that were not given.
@@ -176,10 +185,10 @@ fn certify(folder: &mut Folder, node: u64, values: &mut Values) -> Result<(), tl
     Ok(())
 }
 
-/// Returns the operator's access file, with the ports of this start.
+/// Creates the API keys if needed, and writes the current ports into the access files. Returns the operator's file.
 fn write_keys(mut folder: Folder, members: &[raft::Member]) -> Result<PathBuf, tls::Error> {
     let (nodes, addresses): (Vec<_>, Vec<_>) =
-        members.iter().map(|it| (it.node, format!("https://{}", it.endpoint))).unzip();
+        members.iter().map(|member| (member.node, format!("https://{}", member.endpoint))).unzip();
     folder.share_keys(&nodes, &addresses)?;
     folder.renew_access(&addresses)?;
     Ok(folder.access(OPERATOR))

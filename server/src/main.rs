@@ -28,7 +28,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
 
 /// The time that a stopping node gets to close its log and its stores.
-const CLOSE_FILES_WITHIN: Duration = Duration::from_secs(15);
+const CLOSE_FILES_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// In an optimized build, `./dev` appends the commit. No library reads the variable, so a commit recompiles none.
 const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
@@ -79,7 +79,7 @@ enum Command {
         #[arg(long, default_value = "real", value_parser = ["real", "virtual"])]
         clock: String,
         /// The time at which a virtual clock starts, such as 2027-02-13T23:55:00+09:00. The default is now.
-        #[arg(long, value_name = "TIME", value_parser = clock_start)]
+        #[arg(long, value_name = "TIME", value_parser = parse_clock_start)]
         clock_start: Option<Timestamp>,
         /// Requires TLS and API keys, and prints the access file to use.
         #[arg(long)]
@@ -211,16 +211,16 @@ fn verify(data: &Path, json: bool) -> ExitCode {
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
-    let done = match command {
+    let outcome = match command {
         Command::Verify { data, json } => return Ok(verify(&data, json)),
         Command::Serve { config, mut set, data, json, ready_file } => {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
-            let config = Config::check(&values(config.as_deref(), &set)?)?;
+            let config = Config::check(&read_options(config.as_deref(), &set)?)?;
             preflight::founding(&config)?;
             preflight::files(&config)?;
             logs::start(&config)?;
-            runtime()?.block_on(serve(config, ready_file.as_deref()))
+            build_runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
         Command::Dev { nodes, replicas, clock, clock_start, secure, data, port, hosts, set, ready_file } => {
             anyhow::ensure!(clock_start.is_none() || clock == "virtual", "--clock-start needs --clock virtual");
@@ -237,11 +237,17 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 values.set("api.dev_hosts", hosts.join(","), Origin::Flag);
             }
             logs::start(&Config::check(&values)?)?;
-            let forget = data.is_none();
-            let data = data.map_or_else(temporary, Ok)?;
+            let is_temporary = data.is_none();
+            let data = data.map_or_else(create_temporary_dir, Ok)?;
             let options = Options { nodes, virtual_clock: clock == "virtual", data: data.clone(), port };
-            let result = runtime()?.block_on(dev(&options, &values, secure, clock_start, ready_file.as_deref()));
-            if forget {
+            let result = build_runtime()?.block_on(run_dev_cluster(
+                &options,
+                &values,
+                secure,
+                clock_start,
+                ready_file.as_deref(),
+            ));
+            if is_temporary {
                 // Ignore a failure: the directory is in the system's temporary directory.
                 let _ = std::fs::remove_dir_all(&data);
             }
@@ -262,7 +268,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             json,
         } => {
             set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
-            let config = Config::check(&values(config.as_deref(), &set)?)?;
+            let config = Config::check(&read_options(config.as_deref(), &set)?)?;
             let placement = time.filter(|_| placed).map(|time| server::restore::Placement { time, zones });
             let options = server::restore::Options { partitions, planned, gift_key_lost, placement };
             match server::restore::restore(&from, &config, options, Clock::real().wall()) {
@@ -276,55 +282,58 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             Ok(())
         }
         Command::Options => Ok(std::io::stdout().write_all(config::reference().as_bytes())?),
-        Command::Check { config } => {
-            let values = values(config.as_deref(), &[])?;
-            let config = Config::check(&values)?;
-            let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
-            values.hidden_files().into_iter().for_each(warn);
-            preflight::files(&config)?;
-            Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
-            // Only a warning here: the check may run in another directory, or on another machine, than the node.
-            let founding = preflight::founding(&config).err().map(|error| error.to_string());
-            node::health::warnings::of_config(&config).into_iter().chain(founding).for_each(warn);
-            print_line("ok");
-            Ok(())
-        }
+        Command::Check { config } => check_config(config.as_deref()),
     };
-    done.map(|()| ExitCode::SUCCESS)
+    outcome.map(|()| ExitCode::SUCCESS)
+}
+
+fn check_config(file: Option<&str>) -> anyhow::Result<()> {
+    let values = read_options(file, &[])?;
+    let config = Config::check(&values)?;
+    let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
+    values.hidden_files().into_iter().for_each(warn);
+    preflight::files(&config)?;
+    Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
+    // Only a warning here: the check may run in another directory, or on another machine, than the node.
+    let bootstrap_problem = preflight::founding(&config).err().map(|error| error.to_string());
+    node::health::warnings::of_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
+    print_line("ok");
+    Ok(())
 }
 
 async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> {
     let listeners = Listeners::bind(&config).await?;
     let mut signals = Signals::install()?;
-    ready_file.map(remove_ready).transpose()?;
+    ready_file.map(remove_ready_file).transpose()?;
     let clock = Clock::of(&config);
-    let (json, node) = (config.log_json, config.node);
-    let starting = Server::start(config, listeners, clock);
+    let json = config.log_json;
+    let node = config.node;
+    let startup = Server::start(config, listeners, clock);
     // Bootstrapping waits for the other members, and a signal must interrupt that wait.
     let server = tokio::select! {
-        server = starting => server?,
+        server = startup => server?,
         () = signals.until_stop(&[]) => return Ok(()),
     };
-    announce(node, server.addresses(), json);
+    print_addresses(node, server.addresses(), json);
     // Do not wait for leaders: a joining node has none until it is added.
     server::systemd::ready();
-    let serving = async {
+    let report_ready = async {
         if let Some(file) = ready_file {
             server.node().ready().await;
-            write_ready(file, &[line(node, server.addresses())])?;
+            write_ready_file(file, &[addresses_json(node, server.addresses())])?;
         }
         std::future::pending::<std::io::Result<()>>().await
     };
     tokio::select! {
-        failed = serving => failed?,
+        failed = report_ready => failed?,
         () = signals.until_stop(std::slice::from_ref(&server)) => {}
         _ = server.fatal() => {
             // The reason is in the log already. Exit at once: any further response of this process could be wrong.
             std::process::exit(1);
         }
     }
-    // The transfer, the calls and the tasks each get the grace.
-    exit_after(server.node().config().shutdown_grace * 3 + CLOSE_FILES_WITHIN);
+    // Three stages may each take `shutdown.grace`: transferring leadership, ending calls, and ending background tasks.
+    exit_after(server.node().config().shutdown_grace * 3 + CLOSE_FILES_TIMEOUT);
     server.shutdown().await;
     Ok(())
 }
@@ -341,13 +350,13 @@ fn exit_after(limit: Duration) {
 }
 
 /// Parses `--clock-start`. The last year leaves room for due times, which end with the year 9999.
-fn clock_start(given: &str) -> Result<Timestamp, &'static str> {
+fn parse_clock_start(text: &str) -> Result<Timestamp, &'static str> {
     const YEAR_9000_MS: u64 = 221_845_392_000_000;
-    let time = parse_time(given).ok().filter(|time| time.as_millis() < YEAR_9000_MS);
+    let time = parse_time(text).ok().filter(|time| time.as_millis() < YEAR_9000_MS);
     time.ok_or("expected a time with an offset, such as 2027-02-13T23:55:00+09:00, in the years 1970 to 8999")
 }
 
-async fn dev(
+async fn run_dev_cluster(
     options: &Options,
     values: &Values,
     secure: bool,
@@ -355,22 +364,22 @@ async fn dev(
     ready_file: Option<&Path>,
 ) -> anyhow::Result<()> {
     let mut signals = Signals::install()?;
-    ready_file.map(remove_ready).transpose()?;
+    ready_file.map(remove_ready_file).transpose()?;
     let cluster = tokio::select! {
         cluster = Cluster::start_with(options, values, secure, clock_start) => cluster?,
         () = signals.until_stop(&[]) => return Ok(()),
     };
-    let stopped = tokio::select! {
+    let was_interrupted = tokio::select! {
         () = cluster.ready() => false,
         reason = cluster.fatal() => anyhow::bail!("{reason}"),
         () = signals.until_stop(cluster.servers()) => true,
     };
-    if stopped {
+    if was_interrupted {
         cluster.shutdown().await;
         return Ok(());
     }
     for server in cluster.servers() {
-        announce(server.node().raft().id(), server.addresses(), false);
+        print_addresses(server.node().raft().id(), server.addresses(), false);
     }
     if options.virtual_clock {
         print_line(&format!("the virtual clock is at {}", cluster.servers()[0].node().clock().wall()));
@@ -384,8 +393,9 @@ async fn dev(
     }
     print_line("ready; press Ctrl-C to stop");
     if let Some(file) = ready_file {
-        let lines = cluster.servers().iter().map(|server| line(server.node().raft().id(), server.addresses()));
-        write_ready(file, &lines.collect::<Vec<_>>())?;
+        let lines =
+            cluster.servers().iter().map(|server| addresses_json(server.node().raft().id(), server.addresses()));
+        write_ready_file(file, &lines.collect::<Vec<_>>())?;
     }
     tokio::select! {
         () = signals.until_stop(cluster.servers()) => {}
@@ -395,7 +405,7 @@ async fn dev(
     Ok(())
 }
 
-fn values(file: Option<&str>, set: &[String]) -> Result<Values, config::Error> {
+fn read_options(file: Option<&str>, set: &[String]) -> Result<Values, config::Error> {
     let mut values = Values::defaults();
     if let Some(file) = file {
         values.read_file(file)?;
@@ -405,14 +415,14 @@ fn values(file: Option<&str>, set: &[String]) -> Result<Values, config::Error> {
     Ok(values)
 }
 
-fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("api").build()
 }
 
 /// Prints the node's addresses on one line, so that a caller that chose port 0 can find them.
-fn announce(node: u64, addresses: &Addresses, json: bool) {
+fn print_addresses(node: u64, addresses: &Addresses, json: bool) {
     if json {
-        print_line(&line(node, addresses));
+        print_line(&addresses_json(node, addresses));
     } else {
         let Addresses { client, peers, admin } = addresses;
         print_line(&format!("node {node} serves: client {client} peers {peers} admin {admin}"));
@@ -427,7 +437,7 @@ fn print_line(line: &str) {
     }
 }
 
-fn line(node: u64, addresses: &Addresses) -> String {
+fn addresses_json(node: u64, addresses: &Addresses) -> String {
     serde_json::json!({
         "msg": "serving",
         "node": node,
@@ -439,18 +449,18 @@ fn line(node: u64, addresses: &Addresses) -> String {
 }
 
 /// Removes the file of an earlier run, which would report this one as ready too early.
-fn remove_ready(file: &Path) -> std::io::Result<()> {
+fn remove_ready_file(file: &Path) -> std::io::Result<()> {
     if file.is_file() { std::fs::remove_file(file) } else { Ok(()) }
 }
 
 /// Writes the ready file atomically, by renaming a temporary file.
-fn write_ready(file: &Path, lines: &[String]) -> std::io::Result<()> {
-    let beside = file.with_extension("part");
-    std::fs::write(&beside, lines.join("\n") + "\n")?;
-    std::fs::rename(beside, file)
+fn write_ready_file(file: &Path, lines: &[String]) -> std::io::Result<()> {
+    let temporary_file = file.with_extension("part");
+    std::fs::write(&temporary_file, lines.join("\n") + "\n")?;
+    std::fs::rename(temporary_file, file)
 }
 
-fn temporary() -> anyhow::Result<PathBuf> {
+fn create_temporary_dir() -> anyhow::Result<PathBuf> {
     // A killed run leaves its directory, and in a container the next run has the same process id.
     let dir = std::env::temp_dir().join(format!("bosingak-dev-{}-{:08x}", std::process::id(), rand::random::<u32>()));
     std::fs::create_dir_all(&dir)?;

@@ -18,7 +18,7 @@ use tonic_health::pb::health_server::HealthServer;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::admin::{self, AdminHandler, Mover};
+use crate::admin::{self, AdminHandler, ReplicaMover};
 use crate::{admin_port, reflection};
 
 /// Returns all routes of the client port, behind authentication. `sockets` tracks the open WebSockets.
@@ -30,24 +30,28 @@ pub(crate) fn router(
     sockets: TaskTracker,
 ) -> Router {
     admin::executors::serve(node);
-    let admin =
-        AdminHandler { node: node.clone(), fences: commerce.fences(), mover: Mover::new(node, &scheduling.calls()) };
+    let admin = AdminHandler {
+        node: node.clone(),
+        fences: commerce.fences(),
+        mover: ReplicaMover::new(node, &scheduling.calls()),
+    };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
     let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
 
-    // Callers without a key can reach the service that gets the small limit. Its requests hold only ids.
-    let (size, small) = (node.config().message_bytes_max, gzip::SMALL_BYTES_MAX);
+    // The health service needs no API key, so its requests get a small size limit.
+    let bytes_max = node.config().message_bytes_max;
+    let small_bytes_max = gzip::SMALL_BYTES_MAX;
     let mut routes = RoutesBuilder::default();
     scheduling.add_grpc(&mut routes);
     routes
-        .add_service(with_gzip!(HealthServer::new(admin.clone()), small))
-        .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), size))
-        .add_service(with_gzip!(ClusterServiceServer::new(admin.clone()), size));
+        .add_service(with_gzip!(HealthServer::new(admin.clone()), small_bytes_max))
+        .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), bytes_max))
+        .add_service(with_gzip!(ClusterServiceServer::new(admin.clone()), bytes_max));
 
     let api = http::Api::new(gateway.clone(), sockets);
-    let clock: OpenApiRouter = admin::http::routes().with_state(api.with(&admin));
-    let by_hand = scheduling.http(&api).merge(commerce.http(&api)).merge(clock);
-    let merged = routes
+    let clock_routes: OpenApiRouter = admin::http::routes().with_state(api.with(&admin));
+    let handwritten_routes = scheduling.http(&api).merge(commerce.http(&api)).merge(clock_routes);
+    let all_routes = routes
         .routes()
         .into_axum_router()
         .merge(reflection::router())
@@ -56,12 +60,12 @@ pub(crate) fn router(
         .merge(admin::identity_route(node))
         .merge(scheduling.stream_routes())
         .merge(commerce.grpc())
-        .merge(http::router(api, by_hand, document, commerce.pages()))
+        .merge(http::router(api, handwritten_routes, document, commerce.pages()))
         .merge(console::router(gateway.clone()))
         .merge(admin_port::client_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.
-    http::allow_origins(rpc::authenticate::authenticate(merged, gateway), &node.config().allowed_origins)
+    http::allow_origins(rpc::authenticate::authenticate(all_routes, gateway), &node.config().allowed_origins)
 }
 
 pub(crate) fn document() -> OpenApi {

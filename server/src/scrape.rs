@@ -11,7 +11,7 @@ use node::cluster::fitness::Cause;
 use node::leadership::canary;
 use node::metrics::gauges::Page;
 use node::partition::{Partition, Replica};
-use node::{Node, metrics as m};
+use node::{Node, metrics};
 use scheduler::read;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
@@ -21,25 +21,25 @@ use scheduling::Scheduling;
 pub async fn page(node: &Node) -> String {
     let config = node.config();
     let mut page = Page::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
-    let led = node.led();
+    let leader_replicas = node.led();
     node.tls().figures(&mut page);
     node.ports().figures(&mut page);
-    fitness(&mut page, node);
-    partitions(&mut page, node);
-    canaries(&mut page, &led);
-    forecast(&mut page, &led, node.clock().wall());
-    dead_letters(&mut page, &led);
-    process(&mut page, node);
-    Scheduling::write_metrics(&mut page, node, &led).await;
-    Commerce::write_metrics(&mut page, node, &led).await;
-    crate::backup::age(&mut page, node);
+    write_fitness(&mut page, node);
+    write_partitions(&mut page, node);
+    write_canaries(&mut page, &leader_replicas);
+    write_forecast(&mut page, &leader_replicas, node.clock().wall());
+    write_dead_letters(&mut page, &leader_replicas);
+    write_process(&mut page, node);
+    Scheduling::write_metrics(&mut page, node, &leader_replicas).await;
+    Commerce::write_metrics(&mut page, node, &leader_replicas).await;
+    crate::backup::write_age_metric(&mut page, node);
     crate::admin::scrub::write_metric(&mut page, node).await;
     page.into_text()
 }
 
-fn fitness(page: &mut Page, node: &Node) {
+fn write_fitness(page: &mut Page, node: &Node) {
     page.gauge(
-        m::UNFIT,
+        metrics::UNFIT,
         "1 while this node is unfit to serve, because of its disk, clock, network or one link. Labels: cause.",
     );
     let cause = node.fitness().cause().or(node.has_hung_disk().then_some(Cause::Disk)).map(Cause::label);
@@ -48,68 +48,69 @@ fn fitness(page: &mut Page, node: &Node) {
     }
 }
 
-fn partitions(page: &mut Page, node: &Node) {
-    page.gauge(m::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
+fn write_partitions(page: &mut Page, node: &Node) {
+    page.gauge(metrics::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
     for status in node.raft().status() {
         page.value(&[("partition", status.partition.to_string())], status.led.into());
     }
-    page.gauge(m::PENDING, "Triggers that wait for their due time. Labels: partition.");
+    page.gauge(metrics::PENDING, "Triggers that wait for their due time. Labels: partition.");
     let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
-    by_partition(page, &local, |partition| Some(partition.feed().pending() as f64));
-    page.gauge(m::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
-    by_partition(page, &local, |partition| Some(partition.clock_hold().is_some().into()));
+    write_by_partition(page, &local, |partition| Some(partition.feed().pending() as f64));
+    page.gauge(metrics::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
+    write_by_partition(page, &local, |partition| Some(partition.clock_hold().is_some().into()));
 }
 
-fn canaries(page: &mut Page, led: &[Replica]) {
+fn write_canaries(page: &mut Page, leader_replicas: &[Replica]) {
     page.gauge(
-        m::CANARY_AGE,
+        metrics::CANARY_AGE,
         "Time since the last completed canary was due, or since this node started. Labels: partition.",
     );
-    by_partition(page, led, |partition| Some(partition.canary_age()?.as_secs_f64()));
-    page.gauge(m::CANARY_AGE_MAX, "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.");
-    by_partition(page, led, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
+    write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age()?.as_secs_f64()));
+    page.gauge(metrics::CANARY_AGE_MAX, "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.");
+    write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
 }
 
-fn forecast(page: &mut Page, led: &[Replica], now: Timestamp) {
-    let mut hours = [0; 24];
-    for replica in led {
+fn write_forecast(page: &mut Page, leader_replicas: &[Replica], now: Timestamp) {
+    let mut due_by_hour = [0; 24];
+    for replica in leader_replicas {
         let counts = replica.feed().due_by_hour(now);
-        hours.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+        due_by_hour.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
     page.gauge(
-        m::FORECAST,
+        metrics::FORECAST,
         "Triggers due in each coming hour, in partitions that this node leads. Labels: hours_ahead.",
     );
-    for (ahead, count) in hours.into_iter().enumerate() {
+    for (ahead, count) in due_by_hour.into_iter().enumerate() {
         page.value(&[("hours_ahead", ahead.to_string())], count as f64);
     }
 }
 
-fn dead_letters(page: &mut Page, led: &[Replica]) {
-    page.gauge(m::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
-    by_partition(page, led, |replica| {
+fn write_dead_letters(page: &mut Page, leader_replicas: &[Replica]) {
+    page.gauge(metrics::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
+    write_by_partition(page, leader_replicas, |replica| {
         let topics = replica.feed().topics();
-        let own = topics.iter().filter(|topic| !canary::is_own(topic));
-        let count = |rows: &dyn Read| own.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
+        let user_topics = topics.iter().filter(|topic| !canary::is_own(topic));
+        let count =
+            |rows: &dyn Read| user_topics.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
         // A replica that is still opening is left out.
         Some(replica.read_local(count).ok()? as f64)
     });
 }
 
 /// Writes the current metric for each partition that has a value.
-fn by_partition(page: &mut Page, all: &[Replica], of: fn(&Replica) -> Option<f64>) {
-    for partition in all {
-        if let Some(value) = of(partition) {
+fn write_by_partition(page: &mut Page, replicas: &[Replica], value_of: fn(&Replica) -> Option<f64>) {
+    for partition in replicas {
+        if let Some(value) = value_of(partition) {
             page.value(&[("partition", partition.number().to_string())], value);
         }
     }
 }
 
 /// Writes the metrics of the process. The recorder has only integer counters, which would round the CPU time.
-fn process(page: &mut Page, node: &Node) {
-    page.gauge(m::BUILD_INFO, "Always 1, with the version of Bosingak as a label. Labels: version.");
+fn write_process(page: &mut Page, node: &Node) {
+    page.gauge(metrics::BUILD_INFO, "Always 1, with the version of Bosingak as a label. Labels: version.");
     page.value(&[("version", env!("CARGO_PKG_VERSION").into())], 1.0);
-    page.gauge(m::TZDB_INFO, "Always 1, with the version of the time zone database as a label. Labels: version.");
+    page.gauge(metrics::TZDB_INFO, "Always 1, with the version of the time zone database as a label. Labels: version.");
     page.value(&[("version", node.zones().version().into())], 1.0);
     let process = metrics_process::collector::collect();
     page.counter("process_cpu_seconds_total", "User and system CPU time.");
@@ -120,8 +121,8 @@ fn process(page: &mut Page, node: &Node) {
     // once.
     let disk_free = Some(node.disk().free_bytes()).filter(|bytes| *bytes != u64::MAX);
     let gauges = [
-        (m::DISK_FREE, "Free space on the file system of the data directory.", disk_free),
-        (m::ALLOCATED, "Heap memory in use.", m::allocated_bytes().map(|bytes| bytes as u64)),
+        (metrics::DISK_FREE, "Free space on the file system of the data directory.", disk_free),
+        (metrics::ALLOCATED, "Heap memory in use.", metrics::allocated_bytes().map(|bytes| bytes as u64)),
         ("process_open_fds", "Open file descriptors.", process.open_fds),
         ("process_max_fds", "Limit on open file descriptors.", process.max_fds),
         ("process_virtual_memory_bytes", "Size of the address space.", process.virtual_memory_bytes),

@@ -58,10 +58,16 @@ pub struct Server {
     node: Node,
     commerce: Commerce,
     addresses: Addresses,
-    /// The tasks that serve the ports, and the token that stops them.
-    serving: (TaskTracker, CancellationToken),
-    /// The background tasks, and the token that stops them. Calls depend on them, so they stop after the ports.
-    working: (TaskTracker, CancellationToken),
+    port_tasks: TaskGroup,
+    /// Calls depend on these tasks, so they stop after the ports.
+    background_tasks: TaskGroup,
+}
+
+/// Tasks that stop together.
+#[derive(Default)]
+struct TaskGroup {
+    tracker: TaskTracker,
+    closing: CancellationToken,
 }
 
 impl Server {
@@ -73,30 +79,37 @@ impl Server {
     pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
         let metrics = node::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
         let addresses = listeners.addresses()?;
-        let me = raft::Member {
+        let own_member = raft::Member {
             node: config.node,
             endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
-        let node = tasks::open(config, me.clone(), listeners.peers, clock).await?;
-        let (scheduling, commerce) = (Scheduling::new(&node), Commerce::new(&node)?);
+        let node = tasks::open(config, own_member.clone(), listeners.peers, clock).await?;
+        let scheduling = Scheduling::new(&node);
+        let commerce = Commerce::new(&node)?;
         crate::backup::serve(&node);
 
-        let serving = (TaskTracker::new(), CancellationToken::new());
-        let working = (TaskTracker::new(), CancellationToken::new());
+        let port_tasks = TaskGroup::default();
+        let background_tasks = TaskGroup::default();
         let scrub = vec![admin::scrub::task(&node, &scheduling.calls())];
         for task in [tasks::background(&node), scheduling.tasks(), commerce.tasks(), scrub].into_iter().flatten() {
-            working.0.spawn(working.1.clone().run_until_cancelled_owned(task));
+            background_tasks.tracker.spawn(background_tasks.closing.clone().run_until_cancelled_owned(task));
         }
         let sockets = TaskTracker::new();
         let router = router::router(&node, &scheduling, &commerce, metrics.clone(), sockets.clone());
-        serving.0.spawn(router::serve(node.clone(), router, listeners.client, sockets, serving.1.clone()));
-        serving.0.spawn(admin_port::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
+        port_tasks.tracker.spawn(router::serve(
+            node.clone(),
+            router,
+            listeners.client,
+            sockets,
+            port_tasks.closing.clone(),
+        ));
+        port_tasks.tracker.spawn(admin_port::serve(node.clone(), listeners.admin, metrics, port_tasks.closing.clone()));
 
-        let server = Server { node: node.clone(), commerce, addresses, serving, working };
+        let server = Server { node: node.clone(), commerce, addresses, port_tasks, background_tasks };
         if !node.config().join {
             let fatal = tokio::select! {
-                bootstrapped = bootstrap::run(&node, me) => bootstrapped.map(|()| None)?,
+                bootstrapped = bootstrap::run(&node, own_member) => bootstrapped.map(|()| None)?,
                 reason = server.fatal() => Some(reason),
             };
             if let Some(reason) = fatal {
@@ -115,7 +128,8 @@ impl Server {
     /// Reloads the files that can change at run time, on another thread. An invalid file is logged, and its previous
     /// content stays in use.
     pub fn reload(&self) {
-        let (node, commerce) = (self.node.clone(), self.commerce.clone());
+        let node = self.node.clone();
+        let commerce = self.commerce.clone();
         tokio::task::spawn_blocking(move || {
             node.tls().reload();
             node.keys().reload();
@@ -143,8 +157,8 @@ impl Server {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_leaving();
         tracing::info!("stopping: transferring leadership");
-        let alone = self.node.raft().members().len() <= 1;
-        if !alone && !grace.is_zero() {
+        let is_only_member = self.node.raft().members().len() <= 1;
+        if !is_only_member && !grace.is_zero() {
             match tokio::time::timeout(grace, self.node.raft().hand_over()).await {
                 Ok(partitions) if partitions.is_empty() => {}
                 Ok(partitions) => {
@@ -161,13 +175,13 @@ impl Server {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_stopping();
         // Streams now end by themselves, and calls in flight get their responses.
-        for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
-            tasks.close();
+        for (name, TaskGroup { tracker, closing }) in [("calls", &self.port_tasks), ("tasks", &self.background_tasks)] {
+            tracker.close();
             closing.cancel();
             tokio::select! {
-                () = tasks.wait() => {}
-                () = tokio::time::sleep(grace) => tracing::info!("{what} were still running after shutdown.grace"),
-                () = self.majority_lost() => tracing::info!("{what} cannot finish without a majority"),
+                () = tracker.wait() => {}
+                () = tokio::time::sleep(grace) => tracing::info!("{name} were still running after shutdown.grace"),
+                () = self.majority_lost() => tracing::info!("{name} cannot finish without a majority"),
             }
         }
         self.node.raft().shutdown().await;

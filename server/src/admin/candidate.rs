@@ -14,31 +14,31 @@ impl AdminHandler {
     /// Rejects a node that cannot become a member. If it is one already, it gets the addresses in `member`.
     pub(super) async fn prepare_member(&self, member: &Member) -> Result<(), Error> {
         let Member { node, peer_endpoint, .. } = member;
-        let known = self.known(*node).ok();
-        let has_moved = known.as_ref().is_some_and(|known| known.peer_endpoint != *peer_endpoint);
-        let report = match self.examine(member).await {
+        let existing = self.find_member(*node).ok();
+        let has_moved = existing.as_ref().is_some_and(|existing| existing.peer_endpoint != *peer_endpoint);
+        let report = match self.probe_candidate(member).await {
             Ok(report) => report,
             Err(CallError::Refused(reason)) => {
                 return Err(wrong_state(0, format!("cannot add node {node} at {peer_endpoint}: {reason}")));
             }
             Err(error) => {
-                let silent = format!("node {node} does not respond at {peer_endpoint} ({error})");
-                return Err(match known {
+                let no_response = format!("node {node} does not respond at {peer_endpoint} ({error})");
+                return Err(match existing {
                     // It may be starting, so the caller retries.
-                    None => Error::NoQuorum { partition: 0, reason: silent },
-                    Some(_) if has_moved => wrong_state(0, format!("{silent}, so it keeps its addresses")),
-                    Some(_) => is_member_but(
+                    None => Error::NoQuorum { partition: 0, reason: no_response },
+                    Some(_) if has_moved => wrong_state(0, format!("{no_response}, so it keeps its addresses")),
+                    Some(_) => needs_replacement_error(
                         member,
                         "does not answer. Start it. If its data is lost, start it with cluster.join = true and run",
                     ),
                 });
             }
         };
-        if let Some(stranger) = forwarding::stranger_at(&self.node, member).await {
-            let expected = format!("expected the client port of node {node}, got {}: {stranger}", member.endpoint);
+        if let Some(mismatch) = forwarding::stranger_at(&self.node, member).await {
+            let expected = format!("expected the client port of node {node}, got {}: {mismatch}", member.endpoint);
             return Err(Error::invalid("endpoint", expected));
         }
-        let Some(known) = known else { return Ok(()) };
+        let Some(existing) = existing else { return Ok(()) };
         if !has_moved {
             self.check_replicas(member, &report).await?;
         } else if report.is_empty() {
@@ -47,7 +47,7 @@ impl AdminHandler {
                 format!(
                     "node {node} is a member at {}, and the node at {peer_endpoint} has none of its data. Give that \
                      one a new node.id, and run `bosingak cluster replace-node {node} --with NEW_ID`",
-                    known.peer_endpoint
+                    existing.peer_endpoint
                 ),
             ));
         }
@@ -55,7 +55,7 @@ impl AdminHandler {
     }
 
     /// Returns the report of the node at a member's address. The error is [`CallError::Refused`] if it can never join.
-    async fn examine(&self, member: &Member) -> Result<Report, CallError> {
+    async fn probe_candidate(&self, member: &Member) -> Result<Report, CallError> {
         let raft = self.node.raft();
         raft.probe(member, PATIENT).await?;
         let level = self.node.partitions().iter().map(Partition::writes_at).max().unwrap_or(0);
@@ -67,11 +67,12 @@ impl AdminHandler {
         if report.node != member.node {
             return Err(CallError::Refused(format!("the node there has node.id = {}", report.node)));
         }
-        let (ours, theirs) = (self.node.partitions().len(), report.replicas.len());
-        if ours != theirs {
+        let cluster_partitions = self.node.partitions().len();
+        let candidate_partitions = report.replicas.len();
+        if cluster_partitions != candidate_partitions {
             return Err(CallError::Refused(format!(
-                "it has cluster.partitions = {theirs}, and the cluster has {ours}. Start it with that number and an \
-                 empty data directory"
+                "it has cluster.partitions = {candidate_partitions}, and the cluster has {cluster_partitions}. \
+                 Start it with that number and an empty data directory"
             )));
         }
         Ok(report)
@@ -85,13 +86,16 @@ impl AdminHandler {
         let survey = report::survey(&self.node, PATIENT).await;
         match alarms::lost_replicas(&report::groups(&self.node, &survey), member.node, report).as_slice() {
             [] => Ok(()),
-            lost => Err(is_member_but(member, &format!("has no data of {}. Run", partition_list(lost)))),
+            lost_partitions => Err(needs_replacement_error(
+                member,
+                &format!("has no data of {}. Run", partition_list(lost_partitions)),
+            )),
         }
     }
 
     /// Writes the addresses into every group, even if they seem unchanged: an earlier call may have been interrupted.
-    async fn correct_addresses(&self, wanted: &Member) -> Result<(), Error> {
-        self.node.raft().readdress(wanted.clone()).await.map_err(|error| match error {
+    async fn correct_addresses(&self, member: &Member) -> Result<(), Error> {
+        self.node.raft().readdress(member.clone()).await.map_err(|error| match error {
             ChangeError::Permanent(reason) => wrong_state(
                 0,
                 format!(
@@ -104,6 +108,6 @@ impl AdminHandler {
 }
 
 /// Returns the error for a member that has to be replaced. The command for that follows `problem`.
-fn is_member_but(member: &Member, problem: &str) -> Error {
+fn needs_replacement_error(member: &Member, problem: &str) -> Error {
     wrong_state(0, format!("node {} is a member already, but {problem} {}", member.node, replace_command(member)))
 }

@@ -19,24 +19,26 @@ pub(crate) fn serve(node: &Node) {
 
 /// Returns the executors, and the partitions whose leaders have reported theirs in time.
 pub(super) async fn collect(node: &Node) -> (Vec<ExecutorStatus>, Vec<u32>) {
-    let answers = futures::future::join_all(node.partitions().iter().map(|partition| ask(node, partition))).await;
-    let partitions = (0..).zip(&answers).filter(|(_, answer)| answer.is_some()).map(|(number, _)| number).collect();
-    (answers.into_iter().flatten().flatten().collect(), partitions)
+    let responses =
+        futures::future::join_all(node.partitions().iter().map(|partition| query_leader(node, partition))).await;
+    let partitions =
+        (0..).zip(&responses).filter(|(_, response)| response.is_some()).map(|(number, _)| number).collect();
+    (responses.into_iter().flatten().flatten().collect(), partitions)
 }
 
-async fn ask(node: &Node, partition: &Partition) -> Option<Vec<ExecutorStatus>> {
+async fn query_leader(node: &Node, partition: &Partition) -> Option<Vec<ExecutorStatus>> {
     if !partition.has_leader() {
         return None;
     }
-    let answer = node.at(partition, &ExecutorsQuery {}, Call::within(report::QUICK));
-    Some(tokio::time::timeout(report::QUICK, answer).await.ok()?.ok()?.executors)
+    let response = node.at(partition, &ExecutorsQuery {}, Call::within(report::QUICK));
+    Some(tokio::time::timeout(report::QUICK, response).await.ok()?.ok()?.executors)
 }
 
 #[derive(prost::Message)]
 struct ExecutorsQuery {}
 
 #[derive(prost::Message)]
-struct Executors {
+struct ExecutorsResponse {
     #[prost(message, repeated, tag = "1")]
     executors: Vec<ExecutorStatus>,
 }
@@ -44,46 +46,45 @@ struct Executors {
 impl Query for ExecutorsQuery {
     const NAME: &'static str = "status.executors";
     const LEADER_ONLY: bool = true;
-    type Response = Executors;
+    type Response = ExecutorsResponse;
 
-    async fn run(&self, replica: &Replica) -> Result<Executors, Error> {
-        let standing = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
-        let sessions = standing.status.sessions.iter().filter(|session| !canary::is_session(session));
-        let sessions = sessions.map(|session| {
-            (
-                &session.namespace,
-                ExecutorStatus {
-                    executor: process::name_of(&session.executor, &session.subscribed).to_owned(),
-                    partition: replica.number(),
-                    topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
-                    subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
-                    in_flight: session.in_flight,
-                    credit: session.credit,
-                    polls: dispatch::is_poller(session),
-                },
-            )
-        });
-        let (mut executors, mut places) = (Vec::<ExecutorStatus>::new(), HashMap::<_, usize>::new());
-        for (namespace, one) in sessions {
-            match places.entry((namespace, one.executor.clone(), one.polls)) {
-                Entry::Occupied(_) if one.polls => executors.push(one),
-                Entry::Occupied(place) => add_pool(&mut executors[*place.get()], one),
-                Entry::Vacant(place) => {
-                    place.insert(executors.len());
-                    executors.push(one);
+    async fn run(&self, replica: &Replica) -> Result<ExecutorsResponse, Error> {
+        let dispatcher_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let sessions = dispatcher_state.status.sessions.iter().filter(|session| !canary::is_session(session));
+        let mut executors = Vec::<ExecutorStatus>::new();
+        let mut index_by_process = HashMap::<_, usize>::new();
+        for session in sessions {
+            let pool = ExecutorStatus {
+                executor: process::name_of(&session.executor, &session.subscribed).to_owned(),
+                partition: replica.number(),
+                topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
+                subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
+                in_flight: session.in_flight,
+                credit: session.credit,
+                polls: dispatch::is_poller(session),
+            };
+            match index_by_process.entry((&session.namespace, pool.executor.clone(), pool.polls)) {
+                Entry::Occupied(_) if pool.polls => executors.push(pool),
+                Entry::Occupied(entry) => add_pool(&mut executors[*entry.get()], pool),
+                Entry::Vacant(entry) => {
+                    entry.insert(executors.len());
+                    executors.push(pool);
                 }
             }
         }
-        Ok(Executors { executors })
+        Ok(ExecutorsResponse { executors })
     }
 }
 
+/// Adds a pool to the status of its process. Each pool has its own session, but the status shows one executor.
 fn add_pool(process: &mut ExecutorStatus, pool: ExecutorStatus) {
     process.in_flight = process.in_flight.saturating_add(pool.in_flight);
     process.credit = process.credit.saturating_add(pool.credit);
-    for (all, more) in [(&mut process.topics, pool.topics), (&mut process.subscribed, pool.subscribed)] {
-        all.extend(more);
-        all.sort();
-        all.dedup();
+    for (process_topics, pool_topics) in
+        [(&mut process.topics, pool.topics), (&mut process.subscribed, pool.subscribed)]
+    {
+        process_topics.extend(pool_topics);
+        process_topics.sort();
+        process_topics.dedup();
     }
 }

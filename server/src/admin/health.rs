@@ -1,7 +1,7 @@
 //! The service `grpc.health.v1.Health`. The implementation in tonic-health is not used: it ends the watch of an unknown
 //! service name, and does not end watches at shutdown.
 //!
-//! The other nodes check this one with a method of their own.
+//! Other nodes do not use this service. They probe the client port through [`identity_route`].
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use super::AdminHandler;
 
 /// How often a watch checks the status.
-const EVERY: Duration = Duration::from_millis(250);
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 #[tonic::async_trait]
 impl Health for AdminHandler {
@@ -53,32 +53,33 @@ async fn send_changes(
     service: String,
     events: mpsc::Sender<Result<HealthCheckResponse, Status>>,
 ) -> Option<()> {
-    let (mut sent, mut is_stopping) = (None, false);
+    let mut last_sent = None;
+    let mut is_stopping = false;
     while !events.is_closed() {
         let status = status(&node, &service);
-        if sent.replace(status) != Some(status) {
+        if last_sent.replace(status) != Some(status) {
             events.send(Ok(HealthCheckResponse { status: status.into() })).await.ok()?;
         }
         if is_stopping {
             return events.send(Err(Error::ShuttingDown.into())).await.ok();
         }
-        is_stopping = tokio::time::timeout(EVERY, node.stopping()).await.is_ok();
+        is_stopping = tokio::time::timeout(WATCH_INTERVAL, node.stopping()).await.is_ok();
     }
     None
 }
 
 fn status(node: &Node, service: &str) -> ServingStatus {
-    let serves = match service {
+    let is_serving = match service {
         // A liveness probe must not restart a drained node, and an operator has to reach it.
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
-            let has_work = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
-            Some(has_work && node.wants_calls() && node.fitness().is_fit())
+            let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
+            Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
         }
         name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canary_health(node, name),
     };
-    match serves {
+    match is_serving {
         None => ServingStatus::ServiceUnknown,
         Some(true) if !node.is_leaving() => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,

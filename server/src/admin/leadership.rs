@@ -1,4 +1,7 @@
 //! The operator's calls that move leaders: transfer, unpin and drain.
+//!
+//! The balancer spreads leaders over the nodes. A transfer **pins** the leader to its new node, so that the balancer
+//! does not move it back. A **drained** node gives up the partitions that it leads, usually before it is stopped.
 
 use std::time::Duration;
 
@@ -16,8 +19,8 @@ use tonic::Status;
 use super::AdminHandler;
 use super::cluster::change_error;
 
-/// How long an undrain waits for its node. It usually follows the node's restart at once.
-const RESTART_WITHIN: Duration = Duration::from_secs(10);
+/// How long the undoing of a drain waits for its node, which has usually just been restarted.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
     async fn handle_on_any_node(
@@ -27,12 +30,12 @@ impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
         call: Call,
     ) -> Result<v1::TransferLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         let survey = report::survey(&self.node, report::QUICK).await;
         let status = partition.group().status();
-        let target = target(&status, self.node.raft().id(), message.to, &survey)?;
+        let target = choose_new_leader(&status, self.node.raft().id(), message.to, &survey)?;
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
         if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
             self.check_reachable(partition.number(), target, "lead", report::PATIENT).await?;
@@ -54,8 +57,8 @@ impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
         call: Call,
     ) -> Result<v1::UnpinLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         let was_pinned_to = self.node.pins().of(partition.number()).unwrap_or(0);
         self.node
@@ -73,93 +76,104 @@ impl AdminHandler {
         message: v1::DrainNodeRequest,
         call: Call,
     ) -> Result<v1::DrainNodeResponse, Status> {
-        let member = self.known(message.node)?;
-        let (action, within) =
-            if message.undo { ("be undrained", RESTART_WITHIN) } else { ("be drained", report::PATIENT) };
-        let cause = self.node.fitness().cause_of(message.node);
-        let is_own = message.node == self.node.raft().id();
-        // An unfit node sees the cluster badly, so it trusts the check of the node that has forwarded the call.
-        let is_checked = call.is_forwarded() && cause.is_some();
-        let needs_check = !message.undo && !message.force && !is_checked;
-        if let Some(Cause::Link(other)) = cause
-            && (other == self.node.raft().id() || (is_own && needs_check))
+        let member = self.find_member(message.node)?;
+        let (action, timeout) =
+            if message.undo { ("be undrained", RESTART_TIMEOUT) } else { ("be drained", report::PATIENT) };
+        let unfit_cause = self.node.fitness().cause_of(message.node);
+        let is_this_node = message.node == self.node.raft().id();
+        // An unfit node cannot reliably tell whether it is safe to stop. So it relies on the check of the node that
+        // forwarded the call.
+        let was_checked_by_sender = call.is_forwarded() && unfit_cause.is_some();
+        let needs_check = !message.undo && !message.force && !was_checked_by_sender;
+        if let Some(Cause::Link(peer)) = unfit_cause
+            && (peer == self.node.raft().id() || (is_this_node && needs_check))
         {
             // Clients retry this error at their next address.
-            let reason = format!("the link between nodes {other} and {} is bad, so ask a third node", message.node);
+            let reason = format!("the link between nodes {peer} and {} is bad, so ask a third node", message.node);
             return Err(Error::NoQuorum { partition: 0, reason }.into());
         }
-        self.check_reachable(0, message.node, action, within).await?;
+        self.check_reachable(0, message.node, action, timeout).await?;
         if needs_check {
             self.check_drain(message.node).await?;
         }
-        if !is_own {
-            let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
-            let Some(endpoint) = call.pass_on_to(&error) else {
-                return Err(Error::UnknownNode { node: message.node }.into());
-            };
-            let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
-            return match client.drain_node(call.passed_on(message)).await {
-                Ok(answer) => Ok(answer.into_inner()),
-                Err(status) => Err(match node::cluster::forward::failed(status) {
-                    Error::OutcomeUnknown { .. } => {
-                        Error::OutcomeUnknown { reason: format!("node {} did not answer at {endpoint}", message.node) }
-                    }
-                    error => error,
-                }
-                .into()),
-            };
+        if !is_this_node {
+            return self.forward_drain(&member, message, call).await;
         }
         let drained = !message.undo;
         // The change takes effect even if the disk fails: that is a common reason for a drain.
         self.node.drained().set(message.node, drained);
         self.node.raft().set_draining(drained);
         let node = self.node.clone();
-        let marking = tokio::task::spawn_blocking(move || node.drained().save(message.node, &node.config().data));
+        let save_task = tokio::task::spawn_blocking(move || node.drained().save(message.node, &node.config().data));
         if drained {
             self.hand_over_to_unfit_voters().await?;
-            self.members_changed(|node| async move { node.raft().drain().await }).await?;
+            self.run_membership_change(|node| async move { node.raft().drain().await }).await?;
         }
-        // A disk that hangs must not make the drain hang. The mark is written when the disk responds again.
-        if let Ok(marked) = tokio::time::timeout(report::PATIENT, marking).await
-            && let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into()))
+        // A disk that hangs must not make the drain hang. The task saves the change when the disk responds again.
+        if let Ok(save_result) = tokio::time::timeout(report::PATIENT, save_task).await
+            && let Err(error) = save_result.unwrap_or_else(|panic| Err(panic.into()))
         {
             let node = message.node;
             let reason =
                 format!("the change lasts only until node {node} restarts: its data directory failed: {error}");
             return Err(wrong_state(0, reason).into());
         }
-        Ok(v1::DrainNodeResponse { partitions: self.partitions().await })
+        Ok(v1::DrainNodeResponse { partitions: self.partition_statuses().await })
+    }
+
+    async fn forward_drain(
+        &self,
+        member: &raft::Member,
+        message: v1::DrainNodeRequest,
+        call: Call,
+    ) -> Result<v1::DrainNodeResponse, Status> {
+        let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
+        let Some(endpoint) = call.pass_on_to(&error) else {
+            return Err(Error::UnknownNode { node: message.node }.into());
+        };
+        let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
+        match client.drain_node(call.passed_on(message)).await {
+            Ok(response) => Ok(response.into_inner()),
+            Err(status) => Err(match node::cluster::forward::failed(status) {
+                Error::OutcomeUnknown { .. } => {
+                    Error::OutcomeUnknown { reason: format!("node {} did not answer at {endpoint}", message.node) }
+                }
+                error => error,
+            }
+            .into()),
+        }
     }
 
     /// Transfers the partitions that no other voter agrees to lead, as when all disks are nearly full. The drain would
     /// wait for them forever, and stopping the node would give them to such a voter anyway.
     async fn hand_over_to_unfit_voters(&self) -> Result<(), Error> {
-        let (me, survey) = (self.node.raft().id(), report::survey(&self.node, report::PATIENT).await);
-        let mut alone = Vec::new();
+        let own_id = self.node.raft().id();
+        let survey = report::survey(&self.node, report::PATIENT).await;
+        let mut sole_voter_partitions = Vec::new();
         for partition in self.node.partitions() {
             let status = partition.group().status();
             if !status.leadership.we_lead {
                 continue;
             }
-            if !status.replicas.iter().any(|replica| replica.voter && replica.node != me) {
-                alone.push(status.partition);
-            } else if let Some(to) = last_resort(&status, me, &survey)
+            if !status.replicas.iter().any(|replica| replica.voter && replica.node != own_id) {
+                sole_voter_partitions.push(status.partition);
+            } else if let Some(to) = best_unfit_voter(&status, own_id, &survey)
                 && let Err(error) = partition.group().transfer(to).await
             {
                 // The caller repeats the drain, which tries again.
                 tracing::warn!(partition = status.partition, %error, "cannot transfer leadership");
             }
         }
-        if alone.is_empty() {
+        if sole_voter_partitions.is_empty() {
             return Ok(());
         }
-        let list = partition_list(&alone);
-        Err(wrong_state(0, format!("node {me} is drained, but keeps leading {list}: there is no other voter")))
+        let list = partition_list(&sole_voter_partitions);
+        Err(wrong_state(0, format!("node {own_id} is drained, but keeps leading {list}: there is no other voter")))
     }
 
     /// Rejects a request about a node that does not answer. Clients do not retry this error.
-    async fn check_reachable(&self, partition: u32, node: u64, action: &str, within: Duration) -> Result<(), Error> {
-        if report::answers(&self.node, node, within).await {
+    async fn check_reachable(&self, partition: u32, node: u64, action: &str, timeout: Duration) -> Result<(), Error> {
+        if report::answers(&self.node, node, timeout).await {
             return Ok(());
         }
         let reason = format!("node {node} is unreachable, so it cannot {action}. Try again when it is up");
@@ -167,29 +181,30 @@ impl AdminHandler {
     }
 
     async fn check_drain(&self, node: u64) -> Result<(), Error> {
-        let checked = drain::check_stop(&self.node, node, drain::CATCH_UP_WITHIN).await;
-        checked.map_err(|reason| wrong_state(0, format!("{reason}. Use --force to drain it anyway")))
+        let stop_check = drain::check_stop(&self.node, node, drain::CATCH_UP_WITHIN).await;
+        stop_check.map_err(|reason| wrong_state(0, format!("{reason}. Use --force to drain it anyway")))
     }
 }
 
 /// Returns the best of the other voters that respond, if none of them is fit to lead.
-fn last_resort(status: &raft::GroupStatus, me: u64, survey: &Survey) -> Option<u64> {
-    let others = status.replicas.iter().filter(|replica| replica.voter && replica.node != me);
-    let others = others.filter_map(|voter| Some((voter, survey.get(&voter.node)?.as_ref().ok()?)));
-    let (voter, report) = others.max_by_key(|(voter, it)| (it.unfit.is_empty(), !it.drained, voter.matched))?;
+fn best_unfit_voter(status: &raft::GroupStatus, own_id: u64, survey: &Survey) -> Option<u64> {
+    let other_voters = status.replicas.iter().filter(|replica| replica.voter && replica.node != own_id);
+    let other_voters = other_voters.filter_map(|voter| Some((voter, survey.get(&voter.node)?.as_ref().ok()?)));
+    let (voter, report) =
+        other_voters.max_by_key(|(voter, report)| (report.unfit.is_empty(), !report.drained, voter.matched))?;
     (!report.unfit.is_empty()).then_some(voter.node)
 }
 
 /// Returns the new leader: `to`, or for 0 the most caught-up other voter, a healthy one if possible.
-fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
-    let unfit = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.unfit.as_str());
-    let is_fit = |node: u64| unfit(node) == Some("");
-    let behind = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.behind;
+fn choose_new_leader(status: &raft::GroupStatus, own_id: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
+    let unfit_reason = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.unfit.as_str());
+    let is_fit = |node: u64| unfit_reason(node) == Some("");
+    let unapplied_entries = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.behind;
     let voters = || status.replicas.iter().filter(|replica| replica.voter);
     let target = match to {
         0 => voters()
-            .filter(|replica| replica.node != me)
-            .max_by_key(|replica| (is_fit(replica.node), behind(replica.node).is_none(), replica.matched))
+            .filter(|replica| replica.node != own_id)
+            .max_by_key(|replica| (is_fit(replica.node), unapplied_entries(replica.node).is_none(), replica.matched))
             .map(|replica| replica.node)
             .ok_or_else(|| wrong_state(status.partition, "there is no other voter".into()))?,
         to if voters().any(|replica| replica.node == to) => to,
@@ -199,12 +214,12 @@ fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Resu
         }
         to => return Err(Error::UnknownNode { node: to }),
     };
-    match unfit(target) {
+    match unfit_reason(target) {
         Some(reason) if !reason.is_empty() && voters().any(|voter| is_fit(voter.node)) => {
             Err(wrong_state(status.partition, format!("node {target} would give up leadership at once: {reason}")))
         }
         // It may have the whole log, but would serve nothing until it has applied it.
-        _ => match behind(target).filter(|entries| *entries > 0 && target != me) {
+        _ => match unapplied_entries(target).filter(|entries| *entries > 0 && target != own_id) {
             Some(entries) => Err(Error::MembershipBusy { reason: drain::behind(target, status.partition, entries) }),
             None => Ok(target),
         },

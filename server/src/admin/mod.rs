@@ -20,14 +20,15 @@ use commerce::steps::fences::Fences;
 use node::Node;
 
 pub(crate) use health::identity_route;
-pub(crate) use rebalance::Mover;
+pub(crate) use rebalance::ReplicaMover;
 
-/// Answers the calls about the cluster.
+/// The handler of the operator's calls.
 #[derive(Clone)]
 pub(crate) struct AdminHandler {
     pub(crate) node: Node,
+    /// Holds back cross-partition steps while a backup takes its checkpoints.
     pub(crate) fences: Arc<Fences>,
-    pub(crate) mover: Arc<Mover>,
+    pub(crate) mover: Arc<ReplicaMover>,
 }
 
 rpc::handler!(AdminHandler: ClusterService, RecoveryService);

@@ -20,30 +20,33 @@ use scheduler::read;
 use scheduler::time::Delay;
 
 /// Two hours, and the current minute.
-const AHEAD: Delay = Delay::from_secs(121 * 60);
+const FORECAST_SPAN: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
 
-/// Lets other nodes look for a peak, and returns the call `Forecast`, which must be among `calls`.
+/// Lets other nodes query this node's backlog. Returns the handler of `Forecast`, which must be among `calls`.
 pub(super) fn serve(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
     node.serve::<BacklogQuery>();
-    calls.iter().find(|served| served.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
+    calls.iter().find(|handler| handler.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
 }
 
-/// Describes a minute of the next two hours, or else a backlog, that has `rebalance.peak_per_minute` triggers or more.
-/// `forecast` is the call of that name.
+/// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
+/// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler that [`serve`] returns.
 pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
-    let least = node.config().peak_per_minute;
-    let request =
-        ForecastRequest { topic: String::new(), step: Some(wire::delay(MINUTE)), span: Some(wire::delay(AHEAD)) };
-    let answer = forecast.answer(request.encode_to_vec().into(), call).await?;
-    let cells = ForecastResponse::decode(answer).map_err(|error| Error::Internal(error.to_string()))?.cells;
-    if let Some(cell) = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= least) {
+    let threshold = node.config().peak_per_minute;
+    let request = ForecastRequest {
+        topic: String::new(),
+        step: Some(wire::delay(MINUTE)),
+        span: Some(wire::delay(FORECAST_SPAN)),
+    };
+    let response = forecast.answer(request.encode_to_vec().into(), call).await?;
+    let cells = ForecastResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?.cells;
+    if let Some(cell) = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= threshold) {
         let start = cell.start.unwrap_or_default();
         return Ok(Some(format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)));
     }
     // Count the backlog second, so that a peak that fires between the two reads is not missed.
     let backlog: u64 = node.at_all(&BacklogQuery {}, call).await?.into_iter().sum();
-    Ok((backlog >= least).then(|| format!("a peak is in progress: {backlog} triggers are due and have not ended")))
+    Ok((backlog >= threshold).then(|| format!("a peak is in progress: {backlog} triggers are due and have not ended")))
 }
 
 /// Asks for the number of triggers that are due and have not ended, including retries and those that a rate limit holds

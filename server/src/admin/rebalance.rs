@@ -2,6 +2,9 @@
 //!
 //! No plan is stored. Each call plans from the groups' members and the nodes' zones, and makes at most one move. The
 //! leader of partition 0 answers all such calls, so that callers share one move instead of starting several.
+//!
+//! Two things can stop a plan. An **objection** is a peak of triggers, and `force` overrides it. An **obstacle** is a
+//! target node that is unhealthy or lacks room. In requests, `without` is the node that is being removed, or 0.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,33 +23,40 @@ use rpc::calls::{AnyNodeHandler, CallHandler, LeaderContext, LeaderHandler};
 use tokio::sync::Mutex;
 
 use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
-use super::targets::Targets;
+use super::targets::MoveTargets;
 use super::{AdminHandler, peak};
 use crate::placement::planner::{self, Goal, Host};
 
 /// How long after the last call of a removal other plans are rejected. They would move replicas back to the node.
-const REMOVAL_LASTS: Duration = Duration::from_secs(15);
+const REMOVAL_GUARD_PERIOD: Duration = Duration::from_secs(15);
 /// How long a move waits before it reports that its partition is busy with another change.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The moves that this node has started.
-pub(crate) struct Mover {
+pub(crate) struct ReplicaMover {
     forecast: Arc<CallHandler>,
-    state: Mutex<State>,
+    state: Mutex<MoverState>,
 }
 
 #[derive(Default)]
-struct State {
+struct MoverState {
     /// The latest move. If it has failed, it stays until a caller has received the error.
-    latest: Option<(v1::ReplicaMove, Outcome)>,
+    latest_move: Option<(v1::ReplicaMove, MoveTask)>,
     /// The node whose replicas are moving away, and the time of the last call for that.
     removal: Option<(u64, Instant)>,
 }
 
-/// Resolves to true when the move has finished, and to false if its partition is busy with another change.
-type Outcome = Shared<BoxFuture<'static, Result<bool, Error>>>;
+/// A started move, for which several calls can wait.
+type MoveTask = Shared<BoxFuture<'static, Result<MoveProgress, Error>>>;
 
-struct Plan {
+#[derive(Clone)]
+enum MoveProgress {
+    Finished,
+    /// The move is still running, or its partition is busy with another change.
+    Unfinished,
+}
+
+struct RebalancePlan {
     replicas: u32,
     moves: Vec<v1::ReplicaMove>,
     /// Whether the plan replaces the replicas of a lost node.
@@ -55,18 +65,18 @@ struct Plan {
     obstacle: Option<String>,
 }
 
-impl Mover {
+impl ReplicaMover {
     /// Creates the mover. `calls` must include `Forecast`.
-    pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<Mover> {
-        Arc::new(Mover { forecast: peak::serve(node, calls), state: Mutex::default() })
+    pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<ReplicaMover> {
+        Arc::new(ReplicaMover { forecast: peak::serve(node, calls), state: Mutex::default() })
     }
 }
 
-impl State {
+impl MoverState {
     /// Removes the latest move if it has failed, and returns it with its error.
     fn take_failure(&mut self) -> Option<(v1::ReplicaMove, Error)> {
-        let error = self.latest.as_ref()?.1.peek()?.clone().err()?;
-        self.latest.take().map(|(failed, _)| (failed, error))
+        let error = self.latest_move.as_ref()?.1.peek()?.clone().err()?;
+        self.latest_move.take().map(|(failed_move, _)| (failed_move, error))
     }
 }
 
@@ -87,72 +97,75 @@ impl AnyNodeHandler<v1::PlanRebalanceRequest> for AdminHandler {
 impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        context: LeaderContext<'_>,
         message: v1::RebalanceRequest,
     ) -> Result<v1::RebalanceResponse, Error> {
         let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
         let mut state = self.mover.state.lock().await;
-        if let Some((node, since)) = state.removal
+        if let Some((node, last_call_at)) = state.removal
             && (node != without && (without != 0 || !repair_only))
-            && since.elapsed() < REMOVAL_LASTS
-            && self.known(node).is_ok()
+            && last_call_at.elapsed() < REMOVAL_GUARD_PERIOD
+            && self.find_member(node).is_ok()
         {
             return Err(Error::MembershipBusy { reason: format!("node {node} is being removed") });
         }
-        // Look before planning. A plan that was made while a move ended would start that move again.
-        let running = state.latest.clone().filter(|(_, outcome)| outcome.clone().now_or_never().is_none());
-        let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, at.call).await?;
+        // Check for a running move before planning. If a move ends during the planning, the plan may still contain it,
+        // and it must not be started again.
+        let running_move =
+            state.latest_move.clone().filter(|(_, move_task)| move_task.clone().now_or_never().is_none());
+        let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, context.call).await?;
         let is_new_count = self.node.layout().replicas() != Some(plan.replicas);
-        if running.is_none() || is_new_count {
+        if running_move.is_none() || is_new_count {
             // A move that failed between two calls must not start again unnoticed.
-            if let Some((failed, error)) = state.take_failure()
+            if let Some((failed_move, error)) = state.take_failure()
                 && !error.may_retry(node::wire::Retry::Later)
-                && plan.moves.first() == Some(&failed)
+                && plan.moves.first() == Some(&failed_move)
             {
                 return Err(error);
             }
             if let Some(obstacle) = &plan.obstacle {
                 return Err(wrong_state(0, obstacle.clone()));
             }
-            if !force && let Some(objection) = self.objection(&plan, at.call).await? {
+            if !force && let Some(objection) = self.objection(&plan, context.call).await? {
                 return Err(wrong_state(0, format!("{objection}. Wait until it has passed, or use --force")));
             }
         }
         if is_new_count {
-            let term = at.partition.group().status().leadership.term;
+            let term = context.partition.group().status().leadership.term;
             tracing::info!(replicas = plan.replicas, "an operator changed the number of replicas");
             self.node.layout().change(self.node.raft(), term, plan.replicas).await;
         }
         if without != 0 {
             state.removal = Some((without, Instant::now()));
         }
-        let current = running.or_else(|| plan.moves.first().map(|next| (next.clone(), self.start(next.clone()))));
-        state.latest.clone_from(&current);
+        let current_move = running_move
+            .or_else(|| plan.moves.first().map(|next_move| (next_move.clone(), self.start_move(next_move.clone()))));
+        state.latest_move.clone_from(&current_move);
         drop(state);
 
-        let mut answer = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
-        let Some((current, outcome)) = current else { return Ok(answer) };
-        answer.moves.retain(|planned| *planned != current);
-        match tokio::time::timeout(at.call.left() / 2, outcome).await.unwrap_or(Ok(false)) {
-            Ok(true) => answer.finished = Some(current),
-            Ok(false) => answer.moves.insert(0, current),
+        let mut response = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
+        let Some((current_move, move_task)) = current_move else { return Ok(response) };
+        response.moves.retain(|planned| *planned != current_move);
+        match tokio::time::timeout(context.call.left() / 2, move_task).await.unwrap_or(Ok(MoveProgress::Unfinished)) {
+            Ok(MoveProgress::Finished) => response.finished = Some(current_move),
+            Ok(MoveProgress::Unfinished) => response.moves.insert(0, current_move),
             Err(error) => {
                 self.mover.state.lock().await.take_failure();
                 return Err(error);
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
 impl AdminHandler {
     /// Makes moves until none is left.
     pub(super) async fn move_all(&self, request: v1::RebalanceRequest) -> Result<(), Error> {
-        let begun = Instant::now();
-        while begun.elapsed() < CHANGE_TIMEOUT {
+        let started_at = Instant::now();
+        while started_at.elapsed() < CHANGE_TIMEOUT {
             // Boxing keeps the future of the caller small.
-            let step = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout)));
-            if step.await?.moves.is_empty() {
+            let rebalance = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout)));
+            if rebalance.await?.moves.is_empty() {
                 return Ok(());
             }
         }
@@ -160,61 +173,41 @@ impl AdminHandler {
     }
 
     /// Starts a move. It continues if the caller disconnects.
-    fn start(&self, next: v1::ReplicaMove) -> Outcome {
-        let node = self.node.clone();
-        let task = tokio::spawn(async move {
-            let v1::ReplicaMove { partition, from, to, voters } = next;
-            if from != 0 {
-                let checked = drain::check_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_WITHIN).await;
-                checked.map_err(|reason| wrong_state(partition, reason))?;
-            }
-            tracing::info!(partition, from, to, "moving a replica");
-            match node.raft().place(partition, &voters).await {
-                Ok(()) => Ok(true),
-                // An earlier leader of partition 0 may have started the same move.
-                Err(raft::ChangeError::Busy) => {
-                    tokio::time::sleep(BUSY_PAUSE).await;
-                    Ok(false)
-                }
-                Err(error) => {
-                    tracing::warn!(partition, from, to, %error, "cannot move a replica");
-                    Err(change_error(partition, error))
-                }
-            }
-        });
-        task.map(|ended| ended.unwrap_or_else(|panic| Err(Error::Internal(panic.to_string())))).boxed().shared()
+    fn start_move(&self, next_move: v1::ReplicaMove) -> MoveTask {
+        let task = tokio::spawn(move_replica(self.node.clone(), next_move));
+        task.map(|result| result.unwrap_or_else(|panic| Err(Error::Internal(panic.to_string())))).boxed().shared()
     }
 
     /// Returns the reason why the moves of a plan should wait.
-    async fn objection(&self, plan: &Plan, call: Call) -> Result<Option<String>, Error> {
+    async fn objection(&self, plan: &RebalancePlan, call: Call) -> Result<Option<String>, Error> {
         if plan.is_urgent || plan.moves.is_empty() {
             return Ok(None);
         }
         peak::find(&self.node, &self.mover.forecast, call).await
     }
 
-    async fn plan(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<Plan, Error> {
+    async fn plan(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<RebalancePlan, Error> {
         let v1::PlanRebalanceRequest { replicas, without, repair_only } = request;
         if replicas > REPLICAS_MAX {
             return Err(Error::invalid("replicas", format!("expected 1 to {REPLICAS_MAX}, got {replicas}")));
         }
         if without != 0 {
-            self.known(without)?;
+            self.find_member(without)?;
         }
         let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
         // The survey also updates this node's replica count.
         let survey = report::survey(&self.node, report::PATIENT.min(call.left() / 2)).await;
-        let in_force = self.node.layout().replicas();
-        let replicas = Some(replicas).filter(|count| *count > 0).or(in_force).or(self.node.config().replicas);
+        let current_count = self.node.layout().replicas();
+        let replicas = Some(replicas).filter(|count| *count > 0).or(current_count).or(self.node.config().replicas);
         let replicas = replicas.ok_or_else(|| {
             Error::invalid("replicas", "expected a number such as 3, because this cluster has no replica count yet")
         })?;
         // The first rebalance needs the zone of every member.
-        let needs_all = goal == Goal::Balance || in_force.is_none();
+        let needs_all_members = goal == Goal::Balance || current_count.is_none();
         let mut hosts = Vec::new();
         for (node, report) in survey.iter().filter(|(node, _)| **node != without) {
             let available = report.as_ref().is_ok_and(|report| !report.is_empty());
-            if needs_all && !available {
+            if needs_all_members && !available {
                 let remedy = format!("Start it, or run `bosingak cluster replace-node {node}`");
                 return Err(wrong_state(0, format!("node {node} does not respond, or has lost its data. {remedy}")));
             }
@@ -222,64 +215,92 @@ impl AdminHandler {
         }
 
         let placement = (0..).zip(self.node.raft().placement().await);
-        let placement = placement.map(|(partition, found)| found.map_err(|error| change_error(partition, error)));
+        let placement = placement.map(|(partition, result)| result.map_err(|error| change_error(partition, error)));
         let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
-        let doubtful = Targets::of(&survey, false).doubtful();
+        let unsuitable = MoveTargets::from_survey(&survey, false).unsuitable_nodes();
         let planning = tokio::task::spawn_blocking(move || {
             let current: Vec<Vec<u64>> = placement.iter().map(|members| members.voters.clone()).collect();
             let wanted = match goal {
                 Goal::Balance => planner::layout(&hosts, &current, replicas, goal),
-                Goal::Repair => planner::repair_avoiding(&hosts, &current, replicas, &doubtful),
+                Goal::Repair => planner::repair_avoiding(&hosts, &current, replicas, &unsuitable),
             };
-            let crowded = planner::short_of_zones(&hosts, &current, replicas, &wanted);
-            (planner::moves(&hosts, &current, &wanted), wanted, crowded, placement)
+            let short_of_zones = planner::short_of_zones(&hosts, &current, replicas, &wanted);
+            (planner::moves(&hosts, &current, &wanted), wanted, short_of_zones, placement)
         });
-        let (moves, wanted, crowded, placement) = planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
+        let (moves, wanted, short_of_zones, placement) =
+            planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
 
-        let is_empty = has_lost_data(&survey, without);
-        let shrinks = |partition: &u32| {
-            let (before, after) = (placement[*partition as usize].voters.len(), wanted[*partition as usize].len());
-            // An empty node's replica is lost already.
-            after == 0 || (after < before.min(replicas as usize) && !is_empty)
+        let removed_node_is_empty = has_lost_data(&survey, without);
+        let loses_replicas = |partition: &u32| {
+            let before = placement[*partition as usize].voters.len();
+            let after = wanted[*partition as usize].len();
+            // If the removed node has lost its data, the partition has one replica less already.
+            after == 0 || (after < before.min(replicas as usize) && !removed_node_is_empty)
         };
-        let short: Vec<u32> = (0..wanted.len() as u32).filter(shrinks).collect();
-        if !short.is_empty() {
+        let short_of_replicas: Vec<u32> = (0..wanted.len() as u32).filter(loses_replicas).collect();
+        if !short_of_replicas.is_empty() {
             return Err(wrong_state(
                 0,
                 format!(
                     "without node {without}, fewer than {replicas} nodes could store {}. Start or add a node first, \
                      use `bosingak cluster replace-node`, or lower the count with --replicas",
-                    partition_list(&short)
+                    partition_list(&short_of_replicas)
                 ),
             ));
         }
-        let mut moves: Vec<_> = moves.into_iter().map(to_message).collect();
-        // An interrupted move may have left a learner that the plan does not need.
-        for (partition, members) in (0..).zip(placement).skip(1) {
-            if let Some(from) = members.learners.first().copied()
-                && !moves.iter().any(|planned| planned.partition == partition)
-            {
-                moves.push(v1::ReplicaMove { partition, from, to: 0, voters: members.voters });
-            }
-        }
-        let is_urgent = is_empty || matches!(survey.get(&without), Some(Err(_)));
-        if without != 0 && !is_urgent && !crowded.is_empty() {
+        let mut moves: Vec<_> = moves.into_iter().map(move_to_proto).collect();
+        remove_stray_learners(&mut moves, placement);
+        let is_urgent = removed_node_is_empty || matches!(survey.get(&without), Some(Err(_)));
+        if without != 0 && !is_urgent && !short_of_zones.is_empty() {
             let reason = format!(
                 "{} would lose a zone, because a node that could take the replica does not respond. Start that node, \
                  or remove it first",
-                partition_list(&crowded)
+                partition_list(&short_of_zones)
             );
             return Err(wrong_state(0, reason));
         }
         // A replica on a drained node is better than a missing one.
-        let targets = Targets::of(&survey, is_urgent || (repair_only && without == 0));
+        let targets = MoveTargets::from_survey(&survey, is_urgent || (repair_only && without == 0));
         // Each move of a repair is worth making, even if a later one is impossible.
         let obstacle = targets.obstacle(moves.iter().take(if goal == Goal::Repair { 1 } else { moves.len() }));
-        Ok(Plan { replicas, moves, is_urgent, obstacle })
+        Ok(RebalancePlan { replicas, moves, is_urgent, obstacle })
     }
 }
 
-fn to_message(planned: planner::Move) -> v1::ReplicaMove {
+fn move_to_proto(planned: planner::Move) -> v1::ReplicaMove {
     let planner::Move { partition, add, remove, voters } = planned;
     v1::ReplicaMove { partition, from: remove.unwrap_or(0), to: add.unwrap_or(0), voters }
+}
+
+async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProgress, Error> {
+    let v1::ReplicaMove { partition, from, to, voters } = next_move;
+    if from != 0 {
+        let voters_check = drain::check_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_WITHIN).await;
+        voters_check.map_err(|reason| wrong_state(partition, reason))?;
+    }
+    tracing::info!(partition, from, to, "moving a replica");
+    match node.raft().place(partition, &voters).await {
+        Ok(()) => Ok(MoveProgress::Finished),
+        // An earlier leader of partition 0 may have started the same move.
+        Err(raft::ChangeError::Busy) => {
+            tokio::time::sleep(BUSY_PAUSE).await;
+            Ok(MoveProgress::Unfinished)
+        }
+        Err(error) => {
+            tracing::warn!(partition, from, to, %error, "cannot move a replica");
+            Err(change_error(partition, error))
+        }
+    }
+}
+
+/// Adds a move that removes a learner, for each partition without a planned move. An interrupted move may have left
+/// such a learner. Partition 0 is skipped, because every node keeps a replica of it.
+fn remove_stray_learners(moves: &mut Vec<v1::ReplicaMove>, placement: Vec<raft::Placement>) {
+    for (partition, members) in (0..).zip(placement).skip(1) {
+        if let Some(from) = members.learners.first().copied()
+            && !moves.iter().any(|planned| planned.partition == partition)
+        {
+            moves.push(v1::ReplicaMove { partition, from, to: 0, voters: members.voters });
+        }
+    }
 }

@@ -8,29 +8,29 @@ use proto::admin::v1::ReplicaMove;
 const MIB: u64 = 1 << 20;
 
 /// The health and the disk space of the nodes, and the sizes of the partitions.
-pub(super) struct Targets {
-    nodes: BTreeMap<u64, Target>,
+pub(super) struct MoveTargets {
+    nodes: BTreeMap<u64, TargetNode>,
     /// The size of the largest replica of each partition.
-    sizes: Vec<u64>,
+    partition_bytes: Vec<u64>,
 }
 
 #[derive(Clone)]
-struct Target {
+struct TargetNode {
     /// Why it is not healthy, or empty.
     unfit: String,
     /// The free space above `storage.free_space_min`.
     spare_bytes: u64,
     /// Whether it has a replica of each partition, which may be an unfinished one.
-    stores: Vec<bool>,
+    has_replica: Vec<bool>,
 }
 
-impl Targets {
-    /// With `accepts_drained`, a drained node counts as healthy.
-    pub(super) fn of(survey: &Survey, accepts_drained: bool) -> Targets {
-        let mut targets = Targets { nodes: BTreeMap::new(), sizes: Vec::new() };
+impl MoveTargets {
+    /// Reads the nodes' health reports. With `accepts_drained`, a drained node counts as healthy.
+    pub(super) fn from_survey(survey: &Survey, accepts_drained: bool) -> MoveTargets {
+        let mut targets = MoveTargets { nodes: BTreeMap::new(), partition_bytes: Vec::new() };
         for (node, report) in survey.iter().filter_map(|(node, report)| Some((*node, report.as_ref().ok()?))) {
-            targets.sizes.resize(targets.sizes.len().max(report.replica_bytes.len()), 0);
-            for (size, reported) in targets.sizes.iter_mut().zip(&report.replica_bytes) {
+            targets.partition_bytes.resize(targets.partition_bytes.len().max(report.replica_bytes.len()), 0);
+            for (size, reported) in targets.partition_bytes.iter_mut().zip(&report.replica_bytes) {
                 *size = (*size).max(*reported);
             }
             let unfit = match report.halted.first() {
@@ -38,29 +38,31 @@ impl Targets {
                 None if report.drained && accepts_drained => String::new(),
                 None => report.unfit.clone(),
             };
-            let stores = report.replicas.iter().map(|replica| !replica.vacant).collect();
-            targets.nodes.insert(node, Target { unfit, spare_bytes: report.spare_bytes(), stores });
+            let has_replica = report.replicas.iter().map(|replica| !replica.vacant).collect();
+            targets.nodes.insert(node, TargetNode { unfit, spare_bytes: report.spare_bytes(), has_replica });
         }
         targets
     }
 
     /// Returns the nodes that are not healthy, or lack room for a partition that they do not have.
-    pub(super) fn doubtful(&self) -> Vec<u64> {
-        let is_doubtful =
-            |target: &Target| (0..target.stores.len()).any(|it| target.problem(it, self.size(it)).is_some());
-        self.nodes.iter().filter(|(_, target)| is_doubtful(target)).map(|(node, _)| *node).collect()
+    pub(super) fn unsuitable_nodes(&self) -> Vec<u64> {
+        let is_unsuitable = |target: &TargetNode| {
+            (0..target.has_replica.len()).any(|partition| target.problem(partition, self.size(partition)).is_some())
+        };
+        self.nodes.iter().filter(|(_, target)| is_unsuitable(target)).map(|(node, _)| *node).collect()
     }
 
     /// Returns the reason why one of the moves cannot be made after those before it.
     pub(super) fn obstacle<'a>(&self, moves: impl IntoIterator<Item = &'a ReplicaMove>) -> Option<String> {
         let mut nodes = self.nodes.clone();
         for ReplicaMove { partition, from, to, .. } in moves {
-            let (at, bytes) = (*partition as usize, self.size(*partition as usize));
+            let index = *partition as usize;
+            let bytes = self.size(*partition as usize);
             if let Some(target) = nodes.get_mut(to) {
-                if let Some(problem) = target.problem(at, bytes) {
+                if let Some(problem) = target.problem(index, bytes) {
                     return Some(format!("node {to} cannot take partition {partition}: {problem}"));
                 }
-                target.spare_bytes -= target.missing(at, bytes);
+                target.spare_bytes -= target.bytes_to_copy(index, bytes);
             }
             // Every node keeps partition 0.
             if let Some(source) = nodes.get_mut(from).filter(|_| *partition != 0) {
@@ -71,23 +73,25 @@ impl Targets {
     }
 
     fn size(&self, partition: usize) -> u64 {
-        self.sizes.get(partition).copied().unwrap_or(0)
+        self.partition_bytes.get(partition).copied().unwrap_or(0)
     }
 }
 
-impl Target {
-    fn missing(&self, partition: usize, bytes: u64) -> u64 {
-        if self.stores.get(partition) == Some(&true) { 0 } else { bytes }
+impl TargetNode {
+    fn bytes_to_copy(&self, partition: usize, bytes: u64) -> u64 {
+        if self.has_replica.get(partition) == Some(&true) { 0 } else { bytes }
     }
 
+    /// Returns the reason why the node cannot take a replica of this size.
     fn problem(&self, partition: usize, bytes: u64) -> Option<String> {
         if !self.unfit.is_empty() {
             return Some(self.unfit.clone());
         }
         // The log and a compaction need as much space again.
-        let needed = self.missing(partition, bytes).saturating_mul(2);
+        let needed = self.bytes_to_copy(partition, bytes).saturating_mul(2);
         (needed > self.spare_bytes).then(|| {
-            let (needed, spare) = (needed.div_ceil(MIB), self.spare_bytes / MIB);
+            let needed = needed.div_ceil(MIB);
+            let spare = self.spare_bytes / MIB;
             format!("that needs {needed} MiB above storage.free_space_min, and it would have {spare} MiB")
         })
     }
@@ -100,19 +104,19 @@ mod tests {
     use super::*;
 
     /// Node 1 has three partitions of 100 MiB, and node 2 has only partition 0.
-    fn targets(second: Report) -> Targets {
+    fn targets(second: Report) -> MoveTargets {
         let replicas =
             |vacant: [bool; 3]| vacant.map(|vacant| ReplicaReport { vacant, ..ReplicaReport::default() }).into();
         let first = Report { replicas: replicas([false; 3]), replica_bytes: vec![100 * MIB; 3], ..Report::default() };
         let second = Report { replicas: replicas([false, true, true]), ..second };
-        Targets::of(&Survey::from([(1, Ok(first)), (2, Ok(second))]), true)
+        MoveTargets::from_survey(&Survey::from([(1, Ok(first)), (2, Ok(second))]), true)
     }
 
-    fn with_room(mib: u64) -> Targets {
+    fn with_room(mib: u64) -> MoveTargets {
         targets(Report { spare_bytes: Some(mib * MIB), ..Report::default() })
     }
 
-    fn obstacle(targets: &Targets, moves: &[(u32, u64, u64)]) -> Option<String> {
+    fn obstacle(targets: &MoveTargets, moves: &[(u32, u64, u64)]) -> Option<String> {
         let moves: Vec<_> =
             moves.iter().map(|&(partition, from, to)| ReplicaMove { partition, from, to, voters: vec![] }).collect();
         targets.obstacle(&moves)
@@ -128,14 +132,15 @@ mod tests {
         );
         assert_eq!(obstacle(&with_room(200), &[(1, 1, 2), (1, 2, 1), (2, 1, 2)]), None, "a replica has left");
         assert_eq!(obstacle(&with_room(0), &[(0, 1, 2)]), None, "it has partition 0");
-        assert_eq!((with_room(199).doubtful(), with_room(200).doubtful()), (vec![2], vec![]));
+        assert_eq!((with_room(199).unsuitable_nodes(), with_room(200).unsuitable_nodes()), (vec![2], vec![]));
     }
 
     #[test]
     fn a_drained_node_can_be_accepted() {
         let drained = Report { drained: true, unfit: "it is drained".into(), ..Report::default() };
         let survey = Survey::from([(2, Ok(drained))]);
-        let is_rejected = |accepts_drained| obstacle(&Targets::of(&survey, accepts_drained), &[(1, 0, 2)]).is_some();
+        let is_rejected =
+            |accepts_drained| obstacle(&MoveTargets::from_survey(&survey, accepts_drained), &[(1, 0, 2)]).is_some();
         assert_eq!([is_rejected(false), is_rejected(true)], [true, false]);
     }
 
@@ -147,7 +152,7 @@ mod tests {
         ] {
             let targets = targets(report);
             assert_eq!(obstacle(&targets, &[(1, 1, 2)]).unwrap(), format!("node 2 cannot take partition 1: {reason}"));
-            assert_eq!((obstacle(&targets, &[(0, 2, 1)]), targets.doubtful()), (None, vec![2]));
+            assert_eq!((obstacle(&targets, &[(0, 2, 1)]), targets.unsuitable_nodes()), (None, vec![2]));
         }
     }
 }

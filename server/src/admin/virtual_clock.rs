@@ -27,10 +27,10 @@ use super::AdminHandler;
 /// The largest step of a virtual clock. It exceeds the ten years that a trigger can be scheduled ahead.
 const ADVANCE_MS_MAX: u64 = 20 * 366 * 86_400_000;
 /// How long an executor that lost its stream may take to reconnect. This covers an election and finding the new leader.
-const RETURNS_WITHIN: Duration = Duration::from_secs(2);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum number of checks during that time. If the whole machine was paused, the executor could not reconnect
 /// either.
-const LOOKS_MIN: u32 = 100;
+const RECONNECT_CHECKS_MIN: u32 = 100;
 
 impl AdminHandler {
     /// Advances a virtual clock, and stops at each due time until the due triggers have fired and their work has
@@ -41,23 +41,25 @@ impl AdminHandler {
         if !clock.is_virtual() && behind.is_none() {
             return Err(Error::ClockNotVirtual);
         }
-        let mut v = Violations::new();
+        let mut violations = Violations::new();
         use v1::advance_clock_request::Target;
         let target = match message.target {
-            Some(Target::By(by)) => clock.wall().after(wire::delay_of(&mut v, "by", &by, Range(0, ADVANCE_MS_MAX))),
+            Some(Target::By(by)) => {
+                clock.wall().after(wire::delay_of(&mut violations, "by", &by, Range(0, ADVANCE_MS_MAX)))
+            }
             Some(Target::To(to)) => {
-                let to = wire::moment_of(&mut v, "to", &to);
-                v.require(to.since(clock.wall()).as_millis() <= ADVANCE_MS_MAX, "to", || {
+                let to = wire::moment_of(&mut violations, "to", &to);
+                violations.require(to.since(clock.wall()).as_millis() <= ADVANCE_MS_MAX, "to", || {
                     format!("expected a time at most 20 years from now, got {}", wire::moment(to))
                 });
                 to
             }
             None => {
-                v.push("target", "expected one of by, to, got none");
+                violations.push("target", "expected one of by, to, got none");
                 clock.wall()
             }
         };
-        v.finish(())?;
+        violations.finish(())?;
         if let Some(behind) = behind {
             let by = match message.target {
                 // Use the duration directly. The clock is running, and nodes that move by the same duration stay in
@@ -72,40 +74,45 @@ impl AdminHandler {
             }
             return Ok(v1::AdvanceClockResponse { now: Some(wire::moment(clock.wall())), fired: 0 });
         }
-        let before = self.pending();
-        let (begun, mut absent) = (Instant::now(), Absent::default());
+        let unfired_before = self.unfired_count();
+        let started_at = Instant::now();
+        let mut absent = AbsentExecutors::default();
         loop {
-            let (now, next) = self.settle(begun, &mut absent).await;
+            let (now, next) = self.wait_until_idle(started_at, &mut absent).await;
             if now >= target {
                 break;
             }
             clock.advance_to(next.map_or(target, |next| next.min(target)));
         }
-        let fired = before.saturating_sub(self.pending());
+        let fired = unfired_before.saturating_sub(self.unfired_count());
         Ok(v1::AdvanceClockResponse { now: Some(wire::moment(clock.wall())), fired })
     }
 
-    fn pending(&self) -> u64 {
-        self.leading().iter().map(unblocking::unfired).sum()
+    fn unfired_count(&self) -> u64 {
+        self.leader_replicas().iter().map(unblocking::unfired).sum()
     }
 
     /// Returns the leader replicas among the nodes that share the clock.
-    fn leading(&self) -> Vec<Replica> {
+    fn leader_replicas(&self) -> Vec<Replica> {
         self.node.companions().iter().flat_map(node::Node::led).collect()
     }
 
     /// Waits until everything due has fired and no work is in progress. Returns the present time and the next stop.
-    async fn settle(&self, begun: Instant, absent: &mut Absent) -> (Timestamp, Option<Timestamp>) {
+    async fn wait_until_idle(
+        &self,
+        started_at: Instant,
+        absent: &mut AbsentExecutors,
+    ) -> (Timestamp, Option<Timestamp>) {
         loop {
             let now = self.node.clock().wall();
-            if let Some((states, shares_at)) = self.states().await
-                && let Stop::At(next) = next_stop(states, now, begun.elapsed(), absent)
-                && shares_at.is_none_or(|at| at > now)
+            if let Some((states, next_share_move)) = self.partition_states().await
+                && let ClockMove::UpTo(next) = next_stop(states, now, started_at.elapsed(), absent)
+                && next_share_move.is_none_or(|at| at > now)
                 // The clock moves by itself for an unblocked trigger, and may just have done so.
-                && !self.leading().iter().any(|replica| unblocking::has_unblocked(replica, now))
+                && !self.leader_replicas().iter().any(|replica| unblocking::has_unblocked(replica, now))
                 && self.node.clock().wall() == now
             {
-                return (now, next.into_iter().chain(shares_at).min());
+                return (now, next.into_iter().chain(next_share_move).min());
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -113,114 +120,131 @@ impl AdminHandler {
 
     /// Returns the state of every partition, and when shares of limits may move next. Returns `None` if they are
     /// moving, or if a partition has no leader, does not answer, or has changed meanwhile.
-    async fn states(&self) -> Option<(Vec<(Standing, NextEntry)>, Option<Timestamp>)> {
-        let leading = self.leading();
-        if leading.len() != self.node.partitions().len() {
+    async fn partition_states(&self) -> Option<(Vec<(Standing, NextEntry)>, Option<Timestamp>)> {
+        let leaders = self.leader_replicas();
+        if leaders.len() != self.node.partitions().len() {
             return None;
         }
-        let standings = futures::future::join_all(leading.iter().map(|replica| backlog::standing(replica))).await;
-        let shares_at = node::peers::shares::settle(&self.node, &leading).await?.into_iter().min();
+        let dispatchers = futures::future::join_all(leaders.iter().map(|replica| backlog::standing(replica))).await;
+        let next_share_move = node::peers::shares::settle(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so no entry may have been applied since any report.
-        let states = leading.iter().zip(standings).map(|(partition, standing)| {
+        let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
             let next = partition.feed().next_entry();
             let index = partition.feed().progress().borrow().index;
-            standing.filter(|standing| standing.index == index).map(|standing| (standing, next))
+            dispatcher.filter(|dispatcher| dispatcher.index == index).map(|dispatcher| (dispatcher, next))
         });
-        Some((states.collect::<Option<_>>()?, shares_at))
+        Some((states.collect::<Option<_>>()?, next_share_move))
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Stop {
+enum ClockMove {
     /// The clock must not move yet.
-    Here,
+    NotYet,
     /// The clock may move up to this time, or without a limit.
-    At(Option<Timestamp>),
+    UpTo(Option<Timestamp>),
 }
 
 /// Decides from one view of all partitions whether the clock may move, and how far.
-fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration, absent: &mut Absent) -> Stop {
-    let (mut stops, mut statuses) = (Vec::new(), Vec::new());
-    let (mut settled, mut renewals) = (true, 0);
-    for (standing, next) in states {
+fn next_stop(
+    states: Vec<(Standing, NextEntry)>,
+    now: Timestamp,
+    real_elapsed: Duration,
+    absent: &mut AbsentExecutors,
+) -> ClockMove {
+    let mut stops = Vec::new();
+    let mut statuses = Vec::new();
+    let mut is_idle = true;
+    let mut renewals = 0;
+    for (dispatcher, next) in states {
         match next {
             NextEntry::At(at) => stops.push(at),
             // The partition needs an entry now, so its next due time is unknown.
-            NextEntry::Owed => settled = false,
+            NextEntry::Owed => is_idle = false,
             NextEntry::Never => {}
         }
-        // A bucket holds only 100 ms of its rate, so a longer step would lose deliveries.
-        if standing.status.lanes.iter().any(|lane| lane.cause == Some(Cause::RateLimit)) {
-            stops.extend(standing.wake);
+        // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
+        // delivered than the rate allows.
+        if dispatcher.status.lanes.iter().any(|lane| lane.cause == Some(Cause::RateLimit)) {
+            stops.extend(dispatcher.wake);
         }
-        settled &= !standing.is_proposing && standing.status.undecided == 0;
-        renewals += standing.renewals;
-        statuses.push(standing.status);
+        is_idle &= !dispatcher.is_proposing && dispatcher.status.undecided == 0;
+        renewals += dispatcher.renewals;
+        statuses.push(dispatcher.status);
     }
-    let given_up = absent.given_up(&statuses, renewals, now, real);
-    settled &= statuses.iter().map(|status| status.held).sum::<usize>() == given_up.count;
+    let abandoned = absent.abandoned_work(&statuses, renewals, now, real_elapsed);
+    is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock.
-    settled &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
+    is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
         Some(Cause::NoExecutor | Cause::Paused | Cause::RateLimit | Cause::Grace) => true,
         // No work is running, so the slots are held by workers that have disappeared, or by another partition.
         Some(Cause::Concurrency) => true,
         _ => lane.ready == 0 && !lane.unread,
     });
-    let next = stops.into_iter().chain(given_up.until).min();
-    if settled && next.is_none_or(|next| next > now) { Stop::At(next) } else { Stop::Here }
+    let next = stops.into_iter().chain(abandoned.until).min();
+    if is_idle && next.is_none_or(|next| next > now) { ClockMove::UpTo(next) } else { ClockMove::NotYet }
 }
 
 /// Decides how long to wait for executors that hold work but have no session.
 #[derive(Debug, Default)]
-struct Absent {
+struct AbsentExecutors {
     /// The number of deliveries held by streams that have closed.
-    left: Unchanged,
+    disconnected: ChangeTracker,
     /// The number of polled deliveries and renewals.
-    polls: Unchanged,
+    polls: ChangeTracker,
 }
 
-impl Absent {
-    /// Returns the work for which the clock no longer waits. `now` is the virtual time, and `real` is the real time
-    /// elapsed.
-    fn given_up(&mut self, standing: &[Status], renewals: u64, now: Timestamp, real: Duration) -> Unattended {
-        let left = sum(standing.iter().map(|status| status.left));
-        let polled = sum(standing.iter().map(|status| status.polled));
-        self.left.see(left.count as u64, now, real);
-        self.polls.see(standing.iter().map(|status| status.polls).sum::<u64>() + renewals, now, real);
-        let waited = real.saturating_sub(self.left.real) >= RETURNS_WITHIN && self.left.looks >= LOOKS_MIN;
-        let gone = left.until.filter(|_| waited);
+impl AbsentExecutors {
+    /// Returns the work for which the clock no longer waits. `now` is the virtual time.
+    fn abandoned_work(
+        &mut self,
+        statuses: &[Status],
+        renewals: u64,
+        now: Timestamp,
+        real_elapsed: Duration,
+    ) -> Unattended {
+        let disconnected = sum(statuses.iter().map(|status| status.left));
+        let polled = sum(statuses.iter().map(|status| status.polled));
+        self.disconnected.observe(disconnected.count as u64, now, real_elapsed);
+        self.polls.observe(statuses.iter().map(|status| status.polls).sum::<u64>() + renewals, now, real_elapsed);
+        let has_waited_enough = real_elapsed.saturating_sub(self.disconnected.real_elapsed) >= RECONNECT_TIMEOUT
+            && self.disconnected.checks >= RECONNECT_CHECKS_MIN;
+        let disconnected_lease_end = disconnected.until.filter(|_| has_waited_enough);
         // Stop waiting when the lease would have ended on a running clock.
-        let waited = Delay::from_millis(real.saturating_sub(self.polls.real).as_millis() as u64);
-        let idle = polled.until.filter(|until| self.polls.now.after(waited) >= *until);
+        let waited = Delay::from_millis(real_elapsed.saturating_sub(self.polls.real_elapsed).as_millis() as u64);
+        let polled_lease_end = polled.until.filter(|until| self.polls.now.after(waited) >= *until);
         // The dispatcher ends an expired lease at once, so wait for that.
-        let runs = |until: Option<Timestamp>| until.is_some_and(|until| until > now);
-        sum([(left, gone), (polled, idle)].into_iter().filter(|(_, until)| runs(*until)).map(|(work, _)| work))
+        let is_unexpired = |until: Option<Timestamp>| until.is_some_and(|until| until > now);
+        sum([(disconnected, disconnected_lease_end), (polled, polled_lease_end)]
+            .into_iter()
+            .filter(|(_, until)| is_unexpired(*until))
+            .map(|(work, _)| work))
     }
 }
 
 /// A value, with the virtual and the real time of its last change.
 #[derive(Debug, Default)]
-struct Unchanged {
-    seen: Option<u64>,
+struct ChangeTracker {
+    value: Option<u64>,
     now: Timestamp,
-    real: Duration,
+    real_elapsed: Duration,
     /// The number of checks since that change.
-    looks: u32,
+    checks: u32,
 }
 
-impl Unchanged {
-    fn see(&mut self, seen: u64, now: Timestamp, real: Duration) {
-        if self.seen != Some(seen) {
-            *self = Unchanged { seen: Some(seen), now, real, looks: 0 };
+impl ChangeTracker {
+    fn observe(&mut self, value: u64, now: Timestamp, real_elapsed: Duration) {
+        if self.value != Some(value) {
+            *self = ChangeTracker { value: Some(value), now, real_elapsed, checks: 0 };
         }
-        self.looks = self.looks.saturating_add(1);
+        self.checks = self.checks.saturating_add(1);
     }
 }
 
-fn sum(all: impl Iterator<Item = Unattended>) -> Unattended {
-    all.fold(Unattended::default(), |sum, one| Unattended {
-        count: sum.count + one.count,
-        until: sum.until.into_iter().chain(one.until).min(),
+fn sum(parts: impl Iterator<Item = Unattended>) -> Unattended {
+    parts.fold(Unattended::default(), |sum, part| Unattended {
+        count: sum.count + part.count,
+        until: sum.until.into_iter().chain(part.until).min(),
     })
 }
 
@@ -251,37 +275,42 @@ mod tests {
     /// returns.
     #[test]
     fn an_executor_that_lost_its_stream_has_two_seconds_to_reconnect() {
-        let mut absent = Absent::default();
-        let mut given_up = |left, ms, looks| {
-            let mut look = || absent.given_up(&standing(left, 0, 0), 0, NOW, Duration::from_millis(ms)).count;
-            (0..looks).map(|_| look()).last()
+        let mut absent = AbsentExecutors::default();
+        let mut abandoned_work = |left, ms, checks| {
+            let mut look = || absent.abandoned_work(&standing(left, 0, 0), 0, NOW, Duration::from_millis(ms)).count;
+            (0..checks).map(|_| look()).last()
         };
-        assert_eq!(given_up(3, 100, 1), Some(0));
-        assert_eq!(given_up(3, 2_099, LOOKS_MIN), Some(0));
-        assert_eq!(given_up(3, 2_100, 1), Some(3));
-        assert_eq!(given_up(4, 2_101, 1), Some(0), "one more is gone");
-        assert_eq!(given_up(4, 9_101, 2), Some(0), "nobody has had the time to come back");
-        assert_eq!(given_up(4, 9_102, LOOKS_MIN), Some(4));
+        assert_eq!(abandoned_work(3, 100, 1), Some(0));
+        assert_eq!(abandoned_work(3, 2_099, RECONNECT_CHECKS_MIN), Some(0));
+        assert_eq!(abandoned_work(3, 2_100, 1), Some(3));
+        assert_eq!(abandoned_work(4, 2_101, 1), Some(0), "one more is gone");
+        assert_eq!(abandoned_work(4, 9_101, 2), Some(0), "nobody has had the time to come back");
+        assert_eq!(abandoned_work(4, 9_102, RECONNECT_CHECKS_MIN), Some(4));
     }
 
     /// Fails if the clock stops waiting for polled work before its lease would have expired.
     #[test]
     fn polled_work_has_the_time_of_its_lease() {
-        let mut absent = Absent::default();
-        let mut given_up = |polls, now, s| absent.given_up(&standing(0, 2, polls), 0, now, Duration::from_secs(s));
-        assert_eq!(given_up(5, NOW, 1).count, 0);
-        assert_eq!(given_up(6, NOW, 21).count, 0);
-        assert_eq!(given_up(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
+        let mut absent = AbsentExecutors::default();
+        let mut abandoned_work =
+            |polls, now, s| absent.abandoned_work(&standing(0, 2, polls), 0, now, Duration::from_secs(s));
+        assert_eq!(abandoned_work(5, NOW, 1).count, 0);
+        assert_eq!(abandoned_work(6, NOW, 21).count, 0);
+        assert_eq!(abandoned_work(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
         let until = Timestamp::from_millis(1_030_000);
-        assert_eq!(given_up(6, NOW, 51), Unattended { count: 2, until: Some(until) });
-        assert_eq!(given_up(6, until, 52).count, 0, "the dispatcher ends it now");
+        assert_eq!(abandoned_work(6, NOW, 51), Unattended { count: 2, until: Some(until) });
+        assert_eq!(abandoned_work(6, until, 52).count, 0, "the dispatcher ends it now");
     }
 
     #[test]
     fn a_renewal_gives_polled_work_another_lease() {
-        let mut absent = Absent::default();
-        let mut given_up = |renewals, s| absent.given_up(&standing(0, 1, 1), renewals, NOW, Duration::from_secs(s));
-        assert_eq!([(0, 0), (1, 20), (1, 49), (1, 50)].map(|(renewals, s)| given_up(renewals, s).count), [0, 0, 0, 1]);
+        let mut absent = AbsentExecutors::default();
+        let mut abandoned_work =
+            |renewals, s| absent.abandoned_work(&standing(0, 1, 1), renewals, NOW, Duration::from_secs(s));
+        assert_eq!(
+            [(0, 0), (1, 20), (1, 49), (1, 50)].map(|(renewals, s)| abandoned_work(renewals, s).count),
+            [0, 0, 0, 1]
+        );
     }
 
     #[test]
@@ -304,11 +333,11 @@ mod tests {
                     next,
                 )
             });
-            next_stop(states.into(), NOW, Duration::ZERO, &mut Absent::default())
+            next_stop(states.into(), NOW, Duration::ZERO, &mut AbsentExecutors::default())
         };
         let later = NOW.after(Delay::from_secs(2));
-        assert_eq!(stop([NextEntry::Never, NextEntry::At(later)]), Stop::At(Some(later)));
-        assert_eq!(stop([NextEntry::Owed, NextEntry::At(later)]), Stop::Here);
-        assert_eq!(stop([NextEntry::At(NOW), NextEntry::At(later)]), Stop::Here);
+        assert_eq!(stop([NextEntry::Never, NextEntry::At(later)]), ClockMove::UpTo(Some(later)));
+        assert_eq!(stop([NextEntry::Owed, NextEntry::At(later)]), ClockMove::NotYet);
+        assert_eq!(stop([NextEntry::At(NOW), NextEntry::At(later)]), ClockMove::NotYet);
     }
 }

@@ -7,20 +7,20 @@ use node::error::Error;
 use node::partition::Partition;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::PATIENCE;
-use super::keeper::{Action, KEPT_FOR, Request, Response};
+use super::CLUSTER_TIMEOUT;
+use super::keeper::{Action, CHECKPOINT_EXPIRY, CheckpointRequest, CheckpointResponse};
 
 /// The timeout of a request. Summing up a ledger is the slowest one.
-const ANSWER_WITHIN: Duration = Duration::from_secs(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A checkpoint that stays on its node until this handle is dropped.
-pub(super) struct Checkpoint {
-    address: Address,
-    _kept: DropGuard,
+pub(super) struct CheckpointHandle {
+    address: CheckpointAddress,
+    _renewal_guard: DropGuard,
 }
 
 #[derive(Clone)]
-struct Address {
+struct CheckpointAddress {
     node: Node,
     partition: Partition,
     /// The id of the node that has the checkpoint.
@@ -28,44 +28,45 @@ struct Address {
     id: u64,
 }
 
-impl Checkpoint {
+impl CheckpointHandle {
     /// Takes a checkpoint that contains the entry `index`: on this node if it has a replica, and else on the leader.
-    pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<Checkpoint, Error> {
-        let is_here = partition.complete().is_some();
+    pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<CheckpointHandle, Error> {
+        let has_local_replica = partition.complete().is_some();
         let leader = partition.leader();
-        let keeper = if is_here { Some(node.raft().id()) } else { leader }.ok_or_else(|| Error::NoQuorum {
-            partition: partition.number(),
-            reason: "this node does not know its leader".into(),
+        let keeper = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
+            Error::NoQuorum { partition: partition.number(), reason: "this node does not know its leader".into() }
         })?;
-        let address = Address { node: node.clone(), partition: partition.clone(), keeper, id: rand::random() };
+        let address =
+            CheckpointAddress { node: node.clone(), partition: partition.clone(), keeper, id: rand::random() };
         let dropped = CancellationToken::new();
         tokio::spawn(address.clone().renew_until(dropped.clone()));
-        let checkpoint = Checkpoint { address, _kept: dropped.drop_guard() };
-        // A checkpoint that takes longer has outlasted the holds.
-        checkpoint.address.ask(Action::Take(index), commerce::steps::fences::HOLD_MAX).await?;
+        let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
+        // Leaders hold back steps for at most `HOLD_MAX`, so a checkpoint that takes longer is useless.
+        checkpoint.address.request(Action::Take(index), commerce::steps::fences::HOLD_MAX).await?;
         Ok(checkpoint)
     }
 
-    pub async fn ask(&self, action: Action) -> Result<Response, Error> {
-        self.address.ask(action, ANSWER_WITHIN).await
+    pub async fn request(&self, action: Action) -> Result<CheckpointResponse, Error> {
+        self.address.request(action, REQUEST_TIMEOUT).await
     }
 }
 
-impl Address {
-    async fn ask(&self, action: Action, within: Duration) -> Result<Response, Error> {
-        let asked = self.node.at_node(self.keeper, &self.partition, Request { id: self.id, action: Some(action) });
-        tokio::time::timeout(within, asked).await.map_err(|_| Error::NoQuorum {
+impl CheckpointAddress {
+    async fn request(&self, action: Action, timeout: Duration) -> Result<CheckpointResponse, Error> {
+        let response =
+            self.node.at_node(self.keeper, &self.partition, CheckpointRequest { id: self.id, action: Some(action) });
+        tokio::time::timeout(timeout, response).await.map_err(|_| Error::NoQuorum {
             partition: self.partition.number(),
-            reason: format!("node {} did not take or read its checkpoint within {within:?}", self.keeper),
+            reason: format!("node {} did not take or read its checkpoint within {timeout:?}", self.keeper),
         })?
     }
 
     /// Keeps the checkpoint until `dropped`, and then discards it. Errors are ignored: the backup fails when it reads a
     /// lost checkpoint, and a forgotten one expires.
     async fn renew_until(self, dropped: CancellationToken) {
-        while dropped.run_until_cancelled(tokio::time::sleep(KEPT_FOR / 4)).await.is_some() {
-            let _ = self.ask(Action::Renew(()), PATIENCE).await;
+        while dropped.run_until_cancelled(tokio::time::sleep(CHECKPOINT_EXPIRY / 4)).await.is_some() {
+            let _ = self.request(Action::Renew(()), CLUSTER_TIMEOUT).await;
         }
-        let _ = self.ask(Action::Discard(()), PATIENCE).await;
+        let _ = self.request(Action::Discard(()), CLUSTER_TIMEOUT).await;
     }
 }

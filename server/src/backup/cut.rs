@@ -2,6 +2,13 @@
 //!
 //! Only cross-partition steps ([`commerce::steps`]) connect partitions. No step is applied from before the replicas
 //! catch up until after the last checkpoint. So a debit in the backup has its order, and a paid order has its debit.
+//!
+//! ```text
+//! 1. hold      each leader holds back incoming steps, partition 0 first
+//! 2. index     each leader commits an entry, and reports its applied index
+//! 3. take      one replica of each partition reaches that index, and takes a checkpoint
+//! 4. release   steps go on; if a leader has changed since 1, the attempt is repeated
+//! ```
 
 use std::time::{Duration, Instant};
 
@@ -13,57 +20,65 @@ use proto::admin::v1::FencePartitionRequest;
 use proto::admin::v1::fence_partition_request::Action;
 use rpc::calls::AnyNodeHandler;
 
-use super::PATIENCE;
-use super::checkpoint::Checkpoint;
+use super::CLUSTER_TIMEOUT;
+use super::checkpoint::CheckpointHandle;
 use crate::admin::AdminHandler;
 
 /// The pause between attempts.
-const PAUSE: Duration = Duration::from_millis(700);
+const RETRY_PAUSE: Duration = Duration::from_millis(700);
 
 /// Returns the checkpoints by partition.
-pub(super) async fn take(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Error> {
-    let begun = Instant::now();
+pub(super) async fn take(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
+    let started_at = Instant::now();
     loop {
-        match attempt(handler).await {
+        match try_take(handler).await {
             Ok(checkpoints) => return Ok(checkpoints),
-            Err(error) if begun.elapsed() >= PATIENCE => return Err(error),
+            Err(error) if started_at.elapsed() >= CLUSTER_TIMEOUT => return Err(error),
             Err(error) => tracing::info!(%error, "retrying the backup"),
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
-async fn attempt(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Error> {
-    let hold = rand::random();
-    let checkpoints = while_held(handler, hold).await;
+async fn try_take(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
+    let hold_id = rand::random();
+    let checkpoints = hold_and_take(handler, hold_id).await;
     let partitions = handler.node.partitions().iter();
-    let released = join_all(partitions.map(|partition| fence(handler, partition, Action::Release, hold))).await;
+    let released = join_all(partitions.map(|partition| fence(handler, partition, Action::Release, hold_id))).await;
     let checkpoints = checkpoints?;
     released.into_iter().try_for_each(|released| released.map(drop))?;
     Ok(checkpoints)
 }
 
-/// The number of round trips does not depend on the number of partitions, so that the holds suffice for any number.
-async fn while_held(handler: &AdminHandler, hold: u64) -> Result<Vec<Checkpoint>, Error> {
-    let (node, partitions) = (&handler.node, handler.node.partitions());
-    let (first, others) = (&partitions[0], &partitions[1..]);
+/// Holds back the steps of all partitions, and takes the checkpoints. A hold expires, so the partitions are called in
+/// parallel.
+async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<CheckpointHandle>, Error> {
+    let node = &handler.node;
+    let partitions = handler.node.partitions();
+    let partition_zero = &partitions[0];
+    let others = &partitions[1..];
     // Only the backup that holds partition 0 goes on, so two backups cannot wait for each other.
-    fence(handler, first, Action::Hold, hold).await?;
+    fence(handler, partition_zero, Action::Hold, hold_id).await?;
     // Wait for every response even after an error, so that no hold arrives after its release.
-    let held = join_all(others.iter().map(|partition| fence(handler, partition, Action::Hold, hold))).await;
+    let held = join_all(others.iter().map(|partition| fence(handler, partition, Action::Hold, hold_id))).await;
     held.into_iter().try_for_each(|held| held.map(drop))?;
     // A replica that has reached these indexes has the cause of every step in the other checkpoints.
-    let indexes = try_join_all(partitions.iter().map(|it| fence(handler, it, Action::Unspecified, 0))).await?;
-    let taken = others.iter().zip(&indexes[1..]).map(|(partition, index)| Checkpoint::take(node, partition, *index));
-    let mut checkpoints = try_join_all(taken).await?;
+    let indexes =
+        try_join_all(partitions.iter().map(|partition| fence(handler, partition, Action::Unspecified, 0))).await?;
+    let pending_checkpoints =
+        others.iter().zip(&indexes[1..]).map(|(partition, index)| CheckpointHandle::take(node, partition, *index));
+    let mut checkpoints = try_join_all(pending_checkpoints).await?;
     // Partition 0 comes last, because settings change there first.
-    checkpoints.insert(0, Checkpoint::take(node, first, indexes[0]).await?);
+    checkpoints.insert(0, CheckpointHandle::take(node, partition_zero, indexes[0]).await?);
     Ok(checkpoints)
 }
 
-async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold: u64) -> Result<u64, Error> {
-    let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold };
-    let answer = tokio::time::timeout(PATIENCE, handler.handle_on_any_node("", request, Call::within(PATIENCE))).await;
-    let late = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };
-    Ok(answer.map_err(late)??.index)
+/// Calls a partition's leader, and returns its applied index. `Action::Unspecified` neither holds nor releases.
+async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold_id: u64) -> Result<u64, Error> {
+    let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold: hold_id };
+    let response =
+        tokio::time::timeout(CLUSTER_TIMEOUT, handler.handle_on_any_node("", request, Call::within(CLUSTER_TIMEOUT)))
+            .await;
+    let timed_out = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };
+    Ok(response.map_err(timed_out)??.index)
 }

@@ -16,23 +16,24 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         message: FencePartitionRequest,
         call: Call,
     ) -> Result<FencePartitionResponse, Error> {
-        let (number, partition) = (message.partition, self.node.partition(message.partition)?);
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        let number = message.partition;
+        let partition = self.node.partition(message.partition)?;
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
-        let term = || partition.group().leadership().borrow().term;
+        let current_term = || partition.group().leadership().borrow().term;
         if message.action() == Action::Release {
-            let held_in = self.fences.release(number, message.hold);
+            let term_of_hold = self.fences.release(number, message.hold);
             partition.barrier().await?;
-            if held_in != Some(term()) {
+            if term_of_hold != Some(current_term()) {
                 let reason = "its leader changed during the backup, or the checkpoints took too long".into();
                 return Err(Error::NoQuorum { partition: number, reason });
             }
         } else {
             if message.action() == Action::Hold {
-                self.fences.clone().hold(number, message.hold, term()).await;
+                self.fences.clone().hold(number, message.hold, current_term()).await;
             }
-            // The entry follows every step that is still queued.
+            // Commit a command that does nothing. When it is applied, so is every step that was queued before it.
             super::commit(partition, Command::default()).await?;
         }
         let index = *partition.group().applied().borrow();

@@ -19,14 +19,14 @@ use prost::Message;
 use raft::backup::Checkpoint;
 
 use super::manifest::Accounts;
-use super::{CHUNK_BYTES, PATIENCE, failed};
+use super::{CHUNK_BYTES, CLUSTER_TIMEOUT, backup_error};
 
 /// Checkpoints keep old files on the disk, so one that was not renewed for this long is deleted.
-pub(super) const KEPT_FOR: Duration = Duration::from_secs(120);
+pub(super) const CHECKPOINT_EXPIRY: Duration = Duration::from_secs(120);
 
 /// A request about one checkpoint.
 #[derive(Message)]
-pub(super) struct Request {
+pub(super) struct CheckpointRequest {
     /// Chosen by the coordinating node.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
@@ -47,7 +47,7 @@ pub(super) enum Action {
     Accounts(u64),
     /// Returns the next `CHUNK_BYTES` of a file, or the rest of it.
     #[prost(message, tag = "5")]
-    Read(Position),
+    Read(FilePosition),
     #[prost(message, tag = "6")]
     Renew(()),
     #[prost(message, tag = "7")]
@@ -55,8 +55,8 @@ pub(super) enum Action {
 }
 
 #[derive(Clone, Copy, Message)]
-pub(super) struct Position {
-    /// The file's place in the description.
+pub(super) struct FilePosition {
+    /// The file's index in the description.
     #[prost(uint32, tag = "1")]
     pub file: u32,
     #[prost(uint64, tag = "2")]
@@ -65,7 +65,7 @@ pub(super) struct Position {
 
 /// The response to any action. Only the fields that the action returns are set.
 #[derive(Message)]
-pub(super) struct Response {
+pub(super) struct CheckpointResponse {
     #[prost(uint64, tag = "1")]
     pub index: u64,
     #[prost(uint64, tag = "2")]
@@ -86,41 +86,43 @@ pub(super) struct File {
     pub bytes: u64,
 }
 
-impl NodeQuery for Request {
+impl NodeQuery for CheckpointRequest {
     const NAME: &'static str = "backup.checkpoint";
-    type Response = Response;
-    type State = Keeper;
+    type Response = CheckpointResponse;
+    type State = CheckpointKeeper;
 
-    async fn run(self, keeper: Arc<Keeper>, partition: Partition) -> Result<Response, Error> {
-        let kept = || {
+    async fn run(self, keeper: Arc<CheckpointKeeper>, partition: Partition) -> Result<CheckpointResponse, Error> {
+        let find_checkpoint = || {
             let reason = "its checkpoint is gone: the node has restarted, or has not heard from the backup".into();
             keeper.0.lock().get(&self.id).cloned().ok_or(Error::NoQuorum { partition: partition.number(), reason })
         };
-        match self.action.ok_or_else(|| failed("a node sent an unknown request"))? {
+        match self.action.ok_or_else(|| backup_error("a node sent an unknown request"))? {
             Action::Take(index) => keeper.clone().keep(self.id, take(&partition, index).await?),
-            Action::Describe(()) => return blocking(kept()?, Kept::describe).await,
-            Action::Accounts(time_ms) => return blocking(kept()?, move |kept| kept.accounts(time_ms)).await,
-            Action::Read(at) => return blocking(kept()?, move |kept| kept.read(at)).await,
-            Action::Renew(()) => kept()?.is_renewed.store(true, Ordering::Relaxed),
+            Action::Describe(()) => return run_blocking(find_checkpoint()?, LocalCheckpoint::describe).await,
+            Action::Accounts(time_ms) => {
+                return run_blocking(find_checkpoint()?, move |local| local.accounts(time_ms)).await;
+            }
+            Action::Read(position) => return run_blocking(find_checkpoint()?, move |local| local.read(position)).await,
+            Action::Renew(()) => find_checkpoint()?.is_renewed.store(true, Ordering::Relaxed),
             Action::Discard(()) => keeper.discard(self.id),
         }
-        Ok(Response::default())
+        Ok(CheckpointResponse::default())
     }
 }
 
 /// The checkpoints on this node, by id.
 #[derive(Default)]
-pub(super) struct Keeper(Mutex<HashMap<u64, Arc<Kept>>>);
+pub(super) struct CheckpointKeeper(Mutex<HashMap<u64, Arc<LocalCheckpoint>>>);
 
-impl Keeper {
-    fn keep(self: Arc<Self>, id: u64, kept: Kept) {
-        self.0.lock().insert(id, Arc::new(kept));
+impl CheckpointKeeper {
+    fn keep(self: Arc<Self>, id: u64, local: LocalCheckpoint) {
+        self.0.lock().insert(id, Arc::new(local));
         let keeper = Arc::downgrade(&self);
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(KEPT_FOR).await;
+                tokio::time::sleep(CHECKPOINT_EXPIRY).await;
                 let Some(keeper) = keeper.upgrade() else { return };
-                if !keeper.0.lock().get(&id).is_some_and(|kept| kept.is_renewed.swap(false, Ordering::Relaxed)) {
+                if !keeper.0.lock().get(&id).is_some_and(|local| local.is_renewed.swap(false, Ordering::Relaxed)) {
                     return keeper.discard(id);
                 }
             }
@@ -128,70 +130,77 @@ impl Keeper {
     }
 
     fn discard(&self, id: u64) {
-        let kept = self.0.lock().remove(&id);
+        let local = self.0.lock().remove(&id);
         // Dropping a checkpoint deletes its files.
-        tokio::task::spawn_blocking(move || drop(kept));
+        tokio::task::spawn_blocking(move || drop(local));
     }
 }
 
-struct Kept {
+/// A checkpoint on this node's disk.
+struct LocalCheckpoint {
     checkpoint: Checkpoint,
     files: Vec<PathBuf>,
     is_renewed: AtomicBool,
 }
 
-impl Kept {
-    fn describe(&self) -> anyhow::Result<Response> {
+impl LocalCheckpoint {
+    fn describe(&self) -> anyhow::Result<CheckpointResponse> {
         let meta = scheduler::read::status(&Rows(&self.checkpoint.open()?))?;
-        let file = |path: &PathBuf| {
+        let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            path.metadata().map(|found| File { name, bytes: found.len() })
+            path.metadata().map(|metadata| File { name, bytes: metadata.len() })
         };
-        Ok(Response {
+        Ok(CheckpointResponse {
             index: self.checkpoint.index(),
             watermark_ms: meta.watermark_ms,
             feature_level: meta.feature_level,
-            files: self.files.iter().map(file).collect::<io::Result<_>>()?,
+            files: self.files.iter().map(describe_file).collect::<io::Result<_>>()?,
             data: Bytes::new(),
         })
     }
 
-    fn accounts(&self, time_ms: u64) -> anyhow::Result<Response> {
+    fn accounts(&self, time_ms: u64) -> anyhow::Result<CheckpointResponse> {
         let mut accounts = Accounts::default();
         accounts.add(&Rows(&self.checkpoint.open()?), time_ms)?;
-        Ok(Response { data: serde_json::to_vec(&accounts)?.into(), ..Response::default() })
+        Ok(CheckpointResponse { data: serde_json::to_vec(&accounts)?.into(), ..CheckpointResponse::default() })
     }
 
-    fn read(&self, at: Position) -> anyhow::Result<Response> {
-        let path = self.files.get(at.file as usize).ok_or_else(|| anyhow::anyhow!("there is no file {}", at.file))?;
+    fn read(&self, position: FilePosition) -> anyhow::Result<CheckpointResponse> {
+        let path = self
+            .files
+            .get(position.file as usize)
+            .ok_or_else(|| anyhow::anyhow!("there is no file {}", position.file))?;
         let file = fs::File::open(path).map_err(|error| {
             anyhow::anyhow!("cannot open {}, perhaps because its replica was moved: {error}", path.display())
         })?;
-        let mut data = vec![0; file.metadata()?.len().saturating_sub(at.offset).min(CHUNK_BYTES) as usize];
-        file.read_exact_at(&mut data, at.offset)?;
-        Ok(Response { data: data.into(), ..Response::default() })
+        let mut data = vec![0; file.metadata()?.len().saturating_sub(position.offset).min(CHUNK_BYTES) as usize];
+        file.read_exact_at(&mut data, position.offset)?;
+        Ok(CheckpointResponse { data: data.into(), ..CheckpointResponse::default() })
     }
 }
 
-async fn take(partition: &Partition, index: u64) -> Result<Kept, Error> {
+async fn take(partition: &Partition, index: u64) -> Result<LocalCheckpoint, Error> {
     let unavailable = |reason: &str| Error::NoQuorum { partition: partition.number(), reason: reason.into() };
     let group = partition.local().ok_or_else(|| unavailable("the chosen node has no replica of it"))?.group().clone();
     let mut applied = group.applied();
-    let reached = async { applied.wait_for(|applied| *applied >= index).await.map(drop) };
-    let behind = "the chosen replica is too far behind";
-    tokio::time::timeout(PATIENCE, reached).await.map_err(|_| unavailable(behind))?.map_err(|_| Error::ShuttingDown)?;
+    let catch_up = async { applied.wait_for(|applied| *applied >= index).await.map(drop) };
+    let too_far_behind = "the chosen replica is too far behind";
+    tokio::time::timeout(CLUSTER_TIMEOUT, catch_up)
+        .await
+        .map_err(|_| unavailable(too_far_behind))?
+        .map_err(|_| Error::ShuttingDown)?;
     let take = move || {
         let checkpoint = group.checkpoint()?;
-        io::Result::Ok(Kept { files: checkpoint.files()?, checkpoint, is_renewed: AtomicBool::new(false) })
+        io::Result::Ok(LocalCheckpoint { files: checkpoint.files()?, checkpoint, is_renewed: AtomicBool::new(false) })
     };
-    let kept = tokio::task::spawn_blocking(take).await.map_err(failed)?.map_err(failed)?;
+    let local = tokio::task::spawn_blocking(take).await.map_err(backup_error)?.map_err(backup_error)?;
     // The replica may have been replaced by an empty one in between.
-    if kept.checkpoint.index() < index { Err(unavailable(behind)) } else { Ok(kept) }
+    if local.checkpoint.index() < index { Err(unavailable(too_far_behind)) } else { Ok(local) }
 }
 
-async fn blocking(
-    kept: Arc<Kept>,
-    work: impl FnOnce(&Kept) -> anyhow::Result<Response> + Send + 'static,
-) -> Result<Response, Error> {
-    tokio::task::spawn_blocking(move || work(&kept)).await.map_err(failed)?.map_err(failed)
+async fn run_blocking(
+    local: Arc<LocalCheckpoint>,
+    work: impl FnOnce(&LocalCheckpoint) -> anyhow::Result<CheckpointResponse> + Send + 'static,
+) -> Result<CheckpointResponse, Error> {
+    tokio::task::spawn_blocking(move || work(&local)).await.map_err(backup_error)?.map_err(backup_error)
 }

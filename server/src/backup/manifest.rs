@@ -12,7 +12,7 @@ use scheduler::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub(crate) const NAME: &str = "BACKUP.json";
+pub(crate) const MANIFEST_FILE: &str = "BACKUP.json";
 
 /// Later builds may add fields. A change that older builds must not ignore needs a higher feature level.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,21 +28,21 @@ pub(crate) struct Manifest {
     pub time: String,
     pub time_ms: u64,
     pub gift_key_fingerprint: Option<String>,
-    pub partitions: Vec<Partition>,
+    pub partitions: Vec<PartitionEnd>,
     /// The account totals as of `time`.
     pub accounts: Accounts,
-    pub files: Vec<File>,
+    pub files: Vec<BackupFile>,
 }
 
 /// The last entry of a partition.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Partition {
+pub(crate) struct PartitionEnd {
     pub index: u64,
     pub time_ms: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct File {
+pub(crate) struct BackupFile {
     pub path: String,
     pub bytes: u64,
     pub sha256: String,
@@ -54,12 +54,12 @@ pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
 
 impl Manifest {
     /// Returns a manifest without accounts and files.
-    pub fn new(node: &Node, feature_level: u32, partitions: Vec<Partition>) -> Manifest {
+    pub fn new(node: &Node, feature_level: u32, partitions: Vec<PartitionEnd>) -> Manifest {
         // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
         let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
         Manifest {
             cluster: node.config().cluster.clone(),
-            cluster_id: node.raft().cluster_id().map(id_text),
+            cluster_id: node.raft().cluster_id().map(format_cluster_id),
             feature_level,
             time: rfc3339(time_ms),
             time_ms,
@@ -119,12 +119,12 @@ impl Accounts {
 }
 
 /// Returns the directory of a partition's rows, relative to the backup.
-pub(crate) fn folder(partition: u32) -> PathBuf {
+pub(crate) fn partition_folder(partition: u32) -> PathBuf {
     Path::new(PARTITIONS).join(partition.to_string())
 }
 
 /// Formats a cluster id as `cluster status` does.
-pub(crate) fn id_text(id: u64) -> String {
+pub(crate) fn format_cluster_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
@@ -133,8 +133,9 @@ pub(crate) fn fingerprint(vault: &Vault) -> String {
     vault.nonce(&["backup"])
 }
 
-pub(crate) fn rfc3339(ms: u64) -> String {
-    jiff::Timestamp::from_millisecond(ms.cast_signed()).map_or_else(|_| format!("{ms} ms"), |time| time.to_string())
+pub(crate) fn rfc3339(unix_ms: u64) -> String {
+    jiff::Timestamp::from_millisecond(unix_ms.cast_signed())
+        .map_or_else(|_| format!("{unix_ms} ms"), |time| time.to_string())
 }
 
 #[cfg(test)]

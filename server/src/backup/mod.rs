@@ -27,48 +27,53 @@ use scheduler::time::Timestamp;
 
 use crate::admin::AdminHandler;
 
-const AGE: &str = "bosingak_backup_age_seconds";
+const AGE_METRIC: &str = "bosingak_backup_age_seconds";
 /// How long a leader may take to answer, a replica to catch up, and an election to end.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Lets backups take checkpoints on this node.
 pub(crate) fn serve(node: &Node) {
-    node.serve_node::<keeper::Request>(keeper::Keeper::default());
+    node.serve_node::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
 }
 
 impl LeaderHandler<RecordBackupRequest> for AdminHandler {
     async fn handle_on_leader(
         &self,
-        at: LeaderContext<'_>,
+        context: LeaderContext<'_>,
         message: RecordBackupRequest,
     ) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
-        let backup_at = Violations::check(|v| moment_of(v, "time", &time))?.as_millis();
-        commit(at.partition, Command { backup_at, ..Command::default() }).await?;
+        let backup_at = Violations::check(|violations| moment_of(violations, "time", &time))?.as_millis();
+        commit(context.partition, Command { backup_at, ..Command::default() }).await?;
         Ok(RecordBackupResponse {})
     }
 }
 
 /// Commits a command, also while the disk is low.
 async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
-    let awaited = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
-    awaited.answer().await?.accepted(partition.number()).map(drop)
+    let proposal = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
+    proposal.answer().await?.accepted(partition.number()).map(drop)
 }
 
-fn failed(error: impl std::fmt::Display) -> Error {
+fn backup_error(error: impl std::fmt::Display) -> Error {
     Error::Internal(format!("backup: {error}"))
 }
 
 /// Writes the age of the newest backup.
-pub(crate) fn age(page: &mut Page, node: &Node) {
-    page.gauge(AGE, "Age of the newest complete backup, or of this node's data directory if there is no backup.");
-    let Ok(last) = node.settings_replica().and_then(|first| first.read_local(recovery::last_backup)) else { return };
-    let created = || {
-        let written = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;
-        Some(Timestamp::from_millis(written.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))
+pub(crate) fn write_age_metric(page: &mut Page, node: &Node) {
+    page.gauge(
+        AGE_METRIC,
+        "Age of the newest complete backup, or of this node's data directory if there is no backup.",
+    );
+    let Ok(last_backup) = node.settings_replica().and_then(|replica| replica.read_local(recovery::last_backup)) else {
+        return;
     };
-    if let Some(since) = last.or_else(created) {
+    let directory_created_at = || {
+        let modified_at = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;
+        Some(Timestamp::from_millis(modified_at.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))
+    };
+    if let Some(since) = last_backup.or_else(directory_created_at) {
         page.value(&[], node.clock().wall().as_millis().saturating_sub(since.as_millis()) as f64 / 1_000.0);
     }
 }

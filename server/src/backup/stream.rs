@@ -16,18 +16,18 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::checkpoint::Checkpoint;
-use super::keeper::{self, Action, Position};
+use super::checkpoint::CheckpointHandle;
+use super::keeper::{self, Action, FilePosition};
 use super::manifest::{self, Manifest};
-use super::{cut, failed};
+use super::{backup_error, cut};
 use crate::admin::AdminHandler;
 
 /// The number of checkpoints that are opened at once. Each takes memory and file descriptors.
-const OPEN_MAX: usize = 4;
+const OPEN_CHECKPOINTS_MAX: usize = 4;
 /// Checkpoints keep old files on the disk, so a caller that stops reading is dropped.
-const STALL_MAX: Duration = Duration::from_secs(300);
+const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
-type Parts = mpsc::Sender<Result<BackupResponse, Status>>;
+type PartSender = mpsc::Sender<Result<BackupResponse, Status>>;
 
 #[tonic::async_trait]
 impl RecoveryService for AdminHandler {
@@ -36,7 +36,8 @@ impl RecoveryService for AdminHandler {
             let reason = "this node does not know its leader".into();
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());
         }
-        let (handler, (parts, stream)) = (self.clone(), mpsc::channel(2));
+        let handler = self.clone();
+        let (parts, stream) = mpsc::channel(2);
         // A separate task releases the held steps even if the caller disconnects.
         tokio::spawn(async move {
             let result = tokio::select! {
@@ -46,7 +47,7 @@ impl RecoveryService for AdminHandler {
             if let Err(error) = result {
                 tracing::warn!(%error, "a backup did not finish");
                 if !parts.is_closed() {
-                    let _ = parts.send_timeout(Err(error.into()), STALL_MAX).await;
+                    let _ = parts.send_timeout(Err(error.into()), STALL_TIMEOUT).await;
                 }
             }
         });
@@ -54,58 +55,70 @@ impl RecoveryService for AdminHandler {
     }
 }
 
-async fn send_all(handler: &AdminHandler, parts: &Parts) -> Result<(), Error> {
+async fn send_all(handler: &AdminHandler, parts: &PartSender) -> Result<(), Error> {
     let checkpoints = cut::take(handler).await?;
-    let described = ask_all(&checkpoints, Action::Describe(())).await?;
-    let feature_level = described.iter().map(|one| one.feature_level).max().unwrap_or(0);
-    let partitions = described.iter().map(|one| manifest::Partition { index: one.index, time_ms: one.watermark_ms });
+    let descriptions = request_all(&checkpoints, Action::Describe(())).await?;
+    let feature_level = descriptions.iter().map(|description| description.feature_level).max().unwrap_or(0);
+    let partitions = descriptions
+        .iter()
+        .map(|description| manifest::PartitionEnd { index: description.index, time_ms: description.watermark_ms });
     let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
-    for accounts in ask_all(&checkpoints, Action::Accounts(manifest.time_ms)).await? {
-        manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(failed)?);
+    for accounts in request_all(&checkpoints, Action::Accounts(manifest.time_ms)).await? {
+        manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(backup_error)?);
     }
-    for (partition, (checkpoint, described)) in (0..).zip(checkpoints.into_iter().zip(described)) {
-        for (file, keeper::File { name, bytes }) in (0..).zip(described.files) {
-            let path = manifest::folder(partition).join(name).display().to_string();
-            let sha256 = send_file(&checkpoint, file, bytes, &path, parts).await?;
-            manifest.files.push(manifest::File { path, bytes, sha256 });
+    for (partition, (checkpoint, description)) in (0..).zip(checkpoints.into_iter().zip(descriptions)) {
+        for (file_index, keeper::File { name, bytes }) in (0..).zip(description.files) {
+            let path = manifest::partition_folder(partition).join(name).display().to_string();
+            let sha256 = send_file(&checkpoint, file_index, bytes, &path, parts).await?;
+            manifest.files.push(manifest::BackupFile { path, bytes, sha256 });
         }
     }
-    let last = BackupManifest {
-        json: manifest.text().map_err(failed)?,
+    let manifest_part = BackupManifest {
+        json: manifest.text().map_err(backup_error)?,
         time: Some(moment(Timestamp::from_millis(manifest.time_ms))),
         needs_gift_key: manifest.gift_key_fingerprint.is_some(),
         cluster: manifest.cluster,
     };
-    send(parts, Part::Manifest(last)).await
+    send(parts, Part::Manifest(manifest_part)).await
 }
 
-async fn ask_all(checkpoints: &[Checkpoint], action: Action) -> Result<Vec<keeper::Response>, Error> {
+async fn request_all(
+    checkpoints: &[CheckpointHandle],
+    action: Action,
+) -> Result<Vec<keeper::CheckpointResponse>, Error> {
     let mut responses = Vec::new();
-    for some in checkpoints.chunks(OPEN_MAX) {
-        responses.extend(try_join_all(some.iter().map(|checkpoint| checkpoint.ask(action))).await?);
+    for chunk in checkpoints.chunks(OPEN_CHECKPOINTS_MAX) {
+        responses.extend(try_join_all(chunk.iter().map(|checkpoint| checkpoint.request(action))).await?);
     }
     Ok(responses)
 }
 
 /// Sends a file of `bytes` bytes, and returns its SHA-256.
-async fn send_file(from: &Checkpoint, file: u32, bytes: u64, path: &str, parts: &Parts) -> Result<String, Error> {
-    let (mut hash, mut offset) = (Sha256::new(), 0);
+async fn send_file(
+    checkpoint: &CheckpointHandle,
+    file_index: u32,
+    bytes: u64,
+    path: &str,
+    parts: &PartSender,
+) -> Result<String, Error> {
+    let mut hash = Sha256::new();
+    let mut offset = 0;
     while offset < bytes {
-        let data = from.ask(Action::Read(Position { file, offset })).await?.data;
+        let data = checkpoint.request(Action::Read(FilePosition { file: file_index, offset })).await?.data;
         offset += data.len() as u64;
         if data.is_empty() || offset > bytes {
-            return Err(failed(format!("{path} has changed while it was being read")));
+            return Err(backup_error(format!("{path} has changed while it was being read")));
         }
         hash.update(&data);
         send(parts, Part::Chunk(BackupChunk { path: path.to_owned(), data, sha256: Bytes::new() })).await?;
     }
     let hash = hash.finalize();
-    let last = BackupChunk { path: path.to_owned(), data: Bytes::new(), sha256: hash.to_vec().into() };
-    send(parts, Part::Chunk(last)).await?;
+    let hash_chunk = BackupChunk { path: path.to_owned(), data: Bytes::new(), sha256: hash.to_vec().into() };
+    send(parts, Part::Chunk(hash_chunk)).await?;
     Ok(hex::encode(hash))
 }
 
-async fn send(parts: &Parts, part: Part) -> Result<(), Error> {
-    let sent = parts.send_timeout(Ok(BackupResponse { part: Some(part) }), STALL_MAX).await;
+async fn send(parts: &PartSender, part: Part) -> Result<(), Error> {
+    let sent = parts.send_timeout(Ok(BackupResponse { part: Some(part) }), STALL_TIMEOUT).await;
     sent.map_err(|_| Error::OutcomeUnknown { reason: "the caller stopped reading the backup".into() })
 }

@@ -1,6 +1,8 @@
 //! Fuzz targets for untrusted input: requests, page tokens, local times and configuration.
 //!
 //! They are compiled only for this crate's tests and with the feature `fuzzing`, which a normal build does not enable.
+//!
+//! Each target returns whether its input was accepted, and panics if an invariant is broken.
 
 #[cfg(test)]
 mod tests;
@@ -39,12 +41,13 @@ static ZONES: LazyLock<Zones> = LazyLock::new(Zones::bundled);
 fn local_time(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let mut lines = text.split('\n');
-    let (date_time, zone) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+    let date_time = lines.next().unwrap_or_default();
+    let zone = lines.next().unwrap_or_default();
     let policy = lines.next().unwrap_or_default().parse().unwrap_or_default();
     match ZONES.resolve(date_time, zone, policy) {
-        Ok(found) => {
-            let again = ZONES.resolve(&found.date_time, &found.zone, found.policy as i32);
-            assert_eq!(again.as_ref(), Ok(&found), "what was understood means the same");
+        Ok(resolved) => {
+            let resolved_again = ZONES.resolve(&resolved.date_time, &resolved.zone, resolved.policy as i32);
+            assert_eq!(resolved_again.as_ref(), Ok(&resolved), "what was understood means the same");
             true
         }
         Err(error) => {
@@ -57,7 +60,7 @@ fn local_time(input: &[u8]) -> bool {
 fn config(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let mut values = Values::defaults();
-    let read = values.read_text("node.toml", text).and_then(|()| Config::check(&values).map(drop));
+    let file_result = values.read_text("node.toml", text).and_then(|()| Config::check(&values).map(drop));
     let mut lines = text.lines();
     if let (Some(flag), Some(variable)) = (lines.next(), lines.next()) {
         let mut values = Values::defaults();
@@ -67,7 +70,7 @@ fn config(input: &[u8]) -> bool {
         let variable = (format!("BOSINGAK__{name}"), value.to_owned());
         let _ = values.read_environment([variable]).and_then(|()| Config::check(&values).map(drop));
     }
-    match read {
+    match file_result {
         Ok(()) => true,
         Err(error) => {
             assert!(!error.to_string().is_empty(), "an error says what is wrong");
@@ -78,7 +81,8 @@ fn config(input: &[u8]) -> bool {
 
 fn units(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
-    let (duration, size) = (input::duration::parse(text), parse_size(text));
+    let duration = input::duration::parse(text);
+    let size = parse_size(text);
     if let Some(duration) = duration {
         assert_eq!(input::duration::parse(&format_duration(duration)), Some(duration));
     }

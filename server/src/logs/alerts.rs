@@ -8,15 +8,15 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
 /// Crates whose errors are unexpected. openraft logs an error for every call to a node that is down.
-const OURS: [&str; 3] = ["server", "raft", "bosingakd"];
+const ALERTING_CRATES: [&str; 3] = ["server", "raft", "bosingakd"];
 
 /// Raises an alert for each error that the server logs. The source location is the alert's kind.
 pub struct LoggedErrors;
 
 impl<S: Subscriber> Layer<S> for LoggedErrors {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let about = event.metadata();
-        if *about.level() != Level::ERROR || !is_ours(about.target()) {
+        let metadata = event.metadata();
+        if *metadata.level() != Level::ERROR || !is_alerting_crate(metadata.target()) {
             return;
         }
         let mut text = String::new();
@@ -25,19 +25,19 @@ impl<S: Subscriber> Layer<S> for LoggedErrors {
             let _ =
                 if field.name() == "message" { write!(text, "{value:?}") } else { write!(text, " {field}={value:?}") };
         });
-        raise(about.name(), &text);
+        raise(metadata.name(), &text);
     }
 }
 
-fn is_ours(target: &str) -> bool {
-    OURS.iter().any(|name| target.starts_with(name))
+fn is_alerting_crate(target: &str) -> bool {
+    ALERTING_CRATES.iter().any(|name| target.starts_with(name))
 }
 
 /// Raises an alert for each panic, after it is printed.
 pub fn report_panics() {
-    let print = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        print(panic);
+        previous_hook(panic);
         raise(&format!("panic {:?}", panic.location()), &panic.to_string());
     }));
 }
@@ -57,8 +57,8 @@ mod tests {
             type_name::<scheduling::Scheduling>(),
             type_name::<commerce::Commerce>(),
         ] {
-            assert!(is_ours(path), "{path}");
+            assert!(is_alerting_crate(path), "{path}");
         }
-        assert!(!is_ours("openraft::core"));
+        assert!(!is_alerting_crate("openraft::core"));
     }
 }

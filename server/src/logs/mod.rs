@@ -19,14 +19,14 @@ use alerts::{LoggedErrors, report_panics};
 pub fn start(config: &Config) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(released_targets::extend(&config.log_filter))
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
-    let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let use_colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     // Reporting a failed write to standard error would panic.
-    let builder = tracing_subscriber::fmt().with_ansi(colour).log_internal_errors(false).with_env_filter(filter);
+    let builder = tracing_subscriber::fmt().with_ansi(use_colour).log_internal_errors(false).with_env_filter(filter);
     match config.log_json {
         true => {
             let origin = origin(&config.cluster, config.node);
-            let lines = move || Line { origin: origin.clone(), out: io::stderr() };
-            builder.json().flatten_event(true).with_writer(lines).finish().with(LoggedErrors).init();
+            let make_writer = move || OriginWriter { origin: origin.clone(), out: io::stderr() };
+            builder.json().flatten_event(true).with_writer(make_writer).finish().with(LoggedErrors).init();
         }
         false => builder.with_writer(io::stderr).finish().with(LoggedErrors).init(),
     }
@@ -40,12 +40,12 @@ fn origin(cluster: &str, node: u64) -> Arc<str> {
 }
 
 /// Inserts `origin` at the start of every JSON line.
-struct Line<W> {
+struct OriginWriter<W> {
     origin: Arc<str>,
     out: W,
 }
 
-impl<W: Write> Write for Line<W> {
+impl<W: Write> Write for OriginWriter<W> {
     /// Writes one whole line. The subscriber never passes partial lines.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match line.strip_prefix(b"{") {
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_line_names_its_source() {
-        let mut line = Line { origin: origin("a \"b\"", 3), out: Vec::new() };
+        let mut line = OriginWriter { origin: origin("a \"b\"", 3), out: Vec::new() };
         line.write_all(b"{\"level\":\"INFO\",\"message\":\"{}\"}\n").expect("memory takes it");
         let read: serde_json::Value = serde_json::from_slice(&line.out).expect("JSON");
         assert_eq!(read, serde_json::json!({"cluster": "a \"b\"", "node": 3, "level": "INFO", "message": "{}"}),);

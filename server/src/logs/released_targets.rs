@@ -1,7 +1,10 @@
 //! Supports `log.filter` values that name modules of earlier releases.
+//!
+//! A log target is a module path, so moving a module would break an operator's filter. The filter is therefore
+//! extended: `server::disk=debug` also gets `server_node::replica::disk=debug`.
 
 /// The log targets of release 0.2.0, in which the server was one crate, and those of the same code today.
-const MOVED: &[(&str, &str)] = &[
+const MOVED_TARGETS: &[(&str, &str)] = &[
     ("server::accept", "server_rpc::listener"),
     ("server::canary", "server_node::leadership::canary"),
     ("server::disk", "server_node::replica::disk"),
@@ -42,7 +45,7 @@ const MOVED: &[(&str, &str)] = &[
 ];
 
 /// The modules of release 0.3.0 that log and have moved: their old parent, their new parent, and their names.
-const REGROUPED: &[(&str, &str, &[&str])] = &[
+const REGROUPED_MODULES: &[(&str, &str, &[&str])] = &[
     ("raft", "raft::node", &["host", "running", "skip", "supervisor"]),
     ("raft", "raft::node::cluster", &["addresses", "founding", "membership", "moves", "stale"]),
     ("raft", "raft::node::leaders", &["balance"]),
@@ -51,22 +54,22 @@ const REGROUPED: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Returns every released target that has moved, with today's.
-fn moved() -> impl Iterator<Item = (String, String)> {
-    let regrouped = REGROUPED.iter().flat_map(|(old, new, names)| {
+fn moved_targets() -> impl Iterator<Item = (String, String)> {
+    let regrouped = REGROUPED_MODULES.iter().flat_map(|(old, new, names)| {
         names.iter().map(move |name| (format!("{old}::{name}"), format!("{new}::{name}")))
     });
-    MOVED.iter().map(|&(old, new)| (old.to_owned(), new.to_owned())).chain(regrouped)
+    MOVED_TARGETS.iter().map(|&(old, new)| (old.to_owned(), new.to_owned())).chain(regrouped)
 }
 
 /// Returns the filter with a further directive for each moved target that it selects only by its old name.
 pub(super) fn extend(filter: &str) -> String {
     let parts = filter.split(',').map(str::trim).map(|part| part.split_at(part.find(['[', '=']).unwrap_or(part.len())));
-    let mut released: Vec<_> = parts.collect();
+    let mut directives: Vec<_> = parts.collect();
     // Of two directives for one target the later wins, and that must be the more specific one.
-    released.sort_by_key(|(target, _)| target.len());
-    let added = released.into_iter().flat_map(|(target, rest)| {
-        let selected = moved().filter(move |(old, new)| old.starts_with(target) && !new.starts_with(target));
-        selected.map(move |(_, new)| format!(",{new}{rest}"))
+    directives.sort_by_key(|(target, _)| target.len());
+    let added = directives.into_iter().flat_map(|(target, suffix)| {
+        let selected = moved_targets().filter(move |(old, new)| old.starts_with(target) && !new.starts_with(target));
+        selected.map(move |(_, new)| format!(",{new}{suffix}"))
     });
     added.fold(filter.to_owned(), |filter, directive| filter + &directive)
 }
@@ -95,7 +98,7 @@ mod tests {
 
     #[test]
     fn every_new_target_is_a_module() {
-        for (_, target) in moved() {
+        for (_, target) in moved_targets() {
             let (library, module) = target.split_once("::").expect("a module");
             let folder =
                 if library == "raft" { "../raft" } else { library.strip_prefix("server_").unwrap_or_default() };

@@ -16,39 +16,44 @@ use super::planner::{self, Goal, Host};
 
 /// The file in the data directory that has the first layout. An interrupted bootstrap must continue with that layout,
 /// even if the options or the zones have changed since.
-const FILE: &str = "BOOTSTRAP";
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-const AGAIN: Duration = Duration::from_millis(50);
+const LAYOUT_FILE: &str = "BOOTSTRAP";
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Deserialize, Serialize)]
 struct FirstLayout {
     replicas: u32,
+    /// The node ids of the voters, by partition.
     voters: Vec<Vec<u64>>,
 }
 
 /// Bootstraps the cluster, unless the data directory already belongs to one.
-pub(crate) async fn run(node: &Node, me: raft::Member) -> anyhow::Result<()> {
-    let (config, raft) = (node.config(), node.raft());
-    let members = if config.members.is_empty() { vec![me] } else { config.members.clone() };
-    let mut first = read(&config.data).with_context(|| format!("cannot read {}", config.data.join(FILE).display()))?;
-    let was_removed = first.is_some() && node.layout().replicas().is_some();
+pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result<()> {
+    let config = node.config();
+    let raft = node.raft();
+    let members = if config.members.is_empty() { vec![own_member] } else { config.members.clone() };
+    let mut first_layout = read_layout(&config.data)
+        .with_context(|| format!("cannot read {}", config.data.join(LAYOUT_FILE).display()))?;
+    let was_removed = first_layout.is_some() && node.layout().replicas().is_some();
     if raft.status().iter().all(|group| group.health == raft::Health::Vacant) && !was_removed {
-        first = match config.replicas {
+        first_layout = match config.replicas {
             Some(replicas) => {
-                let checked = raft.check_founder(&members).err_into::<anyhow::Error>();
-                Some(tokio::try_join!(calculate(node, &members, replicas).err_into(), checked)?.0)
+                let member_check = raft.check_founder(&members).err_into::<anyhow::Error>();
+                Some(tokio::try_join!(calculate_layout(node, &members, replicas).err_into(), member_check)?.0)
             }
             None => None,
         };
-        write(&config.data, first.as_ref())
-            .with_context(|| format!("cannot write {}", config.data.join(FILE).display()))?;
+        write_layout(&config.data, first_layout.as_ref())
+            .with_context(|| format!("cannot write {}", config.data.join(LAYOUT_FILE).display()))?;
     }
-    let replicas = match first {
-        Some(first) => raft.init_placed(&members, &first.voters).await.map(|()| Some(first.replicas))?,
+    let replicas = match first_layout {
+        Some(first_layout) => {
+            raft.init_placed(&members, &first_layout.voters).await.map(|()| Some(first_layout.replicas))?
+        }
         None => {
             raft.init(&members).await?;
             // A restored cluster has one node, and gets its count here.
-            if config.replicas.is_some() && is_alone(node).await { config.replicas } else { None }
+            if config.replicas.is_some() && is_only_member(node).await { config.replicas } else { None }
         }
     };
     if let Some(replicas) = replicas {
@@ -57,15 +62,16 @@ pub(crate) async fn run(node: &Node, me: raft::Member) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn calculate(node: &Node, members: &[raft::Member], replicas: u32) -> Result<FirstLayout, config::Error> {
-    let ours = BootstrapOptions::from(node.config());
+async fn calculate_layout(node: &Node, members: &[raft::Member], replicas: u32) -> Result<FirstLayout, config::Error> {
+    let own_options = BootstrapOptions::from(node.config());
     let mut hosts = Vec::new();
     for member in members {
-        let theirs = if member.node == node.raft().id() { ours.clone() } else { ask(node, member).await };
+        let member_options =
+            if member.node == node.raft().id() { own_options.clone() } else { fetch_options(node, member).await };
         let differences = [
-            ("cluster.replicas", ours.replicas.to_string(), theirs.replicas.to_string()),
-            ("cluster.partitions", ours.partitions.to_string(), theirs.partitions.to_string()),
-            ("cluster.members", format!("{:?}", ours.members), format!("{:?}", theirs.members)),
+            ("cluster.replicas", own_options.replicas.to_string(), member_options.replicas.to_string()),
+            ("cluster.partitions", own_options.partitions.to_string(), member_options.partitions.to_string()),
+            ("cluster.members", format!("{:?}", own_options.members), format!("{:?}", member_options.members)),
         ];
         if let Some((option, here, there)) = differences.into_iter().find(|(_, here, there)| here != there) {
             return Err(config::Error::Unusable(format!(
@@ -74,53 +80,55 @@ async fn calculate(node: &Node, members: &[raft::Member], replicas: u32) -> Resu
                 member.node
             )));
         }
-        hosts.push(Host { node: member.node, zone: theirs.zone, available: true });
+        hosts.push(Host { node: member.node, zone: member_options.zone, available: true });
     }
     hosts.sort_by_key(|host| host.node);
-    let voters = planner::layout(&hosts, &vec![Vec::new(); ours.partitions as usize], replicas, Goal::Balance);
+    let voters = planner::layout(&hosts, &vec![Vec::new(); own_options.partitions as usize], replicas, Goal::Balance);
     Ok(FirstLayout { replicas, voters })
 }
 
 /// Asks an initial member for its options until it responds.
-async fn ask(node: &Node, member: &raft::Member) -> BootstrapOptions {
-    let mut is_first = true;
+async fn fetch_options(node: &Node, member: &raft::Member) -> BootstrapOptions {
+    let mut is_first_failure = true;
     loop {
-        let error = match protocol::BOOTSTRAP_OPTIONS.ask_at(node.raft(), member, &(), ANSWER_WITHIN).await {
+        let error = match protocol::BOOTSTRAP_OPTIONS.ask_at(node.raft(), member, &(), RESPONSE_TIMEOUT).await {
             Ok(options) => return options,
             Err(error) => error,
         };
-        if std::mem::take(&mut is_first) {
+        if std::mem::take(&mut is_first_failure) {
             tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
 /// Returns whether this node is the only member. Waits briefly, because a replica that has just started lists none.
-async fn is_alone(node: &Node) -> bool {
+async fn is_only_member(node: &Node) -> bool {
     let members = async {
         loop {
             match node.raft().groups()[0].status().replicas.len() {
-                0 => tokio::time::sleep(AGAIN).await,
+                0 => tokio::time::sleep(RETRY_PAUSE).await,
                 count => return count,
             }
         }
     };
-    tokio::time::timeout(ANSWER_WITHIN, members).await.is_ok_and(|count| count == 1)
+    tokio::time::timeout(RESPONSE_TIMEOUT, members).await.is_ok_and(|count| count == 1)
 }
 
-fn read(dir: &Path) -> anyhow::Result<Option<FirstLayout>> {
-    match fs::read(dir.join(FILE)) {
+fn read_layout(dir: &Path) -> anyhow::Result<Option<FirstLayout>> {
+    match fs::read(dir.join(LAYOUT_FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         text => Ok(Some(serde_json::from_slice(&text?)?)),
     }
 }
 
 /// Writes the file durably, or removes that of an earlier attempt.
-fn write(dir: &Path, first: Option<&FirstLayout>) -> std::io::Result<()> {
-    match first {
-        Some(first) => raft::write_atomically(dir, FILE, &serde_json::to_vec(first)?),
-        None if dir.join(FILE).exists() => fs::remove_file(dir.join(FILE)).and_then(|()| File::open(dir)?.sync_all()),
+fn write_layout(dir: &Path, first_layout: Option<&FirstLayout>) -> std::io::Result<()> {
+    match first_layout {
+        Some(first_layout) => raft::write_atomically(dir, LAYOUT_FILE, &serde_json::to_vec(first_layout)?),
+        None if dir.join(LAYOUT_FILE).exists() => {
+            fs::remove_file(dir.join(LAYOUT_FILE)).and_then(|()| File::open(dir)?.sync_all())
+        }
         None => Ok(()),
     }
 }

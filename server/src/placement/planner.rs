@@ -3,6 +3,12 @@
 //! The layout is a flow of minimum cost: each replica flows from its partition through a zone to a node. The result is
 //! optimal, so after any move of a plan the next plan is shorter. A caller can therefore keep no state, and plan again
 //! before each move.
+//!
+//! ```text
+//! partition --+--> zone a --+--> node 1     to a zone: costs `crowded_zone` beyond the zone's share
+//!             |             +--> node 2     to a node: costs `copy` unless the node has the replica
+//!             +--> zone b -----> node 3     at a node: costs `load` for each replica that it has got
+//! ```
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -58,50 +64,57 @@ pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -
     let costs = goal.costs();
     // With at most this many replicas in each zone, a majority survives the loss of any zone.
     let zone_share = ((i64::from(replicas) - 1) / 2).max(1);
-    let mut zones: Vec<Vec<usize>> = Vec::new();
-    for (at, host) in hosts.iter().enumerate() {
-        match zones.iter_mut().find(|zone| share_zone(&hosts[zone[0]], host)) {
-            Some(zone) => zone.push(at),
-            None => zones.push(vec![at]),
-        }
-    }
+    let zones = group_by_zone(hosts);
     // The first vertices are the hosts.
-    let mut network = Network { edges: Vec::new(), outgoing: vec![Vec::new(); hosts.len()] };
+    let mut network = FlowNetwork { edges: Vec::new(), outgoing: vec![Vec::new(); hosts.len()] };
     let mut loads = vec![0; hosts.len()];
-    let mut choices = Vec::new();
+    let mut edges_by_partition = Vec::new();
     for voters in current {
         let partition = network.add_vertex();
         let mut edges = Vec::new();
-        for members in &zones {
+        for zone_hosts in &zones {
             let zone = network.add_vertex();
-            for nth in (1..=i64::from(replicas)).take(members.len()) {
+            for nth in (1..=i64::from(replicas)).take(zone_hosts.len()) {
                 network.add_edge(partition, zone, costs.crowded_zone * (nth - zone_share).max(0));
             }
-            for at in members {
-                let cost = match (voters.contains(&hosts[*at].node), hosts[*at].available) {
+            for index in zone_hosts {
+                let cost = match (voters.contains(&hosts[*index].node), hosts[*index].available) {
                     (true, true) => 0,
                     // If there are too many replicas, the plan removes unreachable ones first.
                     (true, false) => costs.copy / 2,
                     (false, true) => costs.copy,
                     (false, false) => continue,
                 };
-                edges.push((hosts[*at].node, network.add_edge(zone, *at, cost)));
+                edges.push((hosts[*index].node, network.add_edge(zone, *index, cost)));
             }
         }
         for _ in 0..replicas {
             let paths = network.cheapest_paths(partition);
-            let ends = loads.iter().enumerate().filter_map(|(at, load)| Some((paths[at]?.0 + load * costs.load, at)));
-            let Some((_, end)) = ends.min() else { break };
-            network.send(&paths, partition, end);
+            let host_costs =
+                loads.iter().enumerate().filter_map(|(index, load)| Some((paths[index]?.0 + load * costs.load, index)));
+            let Some((_, end)) = host_costs.min() else { break };
+            network.send_replica(&paths, partition, end);
             loads[end] += 1;
         }
-        choices.push(edges);
+        edges_by_partition.push(edges);
     }
-    let chosen = |mut edges: Vec<(u64, usize)>| {
+    let chosen_nodes = |mut edges: Vec<(u64, usize)>| {
         edges.sort_unstable();
         edges.into_iter().filter(|(_, edge)| !network.edges[*edge].is_free).map(|(node, _)| node).collect()
     };
-    choices.into_iter().map(chosen).collect()
+    edges_by_partition.into_iter().map(chosen_nodes).collect()
+}
+
+/// Returns the indexes of the hosts of each zone.
+fn group_by_zone(hosts: &[Host]) -> Vec<Vec<usize>> {
+    let mut zones: Vec<Vec<usize>> = Vec::new();
+    for (index, host) in hosts.iter().enumerate() {
+        match zones.iter_mut().find(|zone| share_zone(&hosts[zone[0]], host)) {
+            Some(zone) => zone.push(index),
+            None => zones.push(vec![index]),
+        }
+    }
+    zones
 }
 
 /// Returns the layout for [`Goal::Repair`] that gives the nodes in `avoided` no new replica. It uses them after all if
@@ -112,10 +125,11 @@ pub fn repair_avoiding(hosts: &[Host], current: &[Vec<u64>], replicas: u32, avoi
         return best;
     }
     let avoid = |host: &Host| Host { available: host.available && !avoided.contains(&host.node), ..host.clone() };
-    let other = layout(&hosts.iter().map(avoid).collect::<Vec<_>>(), current, replicas, Goal::Repair);
+    let alternative = layout(&hosts.iter().map(avoid).collect::<Vec<_>>(), current, replicas, Goal::Repair);
     let zones = |voters: &[u64]| zone_count(hosts, voters);
-    let is_as_safe = other.iter().zip(&best).all(|(it, best)| it.len() == best.len() && zones(it) >= zones(best));
-    if is_as_safe { other } else { best }
+    let is_as_safe =
+        alternative.iter().zip(&best).all(|(voters, best)| voters.len() == best.len() && zones(voters) >= zones(best));
+    if is_as_safe { alternative } else { best }
 }
 
 /// Returns the partitions that would be in more zones than in `wanted` if a repair could use every host.
@@ -123,33 +137,35 @@ pub fn short_of_zones(hosts: &[Host], current: &[Vec<u64>], replicas: u32, wante
     if hosts.iter().all(|host| host.available) {
         return Vec::new();
     }
-    let all: Vec<Host> = hosts.iter().map(|host| Host { available: true, ..host.clone() }).collect();
-    let best = layout(&all, current, replicas, Goal::Repair);
-    let is_short = |at: &u32| zone_count(hosts, &wanted[*at as usize]) < zone_count(hosts, &best[*at as usize]);
+    let all_available: Vec<Host> = hosts.iter().map(|host| Host { available: true, ..host.clone() }).collect();
+    let best = layout(&all_available, current, replicas, Goal::Repair);
+    let is_short = |partition: &u32| {
+        zone_count(hosts, &wanted[*partition as usize]) < zone_count(hosts, &best[*partition as usize])
+    };
     (0..wanted.len() as u32).filter(is_short).collect()
 }
 
 fn zone_count(hosts: &[Host], voters: &[u64]) -> usize {
     let used: Vec<&Host> = hosts.iter().filter(|host| voters.contains(&host.node)).collect();
-    (0..used.len()).filter(|at| !used[..*at].iter().any(|earlier| share_zone(earlier, used[*at]))).count()
+    (0..used.len()).filter(|index| !used[..*index].iter().any(|earlier| share_zone(earlier, used[*index]))).count()
 }
 
 /// Returns the moves from one layout to another, in the order in which they must run. No move puts more replicas of a
 /// partition into a zone than it has at the start or at the end.
 pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<Move> {
     let host = |node: u64| hosts.iter().find(|host| host.node == node);
-    let are_neighbours = |a: u64, b: u64| host(a).zip(host(b)).is_some_and(|(a, b)| share_zone(a, b));
+    let in_same_zone = |a: u64, b: u64| host(a).zip(host(b)).is_some_and(|(a, b)| share_zone(a, b));
     let mut moves = Vec::new();
     for ((partition, current), wanted) in (0..).zip(current).zip(wanted) {
         let mut voters = current.clone();
         loop {
             let surplus: Vec<u64> = voters.iter().copied().filter(|node| !wanted.contains(node)).collect();
             let missing = wanted.iter().copied().filter(|node| !voters.contains(node));
-            let add = missing.min_by_key(|node| !surplus.iter().any(|other| are_neighbours(*node, *other)));
+            let add = missing.min_by_key(|node| !surplus.iter().any(|other| in_same_zone(*node, *other)));
             let remove = surplus.iter().copied().min_by_key(|node| {
-                let is_replaced = add.is_some_and(|add| are_neighbours(add, *node));
-                let neighbours = voters.iter().filter(|other| are_neighbours(**other, *node)).count();
-                (!is_replaced, host(*node).is_some_and(|host| host.available), Reverse(neighbours))
+                let is_replaced = add.is_some_and(|add| in_same_zone(add, *node));
+                let voters_in_zone = voters.iter().filter(|other| in_same_zone(**other, *node)).count();
+                (!is_replaced, host(*node).is_some_and(|host| host.available), Reverse(voters_in_zone))
             });
             if add.is_none() && remove.is_none() {
                 break;
@@ -168,7 +184,7 @@ fn share_zone(a: &Host, b: &Host) -> bool {
 }
 
 /// A graph whose edges each carry one replica. Edge `e ^ 1` is the reverse of edge `e`, and takes the replica back.
-struct Network {
+struct FlowNetwork {
     edges: Vec<Edge>,
     outgoing: Vec<Vec<usize>>,
 }
@@ -180,9 +196,9 @@ struct Edge {
 }
 
 /// The cost and the last edge of the cheapest path to each vertex, or `None` if there is no path.
-type Paths = Vec<Option<(i64, usize)>>;
+type CheapestPaths = Vec<Option<(i64, usize)>>;
 
-impl Network {
+impl FlowNetwork {
     fn add_vertex(&mut self) -> usize {
         self.outgoing.push(Vec::new());
         self.outgoing.len() - 1
@@ -198,31 +214,32 @@ impl Network {
 
     /// Runs the Bellman-Ford algorithm. It ends because replicas are sent only along cheapest paths, which leaves no
     /// cycle of negative cost.
-    fn cheapest_paths(&self, start: usize) -> Paths {
+    fn cheapest_paths(&self, start: usize) -> CheapestPaths {
         let mut paths = vec![None; self.outgoing.len()];
         paths[start] = Some((0, 0));
         let mut queue = VecDeque::from([(start, 0)]);
-        while let Some((from, so_far)) = queue.pop_front() {
-            if paths[from].is_some_and(|(known, _)| known < so_far) {
+        while let Some((from, cost_so_far)) = queue.pop_front() {
+            if paths[from].is_some_and(|(best_cost, _)| best_cost < cost_so_far) {
                 continue;
             }
-            for number in &self.outgoing[from] {
-                let Edge { to, cost, is_free } = self.edges[*number];
-                if is_free && paths[to].is_none_or(|(known, _)| so_far + cost < known) {
-                    paths[to] = Some((so_far + cost, *number));
-                    queue.push_back((to, so_far + cost));
+            for edge in &self.outgoing[from] {
+                let Edge { to, cost, is_free } = self.edges[*edge];
+                if is_free && paths[to].is_none_or(|(best_cost, _)| cost_so_far + cost < best_cost) {
+                    paths[to] = Some((cost_so_far + cost, *edge));
+                    queue.push_back((to, cost_so_far + cost));
                 }
             }
         }
         paths
     }
 
-    fn send(&mut self, paths: &Paths, start: usize, end: usize) {
-        let mut at = end;
-        while let Some((_, edge)) = paths[at].filter(|_| at != start) {
+    /// Sends one replica along the cheapest path from `start` to `end`.
+    fn send_replica(&mut self, paths: &CheapestPaths, start: usize, end: usize) {
+        let mut vertex = end;
+        while let Some((_, edge)) = paths[vertex].filter(|_| vertex != start) {
             self.edges[edge].is_free = false;
             self.edges[edge ^ 1].is_free = true;
-            at = self.edges[edge ^ 1].to;
+            vertex = self.edges[edge ^ 1].to;
         }
     }
 }

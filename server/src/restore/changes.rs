@@ -17,54 +17,59 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::Error;
-use super::replica::Restored;
-use super::report::{ClosedSale, LostKey};
+use super::replica::RestoredReplica;
+use super::report::{ClosedSale, LostKeyEffects};
 use crate::backup::manifest::rfc3339;
 
-const EVERYTHING: &str = "*";
+const ALL_NAMESPACES: &str = "*";
 
 /// Pauses everything, and gives every partition the newest settings of each namespace.
-pub(super) fn pause(replicas: &mut [Restored], old_cluster: &str, now: Timestamp) -> Result<(), Error> {
-    let mut stored = Vec::new();
+pub(super) fn pause(replicas: &mut [RestoredReplica], old_cluster: &str, now: Timestamp) -> Result<(), Error> {
+    let mut stored_settings = Vec::new();
     for replica in &*replicas {
-        stored.extend(read::namespaces(&replica.rows())?);
+        stored_settings.extend(read::namespaces(&replica.rows())?);
     }
-    let stamp = stored.iter().filter(|one| one.namespace == EVERYTHING).map(|one| one.pause_stamp).max();
-    stored.sort_by_key(|one| one.version);
-    let mut newest: BTreeMap<_, _> = stored.into_iter().map(|one| (one.namespace.clone(), one)).collect();
-    let everything = newest.entry(EVERYTHING.to_owned()).or_default();
-    everything.namespace = EVERYTHING.to_owned();
-    everything.version += 1;
-    everything.pause_stamp = SetPause::stamp_after(stamp.unwrap_or(0), now, true);
-    everything.pause = Some(Pause {
+    let stamp = stored_settings
+        .iter()
+        .filter(|settings| settings.namespace == ALL_NAMESPACES)
+        .map(|settings| settings.pause_stamp)
+        .max();
+    stored_settings.sort_by_key(|settings| settings.version);
+    let mut newest: BTreeMap<_, _> =
+        stored_settings.into_iter().map(|settings| (settings.namespace.clone(), settings)).collect();
+    let global_settings = newest.entry(ALL_NAMESPACES.to_owned()).or_default();
+    global_settings.namespace = ALL_NAMESPACES.to_owned();
+    global_settings.version += 1;
+    global_settings.pause_stamp = SetPause::stamp_after(stamp.unwrap_or(0), now, true);
+    global_settings.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),
         key: String::new(),
     });
-    // `*` sorts before every name, so a namespace that is resumed here releases nothing.
+    // The newest settings may resume a namespace. That fires nothing, because `*` sorts first and is paused by then.
     for command in newest.into_values() {
-        replicas.iter_mut().try_for_each(|replica| replica.run(Kind::SetNamespace(command.clone())))?;
+        replicas.iter_mut().try_for_each(|replica| replica.apply_command(Kind::SetNamespace(command.clone())))?;
     }
     Ok(())
 }
 
 /// Gives partition 0 the newest settings of each topic. The running cluster copies them to the other partitions.
-pub(super) fn align_topics(replicas: &mut [Restored]) -> Result<(), Error> {
+pub(super) fn align_topics(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let partitions = replicas.len() as u32;
-    let Some((first, others)) = replicas.split_first_mut() else { return Ok(()) };
+    let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
         for topic in read::topics(&replica.rows())? {
-            let known = read::find_topic(&first.rows(), &topic.namespace, &topic.name)?;
-            if topic.version <= known.map_or(0, |known| known.version) {
+            let existing = read::find_topic(&partition_zero.rows(), &topic.namespace, &topic.name)?;
+            if topic.version <= existing.map_or(0, |existing| existing.version) {
                 continue;
             }
             let Topic { namespace, name: topic, version, settings, deleted, .. } = topic;
             if deleted {
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
-                first.run_at(LEVEL_0_4, Kind::DeleteTopic(command))?;
+                partition_zero.apply_command_at_level(LEVEL_0_4, Kind::DeleteTopic(command))?;
             } else {
                 let settings = Some(share_of(&settings, 0, partitions));
-                first.run(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
+                partition_zero.apply_command(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
             }
         }
     }
@@ -72,14 +77,14 @@ pub(super) fn align_topics(replicas: &mut [Restored]) -> Result<(), Error> {
 }
 
 /// Gives partition 0 the newest version of each calendar. The running cluster copies them to the other partitions.
-pub(super) fn align_calendars(replicas: &mut [Restored]) -> Result<(), Error> {
-    let Some((first, others)) = replicas.split_first_mut() else { return Ok(()) };
+pub(super) fn align_calendars(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
+    let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
         for namespace in calendar::all_changes(&replica.rows())?.into_keys() {
             for copy in calendar::rows(&replica.rows(), &namespace)? {
-                if copy.version > calendar::row(&first.rows(), &namespace, &copy.id)?.version {
+                if copy.version > calendar::row(&partition_zero.rows(), &namespace, &copy.id)?.version {
                     let command = calendar::Command { id: copy.id.clone(), kind: Some(calendar::Kind::Copy(copy)) };
-                    first.run_at(LEVEL_0_3, wrapped::<Calendars>(&namespace, &command))?;
+                    partition_zero.apply_command_at_level(LEVEL_0_3, wrapped::<Calendars>(&namespace, &command))?;
                 }
             }
         }
@@ -88,7 +93,7 @@ pub(super) fn align_calendars(replicas: &mut [Restored]) -> Result<(), Error> {
 }
 
 /// Closes every open or scheduled sale, because stock that was sold after the backup looks available.
-pub(super) fn close_sales(replica: &mut Restored) -> Result<Vec<ClosedSale>, Error> {
+pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSale>, Error> {
     let mut sales = Vec::new();
     recovery::for_each_record(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
         if sale.state(replica.watermark()) != sale::State::Closed {
@@ -103,7 +108,7 @@ pub(super) fn close_sales(replica: &mut Restored) -> Result<Vec<ClosedSale>, Err
     })?;
     for closed in &sales {
         let kind = Some(sale::Kind::Close(sale::CloseSale { sale: closed.sale.clone() }));
-        replica.run(wrapped::<Sales>(&closed.namespace, &sale::Command { kind }))?;
+        replica.apply_command(wrapped::<Sales>(&closed.namespace, &sale::Command { kind }))?;
     }
     Ok(sales)
 }
@@ -111,33 +116,43 @@ pub(super) fn close_sales(replica: &mut Restored) -> Result<Vec<ClosedSale>, Err
 /// Marks the gifts that the lost cluster may have sent, and returns their number. `level` is the last feature level
 /// that the partition is known to have had there.
 pub(super) fn mark_gifts(
-    replica: &mut Restored,
+    replica: &mut RestoredReplica,
     vault: Option<&Vault>,
     level: u32,
     now: Timestamp,
 ) -> Result<usize, Error> {
     let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift) in &gifts {
-        let former = vault.map(|vault| commerce::former_secrets(vault, &replica.rows(), level, namespace, gift));
-        let former = former.transpose()?.flatten();
-        let command =
-            recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), former, ..Default::default() };
-        replica.run_at(LEVEL_0_4, wrapped::<Recovery>(namespace, &command))?;
+        let former_secrets =
+            vault.map(|vault| commerce::former_secrets(vault, &replica.rows(), level, namespace, gift));
+        let former_secrets = former_secrets.transpose()?.flatten();
+        let command = recovery::Command {
+            gift: gift.clone(),
+            restored_at: now.as_millis(),
+            former: former_secrets,
+            ..Default::default()
+        };
+        replica.apply_command_at_level(LEVEL_0_4, wrapped::<Recovery>(namespace, &command))?;
     }
     Ok(gifts.len())
 }
 
 /// Marks the gifts whose links were lost with the gift key, and adds them and the lost voucher codes to `lost`.
-pub(super) fn mark_key_lost(replica: &mut Restored, now: Timestamp, lost: &mut LostKey) -> Result<(), Error> {
-    let (unsent, sent) = (recovery::unsent_gifts(&replica.rows(), now)?, recovery::sent_gifts(&replica.rows())?);
+pub(super) fn mark_key_lost(
+    replica: &mut RestoredReplica,
+    now: Timestamp,
+    lost: &mut LostKeyEffects,
+) -> Result<(), Error> {
+    let unsent = recovery::unsent_gifts(&replica.rows(), now)?;
+    let sent = recovery::sent_gifts(&replica.rows())?;
     lost.gifts_sent_anew += unsent.len();
     lost.gifts_for_review += sent.len();
     for (namespace, gift) in unsent.into_iter().chain(sent) {
         let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
-        replica.run_at(LEVEL_0_4, wrapped::<Recovery>(&namespace, &command))?;
+        replica.apply_command_at_level(LEVEL_0_4, wrapped::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
-        let states = order.vouchers.iter().map(|one| order.voucher_state(one, now, LEVEL_0_4));
+        let states = order.vouchers.iter().map(|voucher| order.voucher_state(voucher, now, LEVEL_0_4));
         let issued = states.filter(|state| *state == VoucherState::Issued).count();
         if issued > 0 {
             *lost.vouchers.entry(namespace).or_default().entry(order.sale).or_default() += issued;
@@ -147,6 +162,7 @@ pub(super) fn mark_key_lost(replica: &mut Restored, now: Timestamp, lost: &mut L
 }
 
 /// Records the backup's time, because a backup does not contain the record of its own completion.
-pub(super) fn record_backup(first: &mut Restored, backup_at: u64) -> Result<(), Error> {
-    first.run(wrapped::<Recovery>(DEFAULT_NAMESPACE, &recovery::Command { backup_at, ..Default::default() }))
+pub(super) fn record_backup(partition_zero: &mut RestoredReplica, backup_at: u64) -> Result<(), Error> {
+    partition_zero
+        .apply_command(wrapped::<Recovery>(DEFAULT_NAMESPACE, &recovery::Command { backup_at, ..Default::default() }))
 }

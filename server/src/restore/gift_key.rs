@@ -1,4 +1,6 @@
 //! Checks that the new node has the gift key of the old cluster.
+//!
+//! The **gift key** is the cluster's secret that encrypts gift links and voucher codes. A `Vault` holds it.
 
 use std::ops::ControlFlow;
 
@@ -9,19 +11,19 @@ use node::config::Config;
 use node::security::vault::Vault;
 
 use super::Error;
-use super::replica::Restored;
+use super::replica::RestoredReplica;
 use crate::backup::manifest::{Manifest, fingerprint};
 
 /// The number of prepared gifts of a partition whose links are tried.
-const PREPARED_TRIED: usize = 100;
+const PREPARED_GIFTS_MAX: usize = 100;
 
 /// Compares the configured key with the fingerprint in a backup's manifest.
 pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
-    let Some(wanted) = &manifest.gift_key_fingerprint else { return Ok(()) };
+    let Some(expected) = &manifest.gift_key_fingerprint else { return Ok(()) };
     match fingerprint(&vault(config)?) {
-        found if found == *wanted => Ok(()),
-        found => {
-            Err(Error::GiftKey(format!("the gift key has the fingerprint {found}, and the backup needs {wanted}")))
+        actual if actual == *expected => Ok(()),
+        actual => {
+            Err(Error::GiftKey(format!("the gift key has the fingerprint {actual}, and the backup needs {expected}")))
         }
     }
 }
@@ -33,29 +35,39 @@ pub(super) fn matches(config: &Config, manifest: &Manifest) -> bool {
 
 /// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
 /// must decrypt one of them.
-pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = &'a Restored>) -> Result<(), Error> {
+pub(super) fn check_secrets<'a>(
+    config: &Config,
+    replicas: impl Iterator<Item = &'a RestoredReplica>,
+) -> Result<(), Error> {
     let vault = vault(config);
-    let (mut tried, mut fits) = (false, false);
-    let mut open = |names: &[&str], secret: Option<&domain::secret::Secret>| {
+    let mut has_secrets = false;
+    let mut key_matches = false;
+    let mut try_decrypt = |names: &[&str], secret: Option<&domain::secret::Secret>| {
         if let Some(secret) = secret {
-            tried = true;
-            fits |= vault.as_ref().is_ok_and(|vault| vault.open_sealed(names, &secret.sealed).is_ok());
+            has_secrets = true;
+            key_matches |= vault.as_ref().is_ok_and(|vault| vault.open_sealed(names, &secret.sealed).is_ok());
         }
-        if fits { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if key_matches { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     for replica in replicas {
         recovery::for_each_record(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
-            open(&["link", &namespace, &gift.id], gift.secrets.as_ref().and_then(|draw| draw.link.as_ref()))
+            try_decrypt(
+                &["link", &namespace, &gift.id],
+                gift.secrets.as_ref().and_then(|secrets| secrets.link.as_ref()),
+            )
         })?;
-        for (namespace, gift, prepared) in prepared::list_prepared(&replica.rows(), PREPARED_TRIED)? {
-            let _ = open(&["link", &namespace, &gift], prepared.secrets.as_ref().and_then(|draw| draw.link.as_ref()));
+        for (namespace, gift, prepared) in prepared::list_prepared(&replica.rows(), PREPARED_GIFTS_MAX)? {
+            let _ = try_decrypt(
+                &["link", &namespace, &gift],
+                prepared.secrets.as_ref().and_then(|secrets| secrets.link.as_ref()),
+            );
         }
         recovery::for_each_record(&replica.rows(), keys::ORDER, |namespace, order: Order| {
             let names = commerce::sale::code_context(&namespace, &order.sale, &order.id);
-            open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
+            try_decrypt(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;
     }
-    if fits || !tried {
+    if key_matches || !has_secrets {
         return Ok(());
     }
     vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))

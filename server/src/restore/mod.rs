@@ -1,5 +1,13 @@
 //! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, from the data directories
 //! of surviving nodes, or from both.
+//!
+//! 1. `sources` verifies the directories, and picks the newest copy of each partition. `gift_key` checks the key.
+//! 2. `replica` opens each copy without Raft. `wallets` compares the partitions, and `split` may divide them.
+//! 3. `changes` pauses all work, and marks what the old cluster may have done since. `planned` needs less of that.
+//! 4. The Raft state is written, for one node or for the layout of `placement`. The operator gets a `report`.
+//!
+//! Each restore begins a new **epoch**: its time in seconds, or more if the old epoch was not lower. The new log
+//! indexes and terms derive from it, so that they exceed those of the old cluster.
 
 mod changes;
 mod gift_key;
@@ -21,7 +29,7 @@ pub use placement::Placement;
 pub use report::Report;
 
 use crate::backup::manifest::rfc3339;
-use replica::Restored;
+use replica::RestoredReplica;
 use sources::Sources;
 
 /// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
@@ -32,7 +40,8 @@ const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
 pub struct Options {
     /// The number of partitions of the new cluster: that of the source, times a power of two. `None` keeps the number.
     pub partitions: Option<u32>,
-    /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is in doubt.
+    /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is marked as possibly
+    /// sent.
     pub planned: bool,
     /// The old gift key is not required. Gifts whose links are lost with it are sent anew or listed for review.
     pub gift_key_lost: bool,
@@ -109,37 +118,39 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
 
     let old_count = sources.partitions.len() as u32;
     let partitions = split::new_count(partitions, old_count)?;
-    let splits = partitions > old_count;
-    let layout = placement.as_ref().map(|it| it.layout(config, &sources, partitions, (planned, is_key_lost)));
+    let is_split = partitions > old_count;
+    let layout =
+        placement.as_ref().map(|placement| placement.layout(config, &sources, partitions, planned, is_key_lost));
     let layout = layout.transpose()?;
-    let target = Target::create(raft::Config { partitions, ..new_node(config) })?;
+    let target = Target::create(raft::Config { partitions, ..raft_config(config) })?;
     let mut replicas = Vec::new();
-    for (partition, (source, version)) in (0..).zip(&sources.partitions) {
-        let is_elsewhere = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));
-        if is_elsewhere && version.is_backup && !splits {
-            replicas.push(Restored::read_only(partition, source)?);
+    for (partition, (source, copy)) in (0..).zip(&sources.partitions) {
+        let belongs_to_other_nodes = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));
+        if belongs_to_other_nodes && copy.is_backup && !is_split {
+            replicas.push(RestoredReplica::read_only(partition, source)?);
             continue;
         }
-        let store = if splits { target.copy_parent(partition, source) } else { target.copy(partition, source) }?;
-        replicas.push(Restored::open(partition, store, source)?);
+        let store = if is_split { target.copy_parent(partition, source) } else { target.copy(partition, source) }?;
+        replicas.push(RestoredReplica::open(partition, store, source)?);
     }
-    let newest = replicas.iter().map(Restored::watermark).max().unwrap_or(Timestamp::MIN);
-    if now < newest {
-        let (now, newest) = (rfc3339(now.as_millis()), rfc3339(newest.as_millis()));
+    let newest_watermark = replicas.iter().map(RestoredReplica::watermark).max().unwrap_or(Timestamp::MIN);
+    if now < newest_watermark {
+        let now = rfc3339(now.as_millis());
+        let newest_watermark = rfc3339(newest_watermark.as_millis());
         return Err(Error::Refused(format!(
-            "this machine's clock ({now}) is behind the newest data ({newest}): set the clock"
+            "this machine's clock ({now}) is behind the newest data ({newest_watermark}): set the clock"
         )));
     }
-    let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest, now))?;
+    let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest_watermark, now))?;
     if !gift_key_lost {
-        let survived = replicas.iter().zip(&sources.partitions).filter(|(_, (_, version))| !version.is_backup);
-        gift_key::check_secrets(config, survived.map(|(replica, _)| replica))?;
+        let from_survivors = replicas.iter().zip(&sources.partitions).filter(|(_, (_, copy))| !copy.is_backup);
+        gift_key::check_secrets(config, from_survivors.map(|(replica, _)| replica))?;
     }
     if sources.manifest().is_some() && planned {
         planned::check_backup(&replicas)?;
     }
     let wallet_differences = if sources.has_survivors() { wallets::compare(&replicas)? } else { Vec::new() };
-    if splits {
+    if is_split {
         replicas = split::divide(&target, replicas, partitions)?;
     }
 
@@ -152,7 +163,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         }
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
     }
-    let levels = replicas.iter().map(Restored::level).collect::<Result<Vec<_>, _>>()?;
+    let levels = replicas.iter().map(RestoredReplica::level).collect::<Result<Vec<_>, _>>()?;
     changes::pause(&mut replicas, &sources.cluster, now)?;
     changes::align_topics(&mut replicas)?;
     changes::align_calendars(&mut replicas)?;
@@ -167,16 +178,16 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             report.gifts_in_doubt += changes::mark_gifts(replica, vault.as_ref(), level, now)?;
         }
     }
-    if let (Some(manifest), Some(first)) = (sources.manifest(), replicas.first_mut()) {
-        changes::record_backup(first, manifest.time_ms)?;
+    if let (Some(manifest), Some(partition_zero)) = (sources.manifest(), replicas.first_mut()) {
+        changes::record_backup(partition_zero, manifest.time_ms)?;
     }
     for survivor in sources.survivors() {
         let copied = rpc::copy_pending_audit(survivor, &config.data);
         copied.map_err(|error| Error::Failed(format!("copy the audit entries of {}: {error}", survivor.display())))?;
     }
-    // Running clients trust the leader with the highest term that they have seen.
+    // Running clients ignore a leader whose term is lower than one that they have seen, so exceed all old terms.
     let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);
-    let stores = replicas.into_iter().map(Restored::finish).collect();
+    let stores = replicas.into_iter().map(RestoredReplica::finish).collect();
     match layout.zip(config.replicas) {
         Some((layout, count)) => {
             let written = node::cluster::layout::Layout::create(&config.data, count);
@@ -190,7 +201,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
 }
 
 /// Returns the Raft configuration of the new node. If the node later starts at other addresses, it updates them itself.
-fn new_node(config: &Config) -> raft::Config {
+fn raft_config(config: &Config) -> raft::Config {
     let member = raft::Member {
         node: config.node,
         endpoint: config.advertise_client.clone().unwrap_or_else(|| config.listen_client.to_string()),

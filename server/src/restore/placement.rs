@@ -1,4 +1,4 @@
-//! Restores one node of a placed cluster.
+//! Restores one node of a placed cluster: one in which each partition has replicas on only some nodes.
 //!
 //! Every node restores the same source by itself, and keeps only its own partitions. The replicas of a partition must
 //! get the same rows, so nothing that differs between the nodes may reach them. That includes their clocks.
@@ -15,7 +15,7 @@ use crate::backup::manifest::rfc3339;
 use crate::placement::planner::{self, Goal, Host};
 
 /// An older time is probably a mistake. Gifts that fell due after it would not be marked, and could be sent twice.
-const AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
+const RESTORE_TIME_AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 
 /// The options that must be the same on all nodes of a placed restore.
 #[derive(Clone, Debug)]
@@ -33,28 +33,34 @@ impl Placement {
         config: &Config,
         sources: &Sources,
         partitions: u32,
-        (planned, is_key_lost): (bool, bool),
+        planned: bool,
+        is_key_lost: bool,
     ) -> Result<Layout, Error> {
-        let replicas = config.replicas.ok_or_else(|| refused("--placed", "cluster.replicas in the configuration"))?;
+        let replicas =
+            config.replicas.ok_or_else(|| invalid_option("--placed", "cluster.replicas in the configuration"))?;
         let mut members = config.members.clone();
         members.sort_by_key(|member| member.node);
         if !members.iter().any(|member| member.node == config.node) {
-            return Err(refused("--placed", "all nodes, including this one, in cluster.members of the configuration"));
+            return Err(invalid_option(
+                "--placed",
+                "all nodes, including this one, in cluster.members of the configuration",
+            ));
         }
         let hosts = self.hosts(config, &members)?;
         let voters = planner::layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
 
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
-        let ends: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
+        let last_entries: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
         let build = (env!("CARGO_PKG_VERSION"), build_level());
-        let inputs = (build, &sources.cluster, ends, self.time.as_millis(), planned, is_key_lost, ids, &voters);
-        let hash = Sha256::digest(format!("{inputs:?}"));
+        let fingerprint_inputs =
+            (build, &sources.cluster, last_entries, self.time.as_millis(), planned, is_key_lost, ids, &voters);
+        let hash = Sha256::digest(format!("{fingerprint_inputs:?}"));
         Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
     }
 
     /// Returns the time of the restore. `newest` is the time of the newest data, and `now` is this machine's time.
     pub(super) fn checked_time(&self, newest: Timestamp, now: Timestamp) -> Result<Timestamp, Error> {
-        if (newest..=now).contains(&self.time) && self.time.after(AGE_MAX) >= now {
+        if (newest..=now).contains(&self.time) && self.time.after(RESTORE_TIME_AGE_MAX) >= now {
             return Ok(self.time);
         }
         let [newest, now, given] = [newest, now, self.time].map(|time| rfc3339(time.as_millis()));
@@ -65,23 +71,30 @@ impl Placement {
     }
 
     fn hosts(&self, config: &Config, members: &[raft::Member]) -> Result<Vec<Host>, Error> {
-        let mut named: Vec<u64> = self.zones.iter().map(|(node, _)| *node).collect();
-        named.sort_unstable();
-        if !named.is_empty() && !named.iter().eq(members.iter().map(|member| &member.node)) {
-            return Err(refused("--zone", &format!("each node of cluster.members once, got {named:?}")));
+        let mut nodes_with_zone: Vec<u64> = self.zones.iter().map(|(node, _)| *node).collect();
+        nodes_with_zone.sort_unstable();
+        if !nodes_with_zone.is_empty() && !nodes_with_zone.iter().eq(members.iter().map(|member| &member.node)) {
+            return Err(invalid_option(
+                "--zone",
+                &format!("each node of cluster.members once, got {nodes_with_zone:?}"),
+            ));
         }
-        let zone = |node: u64| self.zones.iter().find(|(of, _)| *of == node).map_or("", |(_, zone)| zone.as_str());
+        let zone = |node: u64| self.zones.iter().find(|(id, _)| *id == node).map_or("", |(_, zone)| zone.as_str());
         if zone(config.node) != config.zone {
-            let (node, zone) = (config.node, &config.zone);
-            return Err(refused(
+            let node = config.node;
+            let zone = &config.zone;
+            return Err(invalid_option(
                 "--zone",
                 &format!("the zone of every node, and for node {node} its node.zone {zone:?}"),
             ));
         }
-        Ok(members.iter().map(|it| Host { node: it.node, zone: zone(it.node).to_owned(), available: true }).collect())
+        Ok(members
+            .iter()
+            .map(|member| Host { node: member.node, zone: zone(member.node).to_owned(), available: true })
+            .collect())
     }
 }
 
-fn refused(option: &str, expected: &str) -> Error {
+fn invalid_option(option: &str, expected: &str) -> Error {
     Error::Refused(format!("{option}: expected {expected}"))
 }

@@ -9,7 +9,7 @@ use scheduler::read;
 use scheduler::record::EVERY_NAMESPACE;
 
 use super::Error;
-use super::replica::Restored;
+use super::replica::RestoredReplica;
 use super::sources::Sources;
 
 /// Rejects a backup together with data directories. If either had every write, the other would not be needed.
@@ -24,7 +24,7 @@ pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
 }
 
 /// Rejects a backup of a cluster that was delivering work, because it has certainly missed later writes.
-pub(super) fn check_backup(replicas: &[Restored]) -> Result<(), Error> {
+pub(super) fn check_backup(replicas: &[RestoredReplica]) -> Result<(), Error> {
     for replica in replicas {
         if read::namespace(&replica.rows(), EVERY_NAMESPACE)?.pause.is_none() {
             return Err(Error::Refused(
@@ -38,8 +38,9 @@ pub(super) fn check_backup(replicas: &[Restored]) -> Result<(), Error> {
 }
 
 /// Moves the open sessions of users into the new epoch, which would otherwise end them. Call it before `begin_epoch`.
-pub(super) fn keep_sessions(replica: &Restored, epoch: u64) -> Result<(), Error> {
-    let (old_epoch, mut written) = (replica.epoch(), Ok(()));
+pub(super) fn keep_sessions(replica: &RestoredReplica, epoch: u64) -> Result<(), Error> {
+    let old_epoch = replica.epoch();
+    let mut write_result = Ok(());
     recovery::for_each_record(&replica.rows(), keys::USER, |namespace, mut user: User| {
         if user.sessions.is_empty() {
             return ControlFlow::Continue(());
@@ -49,8 +50,8 @@ pub(super) fn keep_sessions(replica: &Restored, epoch: u64) -> Result<(), Error>
         user.sessions.iter_mut().for_each(|session| session.epoch = epoch);
         let mut batch = Batch::default();
         batch.put(&keys::user(&namespace, &user.id), &stored::encode(&user));
-        written = replica.write(batch);
-        if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        write_result = replica.write(batch);
+        if write_result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    written
+    write_result
 }

@@ -16,20 +16,21 @@ use scheduler::upgrade::{LEVEL_0_2, build_level};
 
 use super::Error;
 
-pub(super) struct Restored {
+pub(super) struct RestoredReplica {
     pub partition: u32,
     store: Store,
     machine: Machine<Domains>,
     /// The index of the last entry.
     index: u64,
-    /// The rows are those of the source, and belong to other nodes. Changes are ignored.
+    /// Whether only other nodes will store this partition. Its rows are then read from the source, and changes are
+    /// ignored.
     is_read_only: bool,
 }
 
-impl Restored {
+impl RestoredReplica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
-    pub fn open(partition: u32, store: Store, source: &Source) -> Result<Restored, Error> {
-        let mut replica = Restored::of(partition, store, source.last().1)?;
+    pub fn open(partition: u32, store: Store, source: &Source) -> Result<RestoredReplica, Error> {
+        let mut replica = RestoredReplica::new(partition, store, source.last().1)?;
         for entry in source.entries() {
             let entry = entry?;
             replica.apply(entry.index, entry.payload)?;
@@ -38,14 +39,17 @@ impl Restored {
     }
 
     /// Opens rows whose last entry has this index.
-    pub fn of(partition: u32, store: Store, index: u64) -> Result<Restored, Error> {
+    pub fn new(partition: u32, store: Store, index: u64) -> Result<RestoredReplica, Error> {
         let machine = Machine::open(Domains, &Rows(&store))?;
-        Ok(Restored { partition, store, machine, index, is_read_only: false })
+        Ok(RestoredReplica { partition, store, machine, index, is_read_only: false })
     }
 
     /// Opens the rows of a backup without copying them, for the settings and the report.
-    pub fn read_only(partition: u32, source: &Source) -> Result<Restored, Error> {
-        Ok(Restored { is_read_only: true, ..Restored::of(partition, source.open_rows()?, source.last().1)? })
+    pub fn read_only(partition: u32, source: &Source) -> Result<RestoredReplica, Error> {
+        Ok(RestoredReplica {
+            is_read_only: true,
+            ..RestoredReplica::new(partition, source.open_rows()?, source.last().1)?
+        })
     }
 
     /// Changes rows without a command. The state machine must not cache them.
@@ -86,12 +90,12 @@ impl Restored {
     }
 
     /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
-    pub fn run(&mut self, kind: Kind) -> Result<(), Error> {
-        self.run_at(LEVEL_0_2, kind)
+    pub fn apply_command(&mut self, kind: Kind) -> Result<(), Error> {
+        self.apply_command_at_level(LEVEL_0_2, kind)
     }
 
-    /// Works like [`run`](Self::run), for a command of a later feature level. That level is then in force.
-    pub fn run_at(&mut self, level: u32, kind: Kind) -> Result<(), Error> {
+    /// Like [`Self::apply_command`], for a command of a later feature level. That level is then in force.
+    pub fn apply_command_at_level(&mut self, level: u32, kind: Kind) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());
         }

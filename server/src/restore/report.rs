@@ -8,9 +8,9 @@ use node::config::Config;
 use scheduler::time::Timestamp;
 use serde::Serialize;
 
-use super::replica::Restored;
+use super::replica::RestoredReplica;
 use super::sources::Sources;
-use super::wallets::Difference;
+use super::wallets::WalletDifference;
 use crate::backup::manifest::rfc3339;
 
 #[derive(Debug, Serialize)]
@@ -19,19 +19,20 @@ pub struct Report {
     cluster: String,
     node: u64,
     epoch: u64,
-    partitions: Vec<Partition>,
+    partitions: Vec<PartitionReport>,
     pub(super) closed_sales: Vec<ClosedSale>,
+    /// The number of due gifts that the old cluster may have sent.
     pub(super) gifts_in_doubt: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) lost_key: Option<LostKey>,
-    pub(super) wallet_differences: Vec<Difference>,
+    pub(super) lost_key: Option<LostKeyEffects>,
+    pub(super) wallet_differences: Vec<WalletDifference>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    placement: Option<Placement>,
+    placement: Option<PlacementReport>,
 }
 
 /// This node's part of a placed cluster.
 #[derive(Debug, Serialize)]
-struct Placement {
+struct PlacementReport {
     /// The same on all nodes that can form a cluster.
     fingerprint: String,
     /// The partitions of which this node has a replica.
@@ -39,7 +40,7 @@ struct Placement {
 }
 
 #[derive(Debug, Serialize)]
-struct Partition {
+struct PartitionReport {
     partition: u32,
     last_index: u64,
     time: String,
@@ -64,7 +65,7 @@ pub(super) struct ClosedSale {
 
 /// The links and codes that were lost with the gift key.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct LostKey {
+pub(super) struct LostKeyEffects {
     pub gifts_sent_anew: usize,
     pub gifts_for_review: usize,
     /// The number of usable vouchers, by namespace and sale.
@@ -72,16 +73,22 @@ pub(super) struct LostKey {
 }
 
 impl Report {
-    pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Restored], epoch: u64, now: Timestamp) -> Report {
+    pub(super) fn new(
+        config: &Config,
+        sources: &Sources,
+        replicas: &[RestoredReplica],
+        epoch: u64,
+        now: Timestamp,
+    ) -> Report {
         let old_count = sources.partitions.len();
         let partitions =
-            sources.partitions.iter().cycle().zip(replicas).map(|((source, version), replica)| Partition {
+            sources.partitions.iter().cycle().zip(replicas).map(|((source, copy), replica)| PartitionReport {
                 partition: replica.partition,
                 last_index: source.last().1,
                 time: rfc3339(replica.watermark().as_millis()),
                 age_ms: now.since(replica.watermark()).as_millis(),
-                from: version.dir.display().to_string(),
-                from_backup: version.is_backup,
+                from: copy.dir.display().to_string(),
+                from_backup: copy.is_backup,
                 parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
             });
         Report {
@@ -99,15 +106,16 @@ impl Report {
     }
 
     pub(super) fn set_layout(&mut self, layout: &raft::restore::Layout) {
-        let partitions = (0..self.partitions.len() as u32).filter(|it| layout.has_replica(*it, self.node)).collect();
-        self.placement = Some(Placement { fingerprint: format!("{:04x}", layout.fingerprint), partitions });
+        let partitions =
+            (0..self.partitions.len() as u32).filter(|partition| layout.has_replica(*partition, self.node)).collect();
+        self.placement = Some(PlacementReport { fingerprint: format!("{:04x}", layout.fingerprint), partitions });
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "restored into {}, epoch {}", self.data, self.epoch)?;
-        for Partition { partition, last_index, time, age_ms, from, from_backup, parent } in &self.partitions {
+        for PartitionReport { partition, last_index, time, age_ms, from, from_backup, parent } in &self.partitions {
             let parent = parent.map(|parent| format!("partition {parent} of ")).unwrap_or_default();
             write!(f, "partition {partition}: up to index {last_index}, {time}, from {parent}{from}")?;
             let kind = if *from_backup { "backup" } else { "data directory" };
@@ -124,7 +132,7 @@ impl fmt::Display for Report {
                 self.gifts_in_doubt
             )?;
         }
-        if let Some(LostKey { gifts_sent_anew, gifts_for_review, vouchers }) = &self.lost_key {
+        if let Some(LostKeyEffects { gifts_sent_anew, gifts_for_review, vouchers }) = &self.lost_key {
             writeln!(f, "The gift key is lost. See \"Without the gift key\" in docs/runbooks/Restore.md:")?;
             writeln!(f, "  {gifts_sent_anew} due gifts will be sent with new links")?;
             writeln!(f, "  {gifts_for_review} sent gifts have dead links, and need manual review")?;
@@ -138,13 +146,14 @@ impl fmt::Display for Report {
             writeln!(f, "These wallets and orders disagree. Correct them as in docs/runbooks/QuorumLost.md:")?;
             self.wallet_differences.iter().try_for_each(|difference| writeln!(f, "  {difference}"))?;
         }
-        if let Some(Placement { fingerprint, partitions }) = &self.placement {
+        if let Some(PlacementReport { fingerprint, partitions }) = &self.placement {
             writeln!(f, "\nThis node has {}.", node::cluster::partition_list(partitions))?;
             writeln!(f, "Start no node until all of them have printed the fingerprint {fingerprint}.")?;
         }
         writeln!(f, "\nStart the node with:\n  node.id = {}\n  cluster.name = {:?}", self.node, self.cluster)?;
         writeln!(f, "  cluster.partitions = {}", self.partitions.len())?;
-        let runbook = if self.partitions.iter().all(|it| it.from_backup) { "Restore" } else { "QuorumLost" };
+        let runbook =
+            if self.partitions.iter().all(|partition| partition.from_backup) { "Restore" } else { "QuorumLost" };
         write!(f, "Everything is paused. Follow docs/runbooks/{runbook}.md before: bosingak namespace resume '*'")
     }
 }

@@ -1,4 +1,6 @@
 //! Verifies what `--from` names, and picks the source of each partition.
+//!
+//! A **survivor** is the data directory of a node of the old cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -15,64 +17,66 @@ pub(super) struct Sources {
     /// The name of the old cluster.
     pub cluster: String,
     /// The newest copy of each partition.
-    pub partitions: Vec<(Source, Version)>,
+    pub partitions: Vec<(Source, CopyInfo)>,
     /// The data directories stay locked while these exist.
-    directories: Vec<Directory>,
+    directories: Vec<SourceDirectory>,
 }
 
 /// Where a copy of a partition is, and how far it has got.
 #[derive(Clone, Debug)]
-pub(super) struct Version {
+pub(super) struct CopyInfo {
     pub dir: PathBuf,
     pub is_backup: bool,
     /// The term and index of the last entry.
     last: (u64, u64),
-    /// The state of the rows. Unlike the end of the log, they have only committed entries.
+    /// The applied index, watermark and epoch of the rows. Unlike the end of the log, they reflect only committed
+    /// entries.
     meta: Meta,
 }
 
-struct Directory {
+struct SourceDirectory {
     path: PathBuf,
-    content: Content,
+    content: SourceContent,
 }
 
-enum Content {
+enum SourceContent {
     Backup(Manifest),
     Survivor(Survivor),
 }
 
 impl Sources {
     pub fn open(from: &[PathBuf]) -> Result<Sources, Error> {
-        let directories = from.iter().map(|path| Directory::open(path)).collect::<Result<Vec<_>, _>>()?;
-        let first = directories.first().ok_or_else(|| refused("a backup or a data directory"))?;
-        if directories.iter().filter_map(Directory::manifest).count() > 1 {
-            return Err(refused("at most one backup: give only the newest"));
+        let directories = from.iter().map(|path| SourceDirectory::open(path)).collect::<Result<Vec<_>, _>>()?;
+        let first = directories.first().ok_or_else(|| invalid_option("a backup or a data directory"))?;
+        if directories.iter().filter_map(SourceDirectory::manifest).count() > 1 {
+            return Err(invalid_option("at most one backup: give only the newest"));
         }
         for (one, other) in pairs(&directories) {
             one.check_same_cluster(other)?;
         }
         let (cluster, count) = first.cluster();
-        let (mut partitions, mut missing) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut missing = Vec::new();
         for partition in 0..count {
-            let copies = directories.iter().filter_map(|directory| directory.copy(partition).transpose());
-            match newest(partition, copies.collect::<Result<_, _>>()?)? {
+            let copies = directories.iter().filter_map(|directory| directory.partition_copy(partition).transpose());
+            match newest_copy(partition, copies.collect::<Result<_, _>>()?)? {
                 Some(copy) => partitions.push(copy),
                 None => missing.push(partition),
             }
         }
         if !missing.is_empty() {
-            return Err(refused(&format!(
+            return Err(invalid_option(&format!(
                 "a copy of {}: add the data directories of the other nodes, or a backup",
                 partition_list(&missing)
             )));
         }
-        partitions.iter().try_for_each(|(_, version)| check_same_epoch(&partitions[0].1, version))?;
+        partitions.iter().try_for_each(|(_, info)| check_same_epoch(&partitions[0].1, info))?;
         Ok(Sources { cluster: cluster.to_owned(), partitions, directories })
     }
 
     /// Returns the manifest of the backup, if there is one.
     pub fn manifest(&self) -> Option<&Manifest> {
-        self.directories.iter().find_map(Directory::manifest)
+        self.directories.iter().find_map(SourceDirectory::manifest)
     }
 
     /// Returns the data directories.
@@ -86,43 +90,44 @@ impl Sources {
     }
 }
 
-impl Directory {
-    fn open(path: &Path) -> Result<Directory, Error> {
+impl SourceDirectory {
+    fn open(path: &Path) -> Result<SourceDirectory, Error> {
         let report = crate::verify::verify(path).map_err(|error| Error::Refused(format!("--from: {error}")))?;
         if !report.is_fine() {
             return Err(Error::Failed(report.text().trim_end().to_owned()));
         }
         let content = match report.manifest {
-            Some(manifest) => Content::Backup(manifest),
-            None => Content::Survivor(Survivor::open(path)?),
+            Some(manifest) => SourceContent::Backup(manifest),
+            None => SourceContent::Survivor(Survivor::open(path)?),
         };
-        Ok(Directory { path: path.to_owned(), content })
+        Ok(SourceDirectory { path: path.to_owned(), content })
     }
 
     fn manifest(&self) -> Option<&Manifest> {
         match &self.content {
-            Content::Backup(manifest) => Some(manifest),
-            Content::Survivor(_) => None,
+            SourceContent::Backup(manifest) => Some(manifest),
+            SourceContent::Survivor(_) => None,
         }
     }
 
     /// Returns the cluster name and the number of partitions.
     fn cluster(&self) -> (&str, u32) {
         match &self.content {
-            Content::Backup(manifest) => (&manifest.cluster, manifest.partitions.len() as u32),
-            Content::Survivor(survivor) => survivor.cluster(),
+            SourceContent::Backup(manifest) => (&manifest.cluster, manifest.partitions.len() as u32),
+            SourceContent::Survivor(survivor) => survivor.cluster(),
         }
     }
 
     fn cluster_id(&self) -> Option<String> {
         match &self.content {
-            Content::Backup(manifest) => manifest.cluster_id.clone(),
-            Content::Survivor(survivor) => survivor.cluster_id().map(manifest::id_text),
+            SourceContent::Backup(manifest) => manifest.cluster_id.clone(),
+            SourceContent::Survivor(survivor) => survivor.cluster_id().map(manifest::format_cluster_id),
         }
     }
 
-    fn check_same_cluster(&self, other: &Directory) -> Result<(), Error> {
-        let ((name, count), (other_name, other_count)) = (self.cluster(), other.cluster());
+    fn check_same_cluster(&self, other: &SourceDirectory) -> Result<(), Error> {
+        let (name, count) = self.cluster();
+        let (other_name, other_count) = other.cluster();
         let difference = if name != other_name {
             format!("have the cluster names {name:?} and {other_name:?}")
         } else if count != other_count {
@@ -136,22 +141,23 @@ impl Directory {
     }
 
     /// Returns its copy of a partition, unless it has none or an empty one.
-    fn copy(&self, partition: u32) -> Result<Option<(Source, Version)>, Error> {
+    fn partition_copy(&self, partition: u32) -> Result<Option<(Source, CopyInfo)>, Error> {
         let source = match &self.content {
-            Content::Backup(_) => Some(Source::of_backup(&self.path.join(manifest::folder(partition)))?),
-            Content::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
+            SourceContent::Backup(_) => {
+                Some(Source::of_backup(&self.path.join(manifest::partition_folder(partition)))?)
+            }
+            SourceContent::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
         };
         let Some(source) = source else { return Ok(None) };
         let meta = scheduler::read::status(&Rows(&source.open_rows()?))?;
-        let version =
-            Version { dir: self.path.clone(), is_backup: self.manifest().is_some(), last: source.last(), meta };
-        Ok(Some((source, version)))
+        let info = CopyInfo { dir: self.path.clone(), is_backup: self.manifest().is_some(), last: source.last(), meta };
+        Ok(Some((source, info)))
     }
 }
 
 /// Returns the copy that would win an election. The backup wins only if it is newer than all others. Fails if the
 /// copies cannot come from one log, because their terms and indexes then say nothing about their age.
-fn newest<S>(partition: u32, copies: Vec<(S, Version)>) -> Result<Option<(S, Version)>, Error> {
+fn newest_copy<S>(partition: u32, copies: Vec<(S, CopyInfo)>) -> Result<Option<(S, CopyInfo)>, Error> {
     for ((_, one), (_, other)) in pairs(&copies) {
         check_same_epoch(one, other)?;
         // Time never goes back in a log.
@@ -161,10 +167,10 @@ fn newest<S>(partition: u32, copies: Vec<(S, Version)>) -> Result<Option<(S, Ver
             return Err(different_clusters(&one.dir, &other.dir, &difference));
         }
     }
-    Ok(copies.into_iter().max_by_key(|(_, version)| (version.last, !version.is_backup)))
+    Ok(copies.into_iter().max_by_key(|(_, info)| (info.last, !info.is_backup)))
 }
 
-fn check_same_epoch(one: &Version, other: &Version) -> Result<(), Error> {
+fn check_same_epoch(one: &CopyInfo, other: &CopyInfo) -> Result<(), Error> {
     if one.meta.epoch == other.meta.epoch {
         return Ok(());
     }
@@ -173,15 +179,15 @@ fn check_same_epoch(one: &Version, other: &Version) -> Result<(), Error> {
     Err(different_clusters(&one.dir, &other.dir, &difference))
 }
 
-fn pairs<T>(all: &[T]) -> impl Iterator<Item = (&T, &T)> {
-    all.iter().enumerate().flat_map(move |(at, one)| all[at + 1..].iter().map(move |other| (one, other)))
+fn pairs<T>(items: &[T]) -> impl Iterator<Item = (&T, &T)> {
+    items.iter().enumerate().flat_map(move |(index, one)| items[index + 1..].iter().map(move |other| (one, other)))
 }
 
 fn different_clusters(one: &Path, other: &Path, difference: &str) -> Error {
-    refused(&format!("sources of one cluster, but {} and {} {difference}", one.display(), other.display()))
+    invalid_option(&format!("sources of one cluster, but {} and {} {difference}", one.display(), other.display()))
 }
 
-fn refused(expected: &str) -> Error {
+fn invalid_option(expected: &str) -> Error {
     Error::Refused(format!("--from: expected {expected}"))
 }
 
@@ -190,28 +196,31 @@ mod tests {
     use super::*;
 
     /// Returns a copy whose log ends at `last`, and whose rows have reached the index `applied` at this time.
-    fn copy(dir: &str, last: (u64, u64), applied: u64, watermark_ms: u64) -> ((), Version) {
+    fn partition_copy(dir: &str, last: (u64, u64), applied: u64, watermark_ms: u64) -> ((), CopyInfo) {
         let meta = Meta { applied, watermark_ms, ..Meta::first() };
-        ((), Version { dir: dir.into(), is_backup: dir == "backup", last, meta })
+        ((), CopyInfo { dir: dir.into(), is_backup: dir == "backup", last, meta })
     }
 
     #[test]
     fn the_newest_copy_is_chosen_in_any_order_and_a_foreign_one_is_rejected() {
-        let backup = || copy("backup", (2, 50), 50, 500);
-        let mut restored = copy("node", (9, 900), 900, 900);
+        let backup = || partition_copy("backup", (2, 50), 50, 500);
+        let mut restored = partition_copy("node", (9, 900), 900, 900);
         restored.1.meta.epoch = 7;
         for (mut copies, expected) in [
             (vec![backup()], Ok("backup")),
-            (vec![backup(), copy("node", (2, 60), 0, 0)], Ok("node")),
-            (vec![backup(), copy("node", (2, 50), 50, 500)], Ok("node")),
-            (vec![backup(), copy("removed", (2, 40), 40, 400)], Ok("backup")),
-            (vec![backup(), copy("deposed", (1, 70), 30, 300)], Ok("backup")),
-            (vec![copy("behind", (3, 60), 55, 550), backup(), copy("ahead", (3, 61), 20, 200)], Ok("ahead")),
-            (vec![backup(), copy("recreated", (1, 10), 10, 900)], Err("different histories of partition 3")),
+            (vec![backup(), partition_copy("node", (2, 60), 0, 0)], Ok("node")),
+            (vec![backup(), partition_copy("node", (2, 50), 50, 500)], Ok("node")),
+            (vec![backup(), partition_copy("removed", (2, 40), 40, 400)], Ok("backup")),
+            (vec![backup(), partition_copy("deposed", (1, 70), 30, 300)], Ok("backup")),
+            (
+                vec![partition_copy("behind", (3, 60), 55, 550), backup(), partition_copy("ahead", (3, 61), 20, 200)],
+                Ok("ahead"),
+            ),
+            (vec![backup(), partition_copy("recreated", (1, 10), 10, 900)], Err("different histories of partition 3")),
             (vec![backup(), restored], Err("a restore lies between them")),
         ] {
             for _ in 0..2 {
-                match (newest(3, copies.clone()), expected) {
+                match (newest_copy(3, copies.clone()), expected) {
                     (Ok(Some(((), chosen))), Ok(dir)) => assert_eq!(chosen.dir, Path::new(dir)),
                     (Err(Error::Refused(reason)), Err(words)) => assert!(reason.contains(words), "{reason}"),
                     (found, _) => panic!("expected {expected:?}, got {found:?}"),

@@ -2,6 +2,8 @@
 //!
 //! A slot belongs to partition `slot % count`. If the new count is a multiple of the old count `n`, the slots of the
 //! old partition `p` therefore go to `p`, `p + n`, `p + 2n` and so on, and these get no other slots.
+//!
+//! The old partition is called the **parent**, and the new ones are its **children**.
 
 use node::cluster::shares::share_of;
 use node::replica::routing;
@@ -12,7 +14,7 @@ use scheduler::split::{Children, Owner};
 use scheduler::store::{Change, StoreError};
 
 use super::Error;
-use super::replica::Restored;
+use super::replica::RestoredReplica;
 
 /// The upper bound of `cluster.partitions`.
 const PARTITIONS_MAX: u32 = 1_024;
@@ -20,36 +22,46 @@ const PARTITIONS_MAX: u32 = 1_024;
 const BATCH_BYTES: usize = 64 << 10;
 
 /// Returns the number of partitions of the new cluster.
-pub(super) fn new_count(wanted: Option<u32>, old: u32) -> Result<u32, Error> {
-    let doubled = std::iter::successors(Some(old), |count| Some(count * 2).filter(|count| *count <= PARTITIONS_MAX));
-    match wanted {
+pub(super) fn new_count(requested: Option<u32>, old: u32) -> Result<u32, Error> {
+    let allowed_counts =
+        std::iter::successors(Some(old), |count| Some(count * 2).filter(|count| *count <= PARTITIONS_MAX));
+    match requested {
         None => Ok(old),
-        Some(wanted) if doubled.clone().any(|count| count == wanted) => Ok(wanted),
-        Some(wanted) => Err(Error::Refused(format!(
-            "--partitions: expected the source's {old} times a power of two (one of {}), got {wanted}",
-            doubled.map(|count| count.to_string()).collect::<Vec<_>>().join(", ")
+        Some(requested) if allowed_counts.clone().any(|count| count == requested) => Ok(requested),
+        Some(requested) => Err(Error::Refused(format!(
+            "--partitions: expected the source's {old} times a power of two (one of {}), got {requested}",
+            allowed_counts.map(|count| count.to_string()).collect::<Vec<_>>().join(", ")
         ))),
     }
 }
 
 /// Replaces the old partitions with `count` new ones, and returns these in order. Each parent is deleted as soon as it
 /// is divided, so the disk holds only one of them twice.
-pub(super) fn divide(target: &Target, parents: Vec<Restored>, count: u32) -> Result<Vec<Restored>, Error> {
-    let (old_count, mut replicas) = (parents.len() as u32, Vec::new());
+pub(super) fn divide(
+    target: &Target,
+    parents: Vec<RestoredReplica>,
+    count: u32,
+) -> Result<Vec<RestoredReplica>, Error> {
+    let old_count = parents.len() as u32;
+    let mut replicas = Vec::new();
     for parent in parents {
         let number = parent.partition;
-        let mut family = Family { parent: number, old_count, count, children: Vec::new() };
+        let mut split = PartitionSplit { parent: number, old_count, count, children: Vec::new() };
         for partition in (number..count).step_by(old_count as usize) {
-            family.children.push(Child { partition, store: target.create_empty(partition)?, batch: Batch::default() });
+            split.children.push(ChildPartition {
+                partition,
+                store: target.create_empty(partition)?,
+                batch: Batch::default(),
+            });
         }
-        domain::split::partition(&parent.rows(), &mut family)
+        domain::split::partition(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
         let (store, index) = parent.finish();
         target.discard_parent(number, store)?;
-        for Child { partition, store, batch } in family.children {
+        for ChildPartition { partition, store, batch } in split.children {
             // The flush frees the write buffers for the next parent's children.
             store.write(batch).and_then(|()| store.flush()).map_err(raft::Error::from)?;
-            replicas.push(Restored::of(partition, store, index)?);
+            replicas.push(RestoredReplica::new(partition, store, index)?);
         }
     }
     replicas.sort_by_key(|replica| replica.partition);
@@ -57,20 +69,20 @@ pub(super) fn divide(target: &Target, parents: Vec<Restored>, count: u32) -> Res
 }
 
 /// The new partitions that replace one old partition.
-struct Family {
+struct PartitionSplit {
     parent: u32,
     old_count: u32,
     count: u32,
-    children: Vec<Child>,
+    children: Vec<ChildPartition>,
 }
 
-struct Child {
+struct ChildPartition {
     partition: u32,
     store: Store,
     batch: Batch,
 }
 
-impl Children for Family {
+impl Children for PartitionSplit {
     fn count(&self) -> usize {
         self.children.len()
     }
@@ -88,7 +100,7 @@ impl Children for Family {
     }
 
     fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
-        let Child { store, batch, .. } = &mut self.children[child];
+        let ChildPartition { store, batch, .. } = &mut self.children[child];
         node::replica::machine::write_change(change, batch);
         if batch.bytes() < BATCH_BYTES {
             return Ok(());

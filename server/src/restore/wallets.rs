@@ -12,15 +12,15 @@ use node::replica::routing;
 use serde::Serialize;
 
 use super::Error;
-use super::replica::Restored;
+use super::replica::RestoredReplica;
 
 /// The most by which the times of two running partitions are assumed to differ.
 const SKEW_MAX_MS: u64 = 10 * 60_000;
 
 /// A payment from a wallet, of which one side is lost.
 #[derive(Debug, Serialize)]
-pub(super) struct Difference {
-    kind: Kind,
+pub(super) struct WalletDifference {
+    kind: MissingSide,
     namespace: String,
     user: String,
     sale: String,
@@ -31,7 +31,7 @@ pub(super) struct Difference {
 /// The side that is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "&'static str")]
-enum Kind {
+enum MissingSide {
     /// The wallet has paid, but the order or its payment is lost.
     Order,
     /// The order is paid, but the wallet still has the money.
@@ -44,7 +44,7 @@ enum Kind {
 
 /// A payment that changed on one side after the time of the other side.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Suspect {
+struct SuspectPayment {
     namespace: String,
     user: String,
     payment: String,
@@ -52,36 +52,39 @@ struct Suspect {
 }
 
 /// Compares the wallets and orders of all partitions of the old cluster. Call it before the epoch changes.
-pub(super) fn compare(replicas: &[Restored]) -> Result<Vec<Difference>, Error> {
-    let home = |namespace: &str, id: &str| &replicas[routing::partition(namespace, id, replicas.len() as u32) as usize];
+pub(super) fn compare(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifference>, Error> {
+    let replica_of =
+        |namespace: &str, id: &str| &replicas[routing::partition(namespace, id, replicas.len() as u32) as usize];
     let mut suspects = BTreeSet::new();
     for replica in replicas {
         wallet::for_each_order_movement(
             &replica.rows(),
-            |namespace, user, debit_id, Movement { reference, at, .. }| {
-                if subject::parse_order(&reference).is_some_and(|(sale, _)| may_lack(home(&namespace, sale), at)) {
-                    suspects.insert(Suspect { namespace, user, payment: reference, debit_id });
+            |namespace, user, debit_id, Movement { reference, at: changed_at_ms, .. }| {
+                if subject::parse_order(&reference)
+                    .is_some_and(|(sale, _)| may_lack_change(replica_of(&namespace, sale), changed_at_ms))
+                {
+                    suspects.insert(SuspectPayment { namespace, user, payment: reference, debit_id });
                 }
             },
         )?;
-        recovery::for_each_record(&replica.rows(), keys::PAYMENT, |namespace, found: Payment| {
-            let at = found.captured_at.max(found.refunded_at);
-            if found.is_from_wallet() && may_lack(home(&namespace, &found.payment_key), at) {
-                let debit_id = payment::debit_id(&namespace, &found);
-                suspects.insert(Suspect { namespace, user: found.payment_key, payment: found.id, debit_id });
+        recovery::for_each_record(&replica.rows(), keys::PAYMENT, |namespace, record: Payment| {
+            let changed_at_ms = record.captured_at.max(record.refunded_at);
+            if record.is_from_wallet() && may_lack_change(replica_of(&namespace, &record.payment_key), changed_at_ms) {
+                let debit_id = payment::debit_id(&namespace, &record);
+                suspects.insert(SuspectPayment { namespace, user: record.payment_key, payment: record.id, debit_id });
             }
             ControlFlow::Continue(())
         })?;
     }
     let mut differences = Vec::new();
-    for Suspect { namespace, user, payment, debit_id } in suspects {
+    for SuspectPayment { namespace, user, payment, debit_id } in suspects {
         let Some((sale, order)) = subject::parse_order(&payment) else { continue };
-        let debit = wallet::debit(&home(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
+        let debit = wallet::debit(&replica_of(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
         // An order can be paid again after a failed payment, which replaces the row.
-        let found = payment::get(&home(&namespace, sale).rows(), &namespace, &payment)?
-            .filter(|found| payment::debit_id(&namespace, found) == debit_id);
-        if let Some((kind, won)) = difference(debit.as_ref(), found.as_ref()) {
-            differences.push(Difference { kind, namespace, user, sale: sale.into(), order: order.into(), won });
+        let record = payment::get(&replica_of(&namespace, sale).rows(), &namespace, &payment)?
+            .filter(|record| payment::debit_id(&namespace, record) == debit_id);
+        if let Some((kind, won)) = difference(debit.as_ref(), record.as_ref()) {
+            differences.push(WalletDifference { kind, namespace, user, sale: sale.into(), order: order.into(), won });
         }
     }
     Ok(differences)
@@ -90,39 +93,41 @@ pub(super) fn compare(replicas: &[Restored]) -> Result<Vec<Difference>, Error> {
 /// Returns whether a partition may lack the other side of a change that was made at this time. This excludes orders
 /// that were deleted after their retention, and the differences that an earlier restore has reported: an epoch is the
 /// time of its restore in seconds.
-fn may_lack(replica: &Restored, at_ms: u64) -> bool {
+fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
     at_ms + SKEW_MAX_MS >= replica.watermark().as_millis() && at_ms >= replica.epoch() * 1_000
 }
 
 /// Returns the missing side and its amount. Debits and refunds in flight are no difference, because they are repeated.
-fn difference(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(Kind, u64)> {
-    let granted_won = |payment: &Payment| payment.refunded_won() + payment.refunding_won();
+fn difference(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(MissingSide, u64)> {
+    let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.refunding_won();
     let (kind, won) = match (debit, payment) {
         (None, None) => return None,
-        (Some(debit), None) => (Kind::Order, debit.won.saturating_sub(debit.refunded_won)),
-        (None, Some(payment)) => (Kind::Debit, payment.captured_won.saturating_sub(granted_won(payment))),
+        (Some(debit), None) => (MissingSide::Order, debit.won.saturating_sub(debit.refunded_won)),
+        (None, Some(payment)) => (MissingSide::Debit, payment.captured_won.saturating_sub(granted_refund_won(payment))),
         (Some(debit), Some(payment)) if payment.refunded_won() > debit.refunded_won => {
-            (Kind::Refund, payment.refunded_won() - debit.refunded_won)
+            (MissingSide::Refund, payment.refunded_won() - debit.refunded_won)
         }
-        (Some(debit), Some(payment)) => (Kind::Cancellation, debit.refunded_won.saturating_sub(granted_won(payment))),
+        (Some(debit), Some(payment)) => {
+            (MissingSide::Cancellation, debit.refunded_won.saturating_sub(granted_refund_won(payment)))
+        }
     };
     (won > 0).then_some((kind, won))
 }
 
-impl From<Kind> for &'static str {
-    fn from(kind: Kind) -> Self {
+impl From<MissingSide> for &'static str {
+    fn from(kind: MissingSide) -> Self {
         match kind {
-            Kind::Order => "ORDER_MISSING",
-            Kind::Debit => "DEBIT_MISSING",
-            Kind::Refund => "REFUND_MISSING",
-            Kind::Cancellation => "CANCELLATION_MISSING",
+            MissingSide::Order => "ORDER_MISSING",
+            MissingSide::Debit => "DEBIT_MISSING",
+            MissingSide::Refund => "REFUND_MISSING",
+            MissingSide::Cancellation => "CANCELLATION_MISSING",
         }
     }
 }
 
-impl fmt::Display for Difference {
+impl fmt::Display for WalletDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Difference { kind, namespace, user, sale, order, won } = self;
+        let WalletDifference { kind, namespace, user, sale, order, won } = self;
         let kind: &str = (*kind).into();
         write!(f, "{kind}: {won} won, wallet {user}, order {order} of sale {sale}, namespace {namespace}")
     }
@@ -151,13 +156,13 @@ mod tests {
             (debit(600), Some(in_parts()), None),
             (debit(900), None, None),
             (None, Some(paid(RefundState::Done)), None),
-            (debit(100), None, Some((Kind::Order, 800))),
-            (None, Some(paid(RefundState::None)), Some((Kind::Debit, 900))),
-            (None, Some(in_parts()), Some((Kind::Debit, 300))),
-            (debit(0), Some(paid(RefundState::Done)), Some((Kind::Refund, 900))),
-            (debit(0), Some(in_parts()), Some((Kind::Refund, 100))),
-            (debit(900), Some(paid(RefundState::None)), Some((Kind::Cancellation, 900))),
-            (debit(900), Some(in_parts()), Some((Kind::Cancellation, 300))),
+            (debit(100), None, Some((MissingSide::Order, 800))),
+            (None, Some(paid(RefundState::None)), Some((MissingSide::Debit, 900))),
+            (None, Some(in_parts()), Some((MissingSide::Debit, 300))),
+            (debit(0), Some(paid(RefundState::Done)), Some((MissingSide::Refund, 900))),
+            (debit(0), Some(in_parts()), Some((MissingSide::Refund, 100))),
+            (debit(900), Some(paid(RefundState::None)), Some((MissingSide::Cancellation, 900))),
+            (debit(900), Some(in_parts()), Some((MissingSide::Cancellation, 300))),
         ] {
             assert_eq!(difference(debit.as_ref(), payment.as_ref()), expected, "{debit:?} {payment:?}");
         }

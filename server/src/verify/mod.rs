@@ -19,7 +19,7 @@ use crate::backup::manifest::Manifest;
 
 /// The most row problems that are reported for each partition. One damaged record can cause a problem for every
 /// trigger.
-const SHOWN_MAX: usize = 1_000;
+const REPORTED_PROBLEMS_MAX: usize = 1_000;
 
 /// The advice for inconsistent rows.
 const ROWS_REMEDY: &str = "keep the directory. If verify finds nothing on the other nodes, replace this node with one that has a new id; \
@@ -52,19 +52,19 @@ pub struct Report {
     dir: PathBuf,
     files: raft::verify::Summary,
     findings: Vec<Finding>,
-    partitions: Vec<Checked>,
+    partitions: Vec<PartitionCheck>,
 }
 
 /// The result of checking one partition's rows.
 #[derive(Debug)]
-struct Checked {
+struct PartitionCheck {
     number: u32,
     path: PathBuf,
     summary: Summary,
-    /// The first `SHOWN_MAX` problems.
+    /// The first `REPORTED_PROBLEMS_MAX` problems.
     problems: Vec<Problem>,
     /// Why the rows could not be read to their end.
-    failed: Option<String>,
+    read_error: Option<String>,
 }
 
 /// Checks `dir` without changing it. This reads everything once, plus one random read for each trigger.
@@ -72,62 +72,65 @@ struct Checked {
 /// Fails if a node is using the directory, if it is not a data directory or a backup, if it is unreadable, or if a
 /// newer build wrote it.
 pub fn verify(dir: &Path) -> Result<Report, Error> {
-    if backup::is_in(dir) {
+    if backup::is_backup(dir) {
         return backup::verify(dir);
     }
-    let (mut findings, mut partitions, mut newer) = (Vec::new(), Vec::new(), None);
+    let mut findings = Vec::new();
+    let mut partitions = Vec::new();
+    let mut newer_build_error = None;
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If this record is unreadable, the check of the rows reports it.
         let level = scheduler::read::status(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > build_level() {
-            newer = Some(Error::Newer { dir: dir.to_owned(), level });
+            newer_build_error = Some(Error::Newer { dir: dir.to_owned(), level });
         } else {
-            partitions.push(rows(&partition));
+            partitions.push(check_partition(&partition));
         }
     })?;
-    if let Some(newer) = newer {
-        return Err(newer);
+    if let Some(newer_build_error) = newer_build_error {
+        return Err(newer_build_error);
     }
     Ok(Report { dir: dir.to_owned(), files, findings, partitions, ..Report::default() })
 }
 
-fn rows(partition: &Partition<'_>) -> Checked {
+fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
     let mut problems = Vec::new();
-    let mut keep = |problem| {
-        if problems.len() < SHOWN_MAX {
+    let mut record_problem = |problem| {
+        if problems.len() < REPORTED_PROBLEMS_MAX {
             problems.push(problem);
         }
     };
-    let result = scheduler::verify::rows(&Rows(partition.store), &mut keep).and_then(|mut summary| {
+    let result = scheduler::verify::rows(&Rows(partition.store), &mut record_problem).and_then(|mut summary| {
         // Series are checked against their triggers, so those must be consistent first.
         if summary.problems == 0 {
             domain::series::verify(&Rows(partition.store), &mut |problem| {
                 summary.problems += 1;
-                keep(problem);
+                record_problem(problem);
             })?;
         }
         Ok(summary)
     });
-    let (mut summary, failed) = match result {
+    let (mut summary, read_error) = match result {
         Ok(summary) => (summary, None),
         Err(error) => (Summary::default(), Some(error.to_string())),
     };
     if summary.applied > partition.applied {
         summary.problems += 1;
-        keep(Problem {
+        record_problem(Problem {
             key: Vec::new(),
             row: "the record about the partition".to_owned(),
             wrong: format!("says entry {} is applied, and the replica is at {}", summary.applied, partition.applied),
             means: "entries would be applied a second time",
         });
     }
-    Checked { number: partition.number, path: partition.path.to_owned(), summary, problems, failed }
+    PartitionCheck { number: partition.number, path: partition.path.to_owned(), summary, problems, read_error }
 }
 
 impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_fine(&self) -> bool {
-        self.findings.iter().all(|finding| finding.damage.is_none()) && self.partitions.iter().all(Checked::is_fine)
+        self.findings.iter().all(|finding| finding.damage.is_none())
+            && self.partitions.iter().all(PartitionCheck::is_fine)
     }
 
     /// Formats the report as text: one line for each healthy part, and a few lines for each problem.
@@ -162,45 +165,50 @@ impl Report {
                 partition.number
             )?;
             write!(out, "{completed_in_runs} completed in runs, {ended} ended; ")?;
-            match (&partition.failed, problems) {
+            match (&partition.read_error, problems) {
                 (Some(_), _) => writeln!(out, "not readable to the end")?,
                 (None, 0) => writeln!(out, "fine")?,
                 (None, problems) => writeln!(out, "{problems} problems")?,
             }
         }
-        for finding in &self.findings {
-            let at = finding.offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
-            let path = if finding.path.as_os_str().is_empty() { Path::new(".") } else { &finding.path };
-            match finding.damage {
-                None => writeln!(out, "\nharmless: {}{at}: {}", path.display(), finding.what)?,
-                Some(damage) => {
-                    writeln!(out, "\nDAMAGE: {}{at}: {}", path.display(), finding.what)?;
-                    writeln!(out, "  means: {}\n  to do: {}", damage.means(), damage.remedy())?;
-                }
-            }
-        }
-        for partition in &self.partitions {
-            if let Some(reason) = &partition.failed {
-                writeln!(out, "\nDAMAGE: {}: rows cannot be read: {reason}", partition.path.display())?;
-            }
-            for problem in &partition.problems {
-                writeln!(out, "\nWRONG: partition {}, {}: {}", partition.number, problem.row, problem.wrong)?;
-                writeln!(out, "  means: {}", problem.means)?;
-            }
-            let hidden = partition.summary.problems.saturating_sub(partition.problems.len() as u64);
-            if hidden > 0 {
-                writeln!(out, "\npartition {}: {hidden} more problems", partition.number)?;
-            }
-        }
-        if !self.partitions.iter().all(Checked::is_fine) {
-            writeln!(out, "\ninconsistent rows, to do: {ROWS_REMEDY}")?;
-        }
+        self.write_problems(out)?;
         let verdict = match (self.is_fine(), self.is_backup) {
             (true, _) => "fine",
             (false, true) => "not fine: this backup cannot be restored",
             (false, false) => "not fine: do not start a node on this directory",
         };
         writeln!(out, "\n{verdict}")
+    }
+
+    fn write_problems(&self, out: &mut String) -> std::fmt::Result {
+        for finding in &self.findings {
+            let location = finding.offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
+            let path = if finding.path.as_os_str().is_empty() { Path::new(".") } else { &finding.path };
+            match finding.damage {
+                None => writeln!(out, "\nharmless: {}{location}: {}", path.display(), finding.what)?,
+                Some(damage) => {
+                    writeln!(out, "\nDAMAGE: {}{location}: {}", path.display(), finding.what)?;
+                    writeln!(out, "  means: {}\n  to do: {}", damage.means(), damage.remedy())?;
+                }
+            }
+        }
+        for partition in &self.partitions {
+            if let Some(reason) = &partition.read_error {
+                writeln!(out, "\nDAMAGE: {}: rows cannot be read: {reason}", partition.path.display())?;
+            }
+            for problem in &partition.problems {
+                writeln!(out, "\nWRONG: partition {}, {}: {}", partition.number, problem.row, problem.wrong)?;
+                writeln!(out, "  means: {}", problem.means)?;
+            }
+            let omitted_count = partition.summary.problems.saturating_sub(partition.problems.len() as u64);
+            if omitted_count > 0 {
+                writeln!(out, "\npartition {}: {omitted_count} more problems", partition.number)?;
+            }
+        }
+        if !self.partitions.iter().all(PartitionCheck::is_fine) {
+            writeln!(out, "\ninconsistent rows, to do: {ROWS_REMEDY}")?;
+        }
+        Ok(())
     }
 
     /// Returns the report as one JSON object.
@@ -225,7 +233,7 @@ impl Report {
             "backup": self.manifest.as_ref().map(|backup| json!({ "cluster": backup.cluster, "time": backup.time })),
             "log": { "segments": self.files.log_segments, "records": self.files.log_records },
             "tables": { "files": self.files.tables, "bytes": self.files.table_bytes },
-            "partitions": self.partitions.iter().map(Checked::json).collect::<Vec<_>>(),
+            "partitions": self.partitions.iter().map(PartitionCheck::json).collect::<Vec<_>>(),
             "findings": findings.collect::<Vec<_>>(),
         })
     }
@@ -237,9 +245,9 @@ impl Report {
     }
 }
 
-impl Checked {
+impl PartitionCheck {
     fn is_fine(&self) -> bool {
-        self.failed.is_none() && self.summary.problems == 0
+        self.read_error.is_none() && self.summary.problems == 0
     }
 
     fn json(&self) -> Value {
@@ -257,7 +265,7 @@ impl Checked {
             "ids": self.summary.ids,
             "completed_in_runs": self.summary.completed_in_runs,
             "ended": self.summary.ended,
-            "unreadable": self.failed,
+            "unreadable": self.read_error,
             "problems_total": self.summary.problems,
             "problems": problems.collect::<Vec<_>>(),
         })

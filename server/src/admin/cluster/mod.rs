@@ -20,36 +20,34 @@ use tonic::{Request, Response, Status};
 
 use super::AdminHandler;
 
+/// How long a call waits for a change of members or replicas.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tonic::async_trait]
 impl ClusterService for AdminHandler {
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Result<Response<v1::AddNodeResponse>, Status> {
         let message = request.into_inner();
-        let mut v = Violations::new();
-        v.require((1..=u64::from(u32::MAX >> 1)).contains(&message.node), "node", || {
+        let mut violations = Violations::new();
+        violations.require((1..=u64::from(u32::MAX >> 1)).contains(&message.node), "node", || {
             format!("expected a number from 1 to 2147483647, got {}", message.node)
         });
         for (field, address) in [("endpoint", &message.endpoint), ("peer_endpoint", &message.peer_endpoint)] {
-            let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
-                !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
-            });
-            v.require(valid, field, || format!("expected HOST:PORT, got {address:?}"));
+            violations.require(is_host_and_port(address), field, || format!("expected HOST:PORT, got {address:?}"));
         }
-        v.finish(())?;
+        violations.finish(())?;
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
         self.prepare_member(&member).await?;
         if self.node.layout().replicas().is_some() {
-            self.members_changed(move |node| async move { node.raft().join(member).await }).await?;
+            self.run_membership_change(move |node| async move { node.raft().join(member).await }).await?;
             self.node.layout().publish(self.node.raft()).await;
-            // A missing replica is a greater risk than a copy before a peak.
+            // Create the missing replicas even if a peak is near: lacking them is the greater risk.
             self.move_all(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() }).await?;
         } else {
-            self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
+            self.run_membership_change(move |node| async move { node.raft().add_node(member).await }).await?;
         }
         let warnings = node::health::founders::warning(&self.node).into_iter().collect();
-        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await, warnings }))
+        Ok(Response::new(v1::AddNodeResponse { partitions: self.partition_statuses().await, warnings }))
     }
 
     async fn remove_node(
@@ -57,9 +55,9 @@ impl ClusterService for AdminHandler {
         request: Request<v1::RemoveNodeRequest>,
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let node = request.into_inner().node;
-        self.known(node)?;
-        let is_placed = self.node.layout().replicas().is_some();
-        let is_last_voter = match is_placed {
+        self.find_member(node)?;
+        let has_replica_count = self.node.layout().replicas().is_some();
+        let is_last_voter = match has_replica_count {
             true => self.node.raft().members().len() == 1,
             false => self.node.raft().status().iter().any(|group| report::members(group, true) == [node]),
         };
@@ -70,16 +68,16 @@ impl ClusterService for AdminHandler {
             )
             .into());
         }
-        if is_placed {
+        if has_replica_count {
             let survey = report::survey(&self.node, report::PATIENT).await;
             if !has_lost_data(&survey, node) {
                 self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
         }
-        let checked = drain::check_removal(&self.node, node, drain::CATCH_UP_WITHIN).await;
-        checked.map_err(|reason| wrong_state(0, reason))?;
-        self.members_changed(move |this| async move { this.raft().remove_node(node).await }).await?;
-        Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await }))
+        let removal_check = drain::check_removal(&self.node, node, drain::CATCH_UP_WITHIN).await;
+        removal_check.map_err(|reason| wrong_state(0, reason))?;
+        self.run_membership_change(move |local_node| async move { local_node.raft().remove_node(node).await }).await?;
+        Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partition_statuses().await }))
     }
 
     async fn drain_node(
@@ -94,8 +92,8 @@ impl ClusterService for AdminHandler {
         &self,
         request: Request<v1::AdvanceClockRequest>,
     ) -> Result<Response<v1::AdvanceClockResponse>, Status> {
-        let answer = self.advance(request.into_inner()).await.map_err(Status::from)?;
-        Ok(Response::new(answer))
+        let response = self.advance(request.into_inner()).await.map_err(Status::from)?;
+        Ok(Response::new(response))
     }
 }
 
@@ -107,8 +105,8 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         call: Call,
     ) -> Result<v1::AcceptClockResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
-            return Ok(answer);
+        if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(response);
         }
         let accepted = partition.accept_clock()?;
         tracing::warn!(partition = partition.number(), %accepted, "an operator accepted this node's clock");
@@ -117,13 +115,12 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
 }
 
 impl AdminHandler {
-    pub(super) fn known(&self, node: u64) -> Result<raft::Member, Error> {
-        let found = self.node.raft().members().into_iter().find(|member| member.node == node);
-        found.ok_or(Error::UnknownNode { node })
+    pub(super) fn find_member(&self, node: u64) -> Result<raft::Member, Error> {
+        self.node.raft().members().into_iter().find(|member| member.node == node).ok_or(Error::UnknownNode { node })
     }
 
     /// Runs a membership change. It continues if the caller disconnects, so that it is not left half done.
-    pub(super) async fn members_changed<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
+    pub(super) async fn run_membership_change<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
     where
         F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
     {
@@ -136,6 +133,11 @@ impl AdminHandler {
             }),
         }
     }
+}
+
+fn is_host_and_port(address: &str) -> bool {
+    let Some((host, port)) = address.rsplit_once(':') else { return false };
+    !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
 /// Returns whether a member runs with an empty data directory.

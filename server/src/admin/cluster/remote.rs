@@ -13,32 +13,40 @@ pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
     if node.layout().replicas().is_none() {
         return Vec::new();
     }
-    let elsewhere = node.raft().groups().iter().filter(|group| !group.is_local() && group.is_led());
-    let leaders: BTreeMap<u64, String> = elsewhere
+    let remote_groups = node.raft().groups().iter().filter(|group| !group.is_local() && group.is_led());
+    let leaders: BTreeMap<u64, String> = remote_groups
         .filter_map(|group| group.status().leadership.leader)
         .map(|leader| (leader.node, leader.endpoint))
         .collect();
-    let asked = leaders.iter().map(|(leader, endpoint)| async move {
+    let leader_calls = leaders.iter().map(|(leader, endpoint)| async move {
         let status = tokio::time::timeout(report::QUICK, node.forward_to(endpoint, &StatusRequest {}, call)).await;
         let mut partitions = status.ok()?.ok()?.partitions;
         partitions.retain(|partition| partition.leader == *leader && partition.health() == ReplicaHealth::Running);
         Some(partitions)
     });
-    futures::future::join_all(asked).await.into_iter().flatten().flatten().collect()
+    futures::future::join_all(leader_calls).await.into_iter().flatten().flatten().collect()
 }
 
-/// Replaces the status of each partition that is not here with its leader's. Without one, it fills in the members.
+/// Replaces the status of each partition that has no local replica with the status from its leader. If the leader sent
+/// none, only the members and the pin are filled in. `survey` has the nodes' health reports.
 pub(super) fn fill(node: &Node, partitions: &mut [PartitionStatus], remote: &[PartitionStatus], survey: &Survey) {
-    for (own, group) in partitions.iter_mut().zip(report::groups(node, survey)) {
-        if node.raft().groups()[own.partition as usize].is_local() {
+    for (local_status, group) in partitions.iter_mut().zip(report::groups(node, survey)) {
+        if node.raft().groups()[local_status.partition as usize].is_local() {
             continue;
         }
-        if let Some(theirs) = remote.iter().filter(|it| it.partition == own.partition).max_by_key(|it| it.term) {
-            *own = PartitionStatus { health: own.health, ..theirs.clone() };
+        if let Some(leader_status) =
+            remote.iter().filter(|status| status.partition == local_status.partition).max_by_key(|status| status.term)
+        {
+            *local_status = PartitionStatus { health: local_status.health, ..leader_status.clone() };
         } else if !group.replicas.is_empty() {
-            (own.voters, own.learners) = (report::members(&group, true), report::members(&group, false));
-            own.pinned_to = node.pins().of(own.partition).filter(|to| own.voters.contains(to)).unwrap_or(0);
-            own.unknown.retain(|field| field != "voters" && field != "learners");
+            local_status.voters = report::members(&group, true);
+            local_status.learners = report::members(&group, false);
+            local_status.pinned_to = node
+                .pins()
+                .of(local_status.partition)
+                .filter(|pinned_node| local_status.voters.contains(pinned_node))
+                .unwrap_or(0);
+            local_status.unknown.retain(|field| field != "voters" && field != "learners");
         }
     }
 }

@@ -1,4 +1,7 @@
 //! The status of the cluster and of its partitions.
+//!
+//! A node may not know every field of a partition's status. It lists the missing ones in `unknown`, so that a caller
+//! does not take them for zeros. The **survey** is the set of health reports of all nodes.
 
 use node::call::Call;
 use node::cluster::fitness::Cause;
@@ -32,23 +35,23 @@ const REPLICA_FIELDS: &[&str] = &[
     "voters",
     "learners",
 ];
-/// The fields that are read from its rows.
+/// The fields that are read from the replica's rows.
 const COUNT_FIELDS: &[&str] = &["scheduled", "fired", "dead_lettered", "completed_total"];
 /// The fields that only the leader's dispatcher knows.
 const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
 /// The fields that the leader reports to other nodes.
-const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
+const LEADER_REPORT_FIELDS: &[&str] = &["lag", "clock_hold"];
 
 impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
     async fn handle_on_any_node(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
-        let me = self.node.raft().id();
+        let own_id = self.node.raft().id();
         if call.is_forwarded() {
             // Another node needs the partitions that this one leads. It has its own survey.
             let partitions = self.local_status().await;
-            return Ok(v1::StatusResponse { node: me, partitions, ..Default::default() });
+            return Ok(v1::StatusResponse { node: own_id, partitions, ..Default::default() });
         }
         let ((partitions, survey), (executors, executor_partitions), erased_data, ()) = tokio::join!(
-            self.complete_status(call),
+            self.status_with_survey(call),
             executors::collect(&self.node),
             scrub::status(&self.node),
             self.node.raft().refresh_is_removed()
@@ -56,8 +59,8 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         if !self.node.is_member() {
             return Ok(self.status_of_non_member());
         }
-        let is_own = |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].leads();
-        let (executors, remote_executors) = executors.into_iter().partition(is_own);
+        let is_led_here = |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].leads();
+        let (executors, remote_executors) = executors.into_iter().partition(is_led_here);
         let unreachable = report::unreachable(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
@@ -68,7 +71,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 Some(Ok(report)) => report.drained,
                 _ => self.node.drained().contains(member.node),
             },
-            feature_level: match member.node == me {
+            feature_level: match member.node == own_id {
                 true => build_level(),
                 false => self.node.levels().of(member.node).unwrap_or(0),
             },
@@ -82,7 +85,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         Ok(v1::StatusResponse {
             cluster: self.node.config().cluster.clone(),
             cluster_id: self.node.raft().cluster_id().map(|id| format!("{id:016x}")).unwrap_or_default(),
-            node: me,
+            node: own_id,
             version: env!("CARGO_PKG_VERSION").into(),
             nodes: nodes.collect(),
             partitions,
@@ -108,16 +111,16 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
 }
 
 impl AdminHandler {
-    pub(in crate::admin) async fn partitions(&self) -> Vec<v1::PartitionStatus> {
+    pub(in crate::admin) async fn partition_statuses(&self) -> Vec<v1::PartitionStatus> {
         match self.node.layout().replicas() {
-            Some(_) => self.complete_status(Call::within(report::PATIENT)).await.0,
+            Some(_) => self.status_with_survey(Call::within(report::PATIENT)).await.0,
             None => self.local_status().await,
         }
     }
 
     /// Returns a status that has nothing about other nodes, because all that this node knows of them is outdated.
     fn status_of_non_member(&self) -> v1::StatusResponse {
-        let unknown = [REPLICA_FIELDS, COUNT_FIELDS, DISPATCHER_FIELDS, REPORTED_FIELDS].concat();
+        let unknown = [REPLICA_FIELDS, COUNT_FIELDS, DISPATCHER_FIELDS, LEADER_REPORT_FIELDS].concat();
         let partitions = self.node.partitions().iter().map(|partition| v1::PartitionStatus {
             partition: partition.number(),
             health: v1::ReplicaHealth::Vacant.into(),
@@ -136,7 +139,7 @@ impl AdminHandler {
     }
 
     /// Returns the status of the partitions with what the other nodes know, and the survey.
-    async fn complete_status(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
+    async fn status_with_survey(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
         let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
             report::survey(&self.node, report::QUICK),
@@ -151,14 +154,20 @@ impl AdminHandler {
 
     async fn local_status(&self) -> Vec<v1::PartitionStatus> {
         let mut partitions = Vec::new();
-        let asked =
-            self.node.partitions().iter().map(|it| futures::future::join(backlog::standing(it), counts::of(it)));
-        let found = futures::future::join_all(asked).await;
-        for (partition, (dispatching, counts)) in self.node.partitions().iter().zip(found) {
-            let mut status = partition_status(partition, dispatching.as_ref(), counts, self.node.clock().wall());
+        let queries =
+            self.node.partitions().iter().map(|partition| {
+                futures::future::join(backlog::standing(partition), counts::count_triggers(partition))
+            });
+        let results = futures::future::join_all(queries).await;
+        for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
+            let mut status = partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall());
             // The balancer ignores a pin to a node that was removed.
-            status.pinned_to =
-                self.node.pins().of(status.partition).filter(|to| status.voters.contains(to)).unwrap_or(0);
+            status.pinned_to = self
+                .node
+                .pins()
+                .of(status.partition)
+                .filter(|pinned_node| status.voters.contains(pinned_node))
+                .unwrap_or(0);
             partitions.push(status);
         }
         partitions
@@ -174,30 +183,30 @@ fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
     {
         partition.lag.clone_from(&replica.lag);
         partition.clock_hold.clone_from(&replica.clock_hold);
-        partition.unknown.retain(|field| !REPORTED_FIELDS.contains(&field.as_str()));
+        partition.unknown.retain(|field| !LEADER_REPORT_FIELDS.contains(&field.as_str()));
     }
 }
 
 fn partition_status(
     partition: &Partition,
-    dispatching: Option<&Standing>,
+    dispatcher_state: Option<&Standing>,
     counts: Option<TopicCounts>,
     now: Timestamp,
 ) -> v1::PartitionStatus {
     let status = partition.group().status();
     let backlog =
-        dispatching.map(|standing| Backlog::of_partition(partition, &standing.status, now)).unwrap_or_default();
+        dispatcher_state.map(|state| Backlog::of_partition(partition, &state.status, now)).unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);
     let watermark = if is_running { partition.watermark_here() } else { Timestamp::MIN };
-    let known = [
+    let field_groups = [
         (REPLICA_FIELDS, is_running),
         (COUNT_FIELDS, counts.is_some()),
-        (DISPATCHER_FIELDS, dispatching.is_some()),
-        (REPORTED_FIELDS, status.leadership.we_lead),
+        (DISPATCHER_FIELDS, dispatcher_state.is_some()),
+        (LEADER_REPORT_FIELDS, status.leadership.we_lead),
     ];
-    let unknown = known.into_iter().filter(|(_, is_known)| !is_known).flat_map(|(fields, _)| fields);
+    let unknown = field_groups.into_iter().filter(|(_, is_known)| !is_known).flat_map(|(fields, _)| fields);
     let counts = counts.unwrap_or_default();
     v1::PartitionStatus {
         partition: status.partition,
@@ -221,18 +230,18 @@ fn partition_status(
         canary_overdue: partition.canary_overdue().is_some(),
         completed_total: counts.completed_total,
         oldest_overdue: backlog.oldest.map(wire::delay),
-        lateness: dispatching.map(|standing| v1::LatenessCounts {
+        lateness: dispatcher_state.map(|state| v1::LatenessCounts {
             bounds_ms: lateness::BOUNDS_MS.into(),
-            counts: standing.lateness.counts().into(),
+            counts: state.lateness.counts().into(),
         }),
-        health: health(&status.health).into(),
+        health: health_to_proto(&status.health).into(),
         feature_level: partition.level_here(),
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),
     }
 }
 
-fn health(health: &raft::Health) -> v1::ReplicaHealth {
+fn health_to_proto(health: &raft::Health) -> v1::ReplicaHealth {
     match health {
         raft::Health::Vacant => v1::ReplicaHealth::Vacant,
         raft::Health::Running => v1::ReplicaHealth::Running,

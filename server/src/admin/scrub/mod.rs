@@ -25,24 +25,24 @@ use rpc::calls::{AnyNodeHandler, CallHandler};
 use scheduler::time::{Delay, Timestamp};
 
 use super::{AdminHandler, peak};
-use pending::Pending;
-use schedule::{Control, within};
+use pending::PendingScrubs;
+use schedule::{ScrubControl, erase_within};
 
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest wait of one call, so that its caller can show what holds it up.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.
 pub(crate) fn task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
-    let control = Arc::new(Control::default());
-    node.serve_node::<Query>((node.downgrade(), control.clone()));
+    let control = Arc::new(ScrubControl::default());
+    node.serve_node::<ScrubQuery>((node.downgrade(), control.clone()));
     schedule::run(node.clone(), control, peak::serve(node, calls)).boxed()
 }
 
-/// Asks a node for its [`Report`].
+/// Asks a node for its [`ScrubReport`].
 #[derive(Clone, Message)]
-struct Query {
-    /// Makes it remove at once what was erased until this time, unless that is 0.
+struct ScrubQuery {
+    /// Makes the node remove at once the data that was erased until this time, unless that is 0.
     #[prost(uint64, tag = "1")]
     force_until_ms: u64,
     /// For each partition, an index that the node's replica must have applied in order to know all erasures.
@@ -51,15 +51,17 @@ struct Query {
 }
 
 #[derive(Message)]
-struct Report {
-    /// The time of the oldest erasure whose data its files may have.
+struct ScrubReport {
+    /// The time of the oldest erasure whose data may still be in the node's files.
     #[prost(uint64, optional, tag = "1")]
     erased_at_ms: Option<u64>,
-    /// Its `storage.erase_within`.
+    /// The node's `storage.erase_within`.
     #[prost(uint64, tag = "2")]
-    within_ms: u64,
+    erase_within_ms: u64,
+    /// The reason why the node's last scrub did not finish, or empty.
     #[prost(string, tag = "3")]
     obstacle: String,
+    /// The reason why the node may have more erased data than it reports, or empty.
     #[prost(string, tag = "4")]
     unknown: String,
     /// The last index that it has applied in each partition.
@@ -70,65 +72,72 @@ struct Report {
     watermark_ms: u64,
 }
 
-impl NodeQuery for Query {
+impl NodeQuery for ScrubQuery {
     const NAME: &'static str = "scrub.report";
-    type Response = Report;
-    type State = (WeakNode, Arc<Control>);
+    type Response = ScrubReport;
+    type State = (WeakNode, Arc<ScrubControl>);
 
-    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<Report, Error> {
-        let (node, control) = (state.0.upgrade().ok_or(Error::ShuttingDown)?, &state.1);
+    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ScrubReport, Error> {
+        let (node, control) = &*state;
+        let node = node.upgrade().ok_or(Error::ShuttingDown)?;
         control.force(Timestamp::from_millis(self.force_until_ms));
         let applied = node.applied_indexes();
-        let pending = Pending::of(&node, self.applied).await;
+        let pending = PendingScrubs::read(&node, self.applied).await;
         let erased_at_ms = pending.oldest().map(Timestamp::as_millis);
-        Ok(Report {
+        Ok(ScrubReport {
             erased_at_ms,
-            within_ms: within(&node).as_millis(),
+            erase_within_ms: erase_within(&node).as_millis(),
             obstacle: if erased_at_ms.is_some() { control.obstacle() } else { String::new() },
             unknown: pending.unknown,
             applied,
-            watermark_ms: node.partitions().iter().map(|it| it.watermark_here().as_millis()).max().unwrap_or(0),
+            watermark_ms: node
+                .partitions()
+                .iter()
+                .map(|partition| partition.watermark_here().as_millis())
+                .max()
+                .unwrap_or(0),
         })
     }
 }
 
 /// Returns the report of each member. For one that sends none, the report has only the reason.
-async fn survey(node: &Node, query: &Query, within: Duration) -> Vec<(u64, Report)> {
+async fn collect_reports(node: &Node, query: &ScrubQuery, timeout: Duration) -> Vec<(u64, ScrubReport)> {
     let unreachable = &node.unreachable();
-    let ask = |id: u64| async move {
-        let asked = tokio::time::timeout(within, node.at_node(id, &node.partitions()[0], query.clone()));
-        let report = if unreachable.contains(&id) { None } else { asked.await.ok().and_then(Result::ok) };
-        (id, report.unwrap_or_else(|| Report { unknown: "it does not respond".into(), ..Report::default() }))
+    let query_node = |id: u64| async move {
+        let response = tokio::time::timeout(timeout, node.at_node(id, &node.partitions()[0], query.clone()));
+        let report = if unreachable.contains(&id) { None } else { response.await.ok().and_then(Result::ok) };
+        (id, report.unwrap_or_else(|| ScrubReport { unknown: "it does not respond".into(), ..ScrubReport::default() }))
     };
-    join_all(node.raft().members().iter().map(|member| ask(member.node))).await
+    join_all(node.raft().members().iter().map(|member| query_node(member.node))).await
 }
 
 /// Returns the nodes that may have data that was erased until this time.
-fn remaining(survey: Vec<(u64, Report)>, until: Timestamp) -> Vec<ErasedData> {
-    let of_node = |(node, report): (u64, Report)| {
-        let erased_at = report.erased_at_ms.map(Timestamp::from_millis).filter(|at| *at <= until);
+fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) -> Vec<ErasedData> {
+    let erased_data_of = |(node, report): (u64, ScrubReport)| {
+        let erased_at = report.erased_at_ms.map(Timestamp::from_millis).filter(|time| *time <= until);
         (erased_at.is_some() || !report.unknown.is_empty()).then(|| ErasedData {
             node,
             erased_at: erased_at.map(wire::moment),
-            deadline: erased_at.map(|at| wire::moment(at.after(Delay::from_millis(report.within_ms)))),
+            deadline: erased_at.map(|time| wire::moment(time.after(Delay::from_millis(report.erase_within_ms)))),
             obstacle: report.obstacle,
             unknown: report.unknown,
         })
     };
-    survey.into_iter().filter_map(of_node).collect()
+    reports.into_iter().filter_map(erased_data_of).collect()
 }
 
 /// Returns the nodes whose files may have erased data.
 pub(super) async fn status(node: &Node) -> Vec<ErasedData> {
-    remaining(survey(node, &Query::default(), QUICK).await, Timestamp::MAX)
+    nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), QUICK).await, Timestamp::MAX)
 }
 
 /// Returns a warning for each node that has missed its deadline.
 pub(super) fn warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
-    let overdue = status.iter().filter(|it| it.deadline.is_some_and(|at| at.seconds < wire::moment(now).seconds));
-    let describe = |it: &ErasedData| {
-        let reason = if it.obstacle.is_empty() { "the node is removing it now" } else { &it.obstacle };
-        format!("node {}: erased data is still on disk after storage.erase_within: {reason}", it.node)
+    let overdue =
+        status.iter().filter(|erased| erased.deadline.is_some_and(|time| time.seconds < wire::moment(now).seconds));
+    let describe = |erased: &ErasedData| {
+        let reason = if erased.obstacle.is_empty() { "the node is removing it now" } else { &erased.obstacle };
+        format!("node {}: erased data is still on disk after storage.erase_within: {reason}", erased.node)
     };
     overdue.map(describe).collect()
 }
@@ -139,36 +148,40 @@ pub(crate) async fn write_metric(page: &mut Page, node: &Node) {
         "Time for which erased data has stayed in this node's files beyond storage.erase_within, or 0.",
     );
     // A disk that hangs must not hold up the other metrics.
-    if let Ok(pending) = tokio::time::timeout(PATIENT, Pending::of(node, Vec::new())).await {
-        let overdue = pending.oldest().map_or(Delay::ZERO, |at| node.present().since(at.after(within(node))));
+    if let Ok(pending) = tokio::time::timeout(PATIENT, PendingScrubs::read(node, Vec::new())).await {
+        let overdue = pending.oldest().map_or(Delay::ZERO, |time| node.present().since(time.after(erase_within(node))));
         page.value(&[], overdue.as_millis() as f64 / 1_000.0);
     }
 }
 
 impl AnyNodeHandler<ScrubRequest> for AdminHandler {
     async fn handle_on_any_node(&self, _: &str, message: ScrubRequest, call: Call) -> Result<ScrubResponse, Error> {
-        let mut v = Violations::new();
-        let given = message.erased_until.map_or(Timestamp::MAX, |at| wire::moment_of(&mut v, "erased_until", &at));
-        v.finish(())?;
+        let mut violations = Violations::new();
+        let requested_until =
+            message.erased_until.map_or(Timestamp::MAX, |time| wire::moment_of(&mut violations, "erased_until", &time));
+        violations.finish(())?;
         if !self.node.is_member() {
             return Err(Error::NotMember);
         }
-        let (end, patience) = (Instant::now() + WAIT_MAX.min(call.left() / 2), PATIENT.min(call.left() / 4));
+        let deadline = Instant::now() + WAIT_MAX.min(call.left() / 2);
+        let node_timeout = PATIENT.min(call.left() / 4);
 
-        // Some replica has applied each erasure that was acknowledged. The others must reach it before they count.
-        let (mut now, mut applied) = (self.node.present(), vec![0; self.node.partitions().len()]);
-        for (_, report) in survey(&self.node, &Query::default(), patience).await {
+        // A replica that lags may not know of an erasure yet, and would report that nothing is left. So find the
+        // highest applied index of each partition, and require every replica to reach it.
+        let mut now = self.node.present();
+        let mut applied = vec![0; self.node.partitions().len()];
+        for (_, report) in collect_reports(&self.node, &ScrubQuery::default(), node_timeout).await {
             now = now.max(Timestamp::from_millis(report.watermark_ms));
             applied.iter_mut().zip(report.applied).for_each(|(highest, index)| *highest = index.max(*highest));
         }
-        let until = given.min(now);
-        let query = Query { force_until_ms: until.as_millis(), applied };
+        let until = requested_until.min(now);
+        let query = ScrubQuery { force_until_ms: until.as_millis(), applied };
         loop {
-            let remaining = remaining(survey(&self.node, &query, patience).await, until);
-            if remaining.is_empty() || Instant::now() + ASK_EVERY >= end {
+            let remaining = nodes_with_erased_data(collect_reports(&self.node, &query, node_timeout).await, until);
+            if remaining.is_empty() || Instant::now() + POLL_INTERVAL >= deadline {
                 return Ok(ScrubResponse { erased_until: Some(wire::moment(until)), remaining });
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -180,14 +193,17 @@ mod tests {
     #[test]
     fn a_node_is_listed_until_it_is_known_to_be_clean_and_warned_about_after_its_deadline() {
         let at = |seconds: u64| Timestamp::from_millis(seconds * 1_000);
-        let erased = |seconds| Report {
+        let erased = |seconds| ScrubReport {
             erased_at_ms: Some(at(seconds).as_millis()),
-            within_ms: 60_000,
+            erase_within_ms: 60_000,
             obstacle: "the disk is nearly full".into(),
-            ..Report::default()
+            ..ScrubReport::default()
         };
-        let silent = Report { unknown: "it does not respond".into(), ..Report::default() };
-        let listed = remaining(vec![(1, Report::default()), (2, erased(10)), (3, erased(11)), (4, silent)], at(10));
+        let silent = ScrubReport { unknown: "it does not respond".into(), ..ScrubReport::default() };
+        let listed = nodes_with_erased_data(
+            vec![(1, ScrubReport::default()), (2, erased(10)), (3, erased(11)), (4, silent)],
+            at(10),
+        );
         assert_eq!(listed.iter().map(|it| it.node).collect::<Vec<_>>(), [2, 4]);
         assert_eq!(warnings(&listed, at(70)), [""; 0]);
         assert_eq!(

@@ -10,37 +10,39 @@ use scheduler::upgrade::LEVEL_0_4;
 
 /// The erased data on this node.
 #[derive(Default)]
-pub(super) struct Pending {
-    pub partitions: Vec<Unscrubbed>,
+pub(super) struct PendingScrubs {
+    pub partitions: Vec<UnscrubbedPartition>,
     /// The reason why there may be more. Empty if there is none.
     pub unknown: String,
 }
 
 /// A partition whose files may have erased data.
-pub(super) struct Unscrubbed {
+pub(super) struct UnscrubbedPartition {
     pub partition: u32,
     /// The time of the oldest erasure whose data may be in any file.
     pub since: Timestamp,
-    /// The same for the rows alone.
+    /// The time of the oldest erasure whose data may be in the tables of RocksDB.
     pub rows_since: Option<Timestamp>,
 }
 
-impl Pending {
-    /// Reads the state of all partitions. `applied` has an index that each replica must have reached, or is empty.
-    pub async fn of(node: &Node, applied: Vec<u64>) -> Pending {
+impl PendingScrubs {
+    /// Reads the state of all partitions. `required_indexes` has the index that each replica must have applied, or is
+    /// empty.
+    pub async fn read(node: &Node, required_indexes: Vec<u64>) -> PendingScrubs {
         let node = node.clone();
         let read = move || {
-            let mut pending = Pending::default();
+            let mut pending = PendingScrubs::default();
             for partition in node.partitions() {
-                let applied = applied.get(partition.number() as usize).copied().unwrap_or(0);
-                if let Err(reason) = pending.add(&node, partition, applied) {
+                let required_index = required_indexes.get(partition.number() as usize).copied().unwrap_or(0);
+                if let Err(reason) = pending.add_partition(&node, partition, required_index) {
                     pending.unknown = reason;
                 }
             }
             pending
         };
-        let failed = |error: tokio::task::JoinError| Pending { unknown: error.to_string(), ..Pending::default() };
-        tokio::task::spawn_blocking(read).await.unwrap_or_else(failed)
+        let task_failed =
+            |error: tokio::task::JoinError| PendingScrubs { unknown: error.to_string(), ..PendingScrubs::default() };
+        tokio::task::spawn_blocking(read).await.unwrap_or_else(task_failed)
     }
 
     pub fn oldest(&self) -> Option<Timestamp> {
@@ -48,24 +50,34 @@ impl Pending {
     }
 
     /// Adds what is known of a partition, and fails if that may not be all.
-    fn add(&mut self, node: &Node, partition: &Partition, applied: u64) -> Result<(), String> {
-        let (number, group) = (partition.number(), partition.group());
-        // Look before reading the rows, which must not be older than this.
-        let is_behind = *group.applied().borrow() < applied;
-        let (level, scrubbed) = (partition.level_here(), node.raft().scrubbed(number)?);
-        // The node's clock may be set apart from the file system's.
-        let abandoned = scrubbed.abandoned.map(|at| {
-            let age = machine_time().duration_since(at).unwrap_or_default();
+    fn add_partition(&mut self, node: &Node, partition: &Partition, required_index: u64) -> Result<(), String> {
+        let number = partition.number();
+        let group = partition.group();
+        // Check the applied index first. The rows that are read below are then at least that new.
+        let is_behind = *group.applied().borrow() < required_index;
+        let level = partition.level_here();
+        let scrubbed = node.raft().scrubbed(number)?;
+        // File times come from the machine's clock, which may differ from the node's. So convert them by their age.
+        let abandoned_at = scrubbed.abandoned.map(|file_time| {
+            let age = machine_time().duration_since(file_time).unwrap_or_default();
             Timestamp::from_millis(node.present().as_millis().saturating_sub(age.as_millis() as u64))
         });
         let Some(store) = group.store() else {
-            self.partitions.extend(abandoned.map(|since| Unscrubbed { partition: number, since, rows_since: None }));
+            self.partitions.extend(abandoned_at.map(|since| UnscrubbedPartition {
+                partition: number,
+                since,
+                rows_since: None,
+            }));
             return Ok(());
         };
         let rows = Rows(&store);
-        let first_after = |index| erasure::first_after(&rows, index).map_err(|error| error.to_string());
-        if let Some(since) = first_after(scrubbed.files)?.into_iter().chain(abandoned).min() {
-            self.partitions.push(Unscrubbed { partition: number, since, rows_since: first_after(scrubbed.rows)? });
+        let first_erasure_after = |index| erasure::first_after(&rows, index).map_err(|error| error.to_string());
+        if let Some(since) = first_erasure_after(scrubbed.files)?.into_iter().chain(abandoned_at).min() {
+            self.partitions.push(UnscrubbedPartition {
+                partition: number,
+                since,
+                rows_since: first_erasure_after(scrubbed.rows)?,
+            });
         }
         // Entries below level 4 record no erasures.
         let may_lack_entries = level < LEVEL_0_4 || is_behind || group.behind().is_some() || !group.is_led();

@@ -1,4 +1,14 @@
 //! Decides when this node scrubs its files. It waits for hours, so that one rewrite covers many erasures.
+//!
+//! The older an erasure is, the less its scrub gives way to other work:
+//!
+//! ```text
+//! age, in eighths of storage.erase_within
+//!   2   its partition joins a scrub that an older erasure has started
+//!   4   it starts a scrub, but waits for peaks and midnight to pass
+//!   6   it no longer waits for peaks
+//!   7   it no longer waits for midnight
+//! ```
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,10 +25,10 @@ use scheduler::read::erasure;
 use scheduler::time::{Delay, Timestamp};
 use tokio::sync::{Notify, watch};
 
-use super::pending::Pending;
+use super::pending::PendingScrubs;
 use crate::admin::peak;
 
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// With less time left, a scrub cannot wait for the ten minutes that a leader keeps the log of a follower that is down.
 const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
 /// The hours of the Korean day that are far from midnight, when most gifts are sent.
@@ -26,21 +36,21 @@ const CALM_HOURS: Range<u64> = 2..23;
 
 // The ages of an erasure, in eighths of `storage.erase_within`.
 /// From here on, its partition is scrubbed along with another one, because all partitions share the log.
-const JOINS: u64 = 2;
-const STARTS: u64 = 4;
-const IGNORES_PEAKS: u64 = 6;
-const IGNORES_MIDNIGHT: u64 = 7;
-const FORCED: u64 = u64::MAX;
+const AGE_TO_JOIN: u64 = 2;
+const AGE_TO_START: u64 = 4;
+const AGE_TO_IGNORE_PEAKS: u64 = 6;
+const AGE_TO_IGNORE_MIDNIGHT: u64 = 7;
+const AGE_FORCED: u64 = u64::MAX;
 
 /// The state that the task shares with the queries about it.
 #[derive(Default)]
-pub(super) struct Control {
+pub(super) struct ScrubControl {
     forced_until_ms: AtomicU64,
     forced: Notify,
     obstacle: watch::Sender<String>,
 }
 
-impl Control {
+impl ScrubControl {
     /// Makes the task remove at once what was erased until this time.
     pub fn force(&self, until: Timestamp) {
         if self.forced_until_ms.fetch_max(until.as_millis(), Ordering::Relaxed) < until.as_millis() {
@@ -53,47 +63,52 @@ impl Control {
         self.obstacle.borrow().clone()
     }
 
-    async fn pause(&self) {
-        let _ = tokio::time::timeout(LOOK_EVERY, self.forced.notified()).await;
+    async fn wait_for_next_check(&self) {
+        let _ = tokio::time::timeout(CHECK_INTERVAL, self.forced.notified()).await;
     }
 }
 
 /// Returns `storage.erase_within`.
-pub(super) fn within(node: &Node) -> Delay {
+pub(super) fn erase_within(node: &Node) -> Delay {
     Delay::from_millis(node.config().erase_within.as_millis() as u64)
 }
 
 /// Scrubs this node whenever that is due, until dropped.
-pub(super) async fn run(node: Node, control: Arc<Control>, forecast: Arc<CallHandler>) {
-    let task = Task { node, control, forecast };
+pub(super) async fn run(node: Node, control: Arc<ScrubControl>, forecast: Arc<CallHandler>) {
+    let task = ScrubTask { node, control, forecast };
     loop {
-        task.control.pause().await;
-        let obstacle = task.pass().await.err().unwrap_or_default();
+        task.control.wait_for_next_check().await;
+        let obstacle = task.scrub_if_due().await.err().unwrap_or_default();
         if task.control.obstacle.send_replace(obstacle.clone()) != obstacle && !obstacle.is_empty() {
             tracing::warn!(obstacle, "removing erased data from the disk did not finish, and will be retried");
         }
     }
 }
 
-struct Task {
+struct ScrubTask {
     node: Node,
-    control: Arc<Control>,
+    control: Arc<ScrubControl>,
     forecast: Arc<CallHandler>,
 }
 
-impl Task {
-    async fn pass(&self) -> Result<(), String> {
-        let pending = Pending::of(&self.node, Vec::new()).await;
-        let Some(oldest) = pending.oldest().filter(|oldest| self.age(*oldest) >= STARTS) else { return Ok(()) };
-        let (mut rewritten, mut result) = (Vec::new(), Ok(()));
-        for one in pending.partitions.iter().filter(|one| self.age(one.since) >= JOINS) {
-            if one.rows_since.is_some_and(|since| self.age(since) >= JOINS)
-                && let Err(reason) = self.rewrite(one.partition, oldest).await
+impl ScrubTask {
+    async fn scrub_if_due(&self) -> Result<(), String> {
+        let pending = PendingScrubs::read(&self.node, Vec::new()).await;
+        let Some(oldest) = pending.oldest().filter(|oldest| self.age_in_eighths(*oldest) >= AGE_TO_START) else {
+            return Ok(());
+        };
+        let mut rewritten = Vec::new();
+        let mut result = Ok(());
+        for unscrubbed in
+            pending.partitions.iter().filter(|unscrubbed| self.age_in_eighths(unscrubbed.since) >= AGE_TO_JOIN)
+        {
+            if unscrubbed.rows_since.is_some_and(|since| self.age_in_eighths(since) >= AGE_TO_JOIN)
+                && let Err(reason) = self.rewrite(unscrubbed.partition, oldest).await
             {
-                result = Err(format!("partition {}: {reason}", one.partition));
+                result = Err(format!("partition {}: {reason}", unscrubbed.partition));
                 continue;
             }
-            rewritten.push(one.partition);
+            rewritten.push(unscrubbed.partition);
         }
         self.wait_for_calm(oldest).await;
         self.node.raft().scrub_files(rewritten.clone(), self.is_urgent(oldest)).await?;
@@ -107,46 +122,48 @@ impl Task {
         self.wait_for_calm(oldest).await;
         let raft = self.node.raft().clone();
         let ranges = |store: &raft::Store| erasure::ranges(&Rows(store)).map_err(|error| error.to_string());
-        let mut next = Some(blocking(move || raft.rewrite(partition, &ranges)).await?);
+        let mut next = Some(run_blocking(move || raft.rewrite(partition, &ranges)).await?);
         while let Some(rewrite) = next {
             self.wait_for_calm(oldest).await;
-            next = blocking(move || rewrite.step()).await?;
+            next = run_blocking(move || rewrite.step()).await?;
         }
         Ok(())
     }
 
     /// Waits for midnight and peaks to pass, as long as the erasure at this time can wait.
     async fn wait_for_calm(&self, erased_at: Timestamp) {
-        while must_wait(self.age(erased_at), self.node.present(), self.has_peak()).await {
-            self.control.pause().await;
+        while must_wait(self.age_in_eighths(erased_at), self.node.present(), self.has_peak()).await {
+            self.control.wait_for_next_check().await;
         }
     }
 
-    /// Returns false if the forecast fails, because that may last.
+    /// Returns whether a peak is near. A failed forecast counts as no peak, so that a lasting failure delays no scrub.
     async fn has_peak(&self) -> bool {
         matches!(peak::find(&self.node, &self.forecast, Call::within(PATIENT)).await, Ok(Some(_)))
     }
 
     fn is_urgent(&self, erased_at: Timestamp) -> bool {
-        let left = erased_at.after(within(&self.node)).since(self.node.present());
-        left < URGENT_WITHIN || self.age(erased_at) == FORCED
+        let time_left = erased_at.after(erase_within(&self.node)).since(self.node.present());
+        time_left < URGENT_WITHIN || self.age_in_eighths(erased_at) == AGE_FORCED
     }
 
-    /// Returns the age of an erasure in eighths of `storage.erase_within`, or [`FORCED`].
-    fn age(&self, erased_at: Timestamp) -> u64 {
+    /// Returns the age of an erasure in eighths of `storage.erase_within`, or [`AGE_FORCED`].
+    fn age_in_eighths(&self, erased_at: Timestamp) -> u64 {
         if erased_at.as_millis() <= self.control.forced_until_ms.load(Ordering::Relaxed) {
-            return FORCED;
+            return AGE_FORCED;
         }
-        self.node.present().since(erased_at).as_millis() / (within(&self.node).as_millis() / 8).max(1)
+        self.node.present().since(erased_at).as_millis() / (erase_within(&self.node).as_millis() / 8).max(1)
     }
 }
 
 async fn must_wait(age: u64, now: Timestamp, has_peak: impl Future<Output = bool>) -> bool {
     let hour = now.since(Day::of(now).start()).as_millis() / 3_600_000;
-    (age < IGNORES_MIDNIGHT && !CALM_HOURS.contains(&hour)) || (age < IGNORES_PEAKS && has_peak.await)
+    (age < AGE_TO_IGNORE_MIDNIGHT && !CALM_HOURS.contains(&hour)) || (age < AGE_TO_IGNORE_PEAKS && has_peak.await)
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
 }
 
