@@ -170,7 +170,7 @@ enum Command {
 }
 
 fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
-    let millis = input::time::moment(text).and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    let millis = input::time::timestamp(text).and_then(|time| u64::try_from(time.as_millisecond()).ok());
     millis.map(Timestamp::from_millis).ok_or("expected a time with its offset, such as 2027-02-14T03:00:00+09:00")
 }
 

@@ -1,10 +1,10 @@
 //! Phone numbers, e-mail addresses and languages. The domain crate decides whether a channel can use the result.
 
-use crate::text::plain;
+use crate::text::normalize_ascii;
 
 /// Normalizes a phone number to `+` and digits. A number without a country code is Korean. Empty input stays empty.
 pub fn phone(input: &str) -> Option<String> {
-    let input = plain(input);
+    let input = normalize_ascii(input);
     if input.is_empty() {
         return Some(input);
     }
@@ -25,7 +25,7 @@ pub fn phone(input: &str) -> Option<String> {
 /// Like [`phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
 /// spreadsheet treated as a numeric value.
 pub fn phone_in_cell(input: &str) -> Option<String> {
-    let input = plain(input);
+    let input = normalize_ascii(input);
     let input = input.trim_start_matches('\'');
     let digits = crate::number::whole(input).map_or_else(|| input.replace([' ', '-'], ""), |number| number.to_string());
     phone(input).or_else(|| match digits.len() {
@@ -38,12 +38,12 @@ pub fn phone_in_cell(input: &str) -> Option<String> {
 /// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
 /// a typing error. Empty input stays empty.
 pub fn email(input: &str) -> Option<String> {
-    let input = plain(input);
+    let input = normalize_ascii(input);
     let address = input.strip_prefix("mailto:").unwrap_or(&input);
     (input.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
 }
 
 /// Returns the language of a tag or a locale: `ko` for `ko-KR` and for `ko_KR.UTF-8`.
 pub fn language(input: &str) -> String {
-    plain(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
+    normalize_ascii(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
 }

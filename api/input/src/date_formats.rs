@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use jiff::civil::{Date, date};
 
-use crate::text::{composed, plain};
+use crate::text::{normalize_ascii, to_nfc};
 
 const MONTHS: [&str; 12] = [
     "january",
@@ -90,7 +90,7 @@ pub fn time_of_day(input: &str) -> Option<SignedDuration> {
 }
 
 fn normalize_lowercase(input: &str) -> String {
-    plain(&composed(input)).to_lowercase()
+    normalize_ascii(&to_nfc(input)).to_lowercase()
 }
 
 fn parse_decimal(text: &str) -> Option<f64> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs::{EUC_KR, Encoding, UTF_8};
 
-use crate::text::{is_blank, is_stray_control, line_feeds};
+use crate::text::{is_blank, is_stray_control, normalize_line_endings};
 
 /// Reads a text file and decodes it with [`decode`].
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
@@ -15,16 +15,16 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// Decodes the bytes of a text file, and converts its line endings to LF. Fails for other encodings and binary data.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let text = in_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
+    let text = decode_with_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
     let not_text = || {
         io::Error::new(io::ErrorKind::InvalidData, "expected text in UTF-8, CP949, or UTF-16 with a byte order mark")
     };
-    text.map(|text| line_feeds(&text)).ok_or_else(not_text)
+    text.map(|text| normalize_line_endings(&text)).ok_or_else(not_text)
 }
 
 /// Decodes text by its byte order mark, or else as UTF-8, or else in `charset`. The named charset comes last because
 /// HTTP libraries declare their default charset regardless of the bytes.
-pub fn in_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
+pub fn decode_with_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
     let is_korean = ["cp949", "ms949"].iter().any(|name| name.eq_ignore_ascii_case(charset));
     // A single-byte charset would accept any bytes and garble them.
     let declared_encoding = if is_korean {
@@ -41,7 +41,7 @@ pub fn in_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
 
 /// Parses JSON or TOML. If that fails, replaces the unusual spaces of text copied from web pages with ASCII spaces,
 /// except inside quotes, and returns the result of parsing again.
-pub fn parse<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
+pub fn parse_pasted<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
     parser(text).or_else(|_| parser(&replace_unusual_spaces(text)))
 }
 

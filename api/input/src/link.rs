@@ -1,11 +1,11 @@
 //! Links that are copied from a chat message.
 
-use crate::text::plain;
+use crate::text::normalize_ascii;
 
 /// Returns the last path segment of a link, without its query and without surrounding punctuation or Korean words.
 pub fn token(input: &str) -> String {
     let is_outside_token = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
-    let input = plain(input);
+    let input = normalize_ascii(input);
     let path = input.split(['?', '#']).next().unwrap_or_default().trim_matches(is_outside_token);
     path.rsplit('/').next().unwrap_or_default().to_owned()
 }

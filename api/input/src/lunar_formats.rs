@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::civil::{Date, DateTime};
 
-use crate::text::{composed, cut, plain};
+use crate::text::{normalize_ascii, to_nfc, truncate};
 use crate::{date_formats, lunar};
 
 /// The markers of a lunar date, and whether each means a leap month. A word comes before its own prefixes.
@@ -52,21 +52,21 @@ pub fn date_time(input: &str) -> Result<Option<DateTime>, Error> {
 
 /// Returns the date at the start of a text that is marked as lunar. The calendar may not have that date.
 pub fn marked(input: &str) -> Option<lunar::Date> {
-    let text = plain(&composed(input));
+    let text = normalize_ascii(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     reader.date().filter(|_| reader.is_lunar)
 }
 
 /// Returns whether a column header declares that all of its dates are lunar, as `발송일(음력)` does.
 pub fn is_lunar_header(header: &str) -> bool {
-    let header = plain(&composed(header)).to_lowercase();
+    let header = normalize_ascii(&to_nfc(header)).to_lowercase();
     let contains_any = |words: &[&str]| words.iter().any(|word| header.contains(word));
     contains_any(&["음력", "(음)", "lunar"]) && !contains_any(&["양력", "양/", "/양", "solar"])
 }
 
 /// Returns the solar date of a lunar date, and the text that follows it.
 fn split(input: &str) -> Result<Option<(Date, String)>, Error> {
-    let text = plain(&composed(input));
+    let text = normalize_ascii(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     match reader.date() {
         Some(date) if reader.is_lunar => {
@@ -81,7 +81,7 @@ fn split(input: &str) -> Result<Option<(Date, String)>, Error> {
 }
 
 fn unreadable(input: &str) -> Error {
-    Error::Unreadable(cut(input, 64).to_owned())
+    Error::Unreadable(truncate(input, 64).to_owned())
 }
 
 struct LunarDateReader<'a> {

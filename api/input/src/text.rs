@@ -5,26 +5,27 @@ use std::borrow::Cow;
 use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfc_quick};
 use unicode_segmentation::UnicodeSegmentation;
 
-/// Normalizes a single line, such as a name. Like [`lines`], but replaces every blank and line break with a space.
-pub fn line(input: &str) -> String {
-    lines(input).replace(is_blank, " ")
+/// Normalizes a single line, such as a name. Like [`normalize_lines`], but replaces every blank and line break with a
+/// space.
+pub fn normalize_line(input: &str) -> String {
+    normalize_lines(input).replace(is_blank, " ")
 }
 
 /// Normalizes a message: converts it to NFC with LF line endings, and removes control characters and surrounding
 /// blanks. Returns an empty string if it has no visible character.
-pub fn lines(input: &str) -> String {
+pub fn normalize_lines(input: &str) -> String {
     if input.chars().all(|c| is_blank(c) || is_stray_control(c) || is_joiner(c)) {
         return String::new();
     }
-    let text: String = line_feeds(input).chars().filter(|c| !is_stray_control(*c)).collect();
-    composed(&text).trim_matches(is_blank).to_owned()
+    let text: String = normalize_line_endings(input).chars().filter(|c| !is_stray_control(*c)).collect();
+    to_nfc(&text).trim_matches(is_blank).to_owned()
 }
 
 /// Normalizes a number, code or address that should be ASCII. Full-width forms, dashes and blanks become ASCII, and
 /// invisible characters are removed.
 ///
 /// This is not NFKC, which would turn `4²` into 42.
-pub fn plain(input: &str) -> String {
+pub fn normalize_ascii(input: &str) -> String {
     let to_ascii = |c: char| match c {
         '！'..='～' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
         // The last is a Korean vowel that phone keyboards offer for a hyphen.
@@ -37,12 +38,12 @@ pub fn plain(input: &str) -> String {
 }
 
 /// Converts text to NFC. Most text already is, and is not copied.
-pub fn composed(text: &str) -> Cow<'_, str> {
+pub fn to_nfc(text: &str) -> Cow<'_, str> {
     if is_nfc_quick(text.chars()) == IsNormalized::Yes { text.into() } else { text.nfc().collect() }
 }
 
 /// Replaces CRLF and CR with LF.
-pub fn line_feeds(text: &str) -> String {
+pub fn normalize_line_endings(text: &str) -> String {
     // One pass, because the text may be a whole file.
     let mut lines = String::with_capacity(text.len());
     for (index, piece) in text.split('\r').enumerate() {
@@ -66,7 +67,7 @@ pub fn count(text: &str) -> usize {
 
 /// Truncates a text to at most `code_points` code points, without splitting a grapheme cluster. Message providers count
 /// code points.
-pub fn cut(text: &str, code_points: usize) -> &str {
+pub fn truncate(text: &str, code_points: usize) -> &str {
     let Some((limit, _)) = text.char_indices().nth(code_points) else { return text };
     let starts = text.grapheme_indices(true).map(|(offset, _)| offset);
     &text[..starts.take_while(|offset| *offset <= limit).last().unwrap_or_default()]

@@ -4,48 +4,48 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use crate::text::plain;
+use crate::text::normalize_ascii;
 
 /// The default time zone.
-pub const HOME: &str = "Asia/Seoul";
+pub const DEFAULT_ZONE: &str = "Asia/Seoul";
 
 /// Parses an RFC 3339 timestamp.
 ///
 /// Callers write the end of the year 9999 to mean "no end", but [`Timestamp`] ends 26 hours earlier. A time in those
 /// hours becomes the last second that it can hold.
-pub fn moment(input: &str) -> Option<Timestamp> {
-    let text = plain(input);
+pub fn timestamp(input: &str) -> Option<Timestamp> {
+    let text = normalize_ascii(input);
     text.parse().ok().or_else(|| {
         format!("9998-12-{}", text.strip_prefix("9999-12-")?).parse::<Timestamp>().ok()?;
         Timestamp::from_second(Timestamp::MAX.as_second()).ok()
     })
 }
 
-/// Like [`moment`], for what a person has typed. Rejects a likely range of times: one that ends later on the same day,
-/// as `2027-02-14 09:00-10:00`, or before 03:00 on the next. `2027-02-14 18:00-05:00` is a time with an offset.
-pub fn typed_moment(input: &str) -> Option<Timestamp> {
-    let text = plain(input);
+/// Like [`timestamp`], for what a person has typed. Rejects a likely range of times: one that ends later on the same
+/// day, as `2027-02-14 09:00-10:00`, or before 03:00 on the next. `2027-02-14 18:00-05:00` is a time with an offset.
+pub fn typed_timestamp(input: &str) -> Option<Timestamp> {
+    let text = normalize_ascii(input);
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
     let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
-    moment(&text).filter(|_| !is_range)
+    timestamp(&text).filter(|_| !is_range)
 }
 
 /// Restores the `+` of a timestamp's offset, which decoding a query string turns into a space. Other text is returned
 /// unchanged.
-pub fn with_plus(input: String) -> String {
+pub fn restore_offset_plus(input: String) -> String {
     let restored = input.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
-    restored.filter(|restored| moment(restored).is_some()).unwrap_or(input)
+    restored.filter(|restored| timestamp(restored).is_some()).unwrap_or(input)
 }
 
 /// Parses a date in the format 2027-02-14.
 pub fn day(input: &str) -> Option<Date> {
-    let input = plain(input);
+    let input = normalize_ascii(input);
     input.parse().ok().filter(|day: &Date| day.to_string() == input)
 }
 
 /// Parses a date and a time without an offset, separated by `T` or a space. 24:00 means the end of the day.
 pub fn date_time(input: &str) -> Option<DateTime> {
-    let input = plain(input);
+    let input = normalize_ascii(input);
     let (date, time) = input.split_once(['T', ' '])?;
     if matches!(time, "24:00" | "24:00:00") {
         return Some(day(date)?.tomorrow().ok()?.into());
@@ -57,8 +57,8 @@ pub fn date_time(input: &str) -> Option<DateTime> {
 
 /// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`date_time`] and a zone,
 /// which may be empty. A date without a time means 00:00.
-pub fn local(input: &str) -> Option<(String, String)> {
-    let input = plain(input);
+pub fn split_time_and_zone(input: &str) -> Option<(String, String)> {
+    let input = normalize_ascii(input);
     let bracketed = input.strip_suffix(']').and_then(|text| text.split_once('['));
     let last_word = input.rsplit_once(' ').filter(|(_, word)| word.starts_with(char::is_alphabetic));
     let (time, zone) = bracketed.or(last_word).unwrap_or((&input, ""));

@@ -120,19 +120,22 @@ fn the_encoding_of_a_file_is_found() {
     for bytes in [&b"PK\x03\x04\x14\x00"[..], b"a\0b\0", b"caf\xe9,"] {
         assert!(file::decode(bytes).is_err(), "{bytes:?}");
     }
-    assert_eq!(file::in_charset(b"\xb0\xa1", "ISO-8859-1"), None);
+    assert_eq!(file::decode_with_charset(b"\xb0\xa1", "ISO-8859-1"), None);
 }
 
 #[test]
 fn copied_blanks_are_replaced_outside_of_quotes_only() {
     let given = "# it's\n~a~=~\"~\\\"~\"~\nb='\\'~".replace('~', "\u{a0}");
-    let second = file::parse(&given, |text| Err::<(), _>(text.replace('\u{a0}', "~")));
+    let second = file::parse_pasted(&given, |text| Err::<(), _>(text.replace('\u{a0}', "~")));
     assert_eq!(second.unwrap_err(), "# it's\n a = \"~\\\"~\" \nb='\\' ");
 }
 
 #[test]
 fn no_character_is_cut_in_two() {
-    assert_eq!([0, 1, 2, 3, 4, 5].map(|most| text::cut("가👍🏽🇰🇷", most)), ["", "가", "가", "가👍🏽", "가👍🏽", "가👍🏽🇰🇷"]);
+    assert_eq!(
+        [0, 1, 2, 3, 4, 5].map(|most| text::truncate("가👍🏽🇰🇷", most)),
+        ["", "가", "가", "가👍🏽", "가👍🏽", "가👍🏽🇰🇷"]
+    );
 }
 
 #[test]
@@ -146,13 +149,13 @@ fn a_time_is_never_guessed() {
         "20270214",
         "9999-12-31T24:00",
     ] {
-        assert_eq!(time::local(given), None, "{given}");
+        assert_eq!(time::split_time_and_zone(given), None, "{given}");
     }
     for given in ["2027-02-14 09:00", "2027-02-14 09:00 10:00", "2027-02-14T09:00 10:00"] {
-        assert_eq!(time::moment(given), None, "{given}");
+        assert_eq!(time::timestamp(given), None, "{given}");
     }
     for range in ["14:00-16:00", "09:00-10:00", "22:00-02:00", "0900-1000", "14-16", "09:00:00-10:00:00"] {
-        assert_eq!(time::typed_moment(&format!("2027-02-14 {range}")), None, "{range}");
+        assert_eq!(time::typed_timestamp(&format!("2027-02-14 {range}")), None, "{range}");
     }
     for given in [
         "2027-02-14 09:00-05:00",
@@ -163,7 +166,7 @@ fn a_time_is_never_guessed() {
         "2027-02-14 09:00-05",
         "2027-02-14 23:00+09:00",
     ] {
-        assert_eq!(time::typed_moment(given), "2027-02-14T14:00:00Z".parse().ok(), "{given}");
+        assert_eq!(time::typed_timestamp(given), "2027-02-14T14:00:00Z".parse().ok(), "{given}");
     }
 }
 
@@ -173,20 +176,20 @@ proptest! {
     /// A response may be sent back in a request, and a forwarded call is normalized again.
     #[test]
     fn normalization_is_idempotent(given in "(.|[ \r\n\u{200b}\u{200d}\u{3164}\u{301}\u{1100}\u{1161}a/.]){0,12}") {
-        for read in [text::line, text::lines, text::plain] {
+        for read in [text::normalize_line, text::normalize_lines, text::normalize_ascii] {
             prop_assert_eq!(read(&read(&given)), read(&given));
         }
-        let _ = (link::token(&given), contact::phone(&given), contact::email(&given), time::local(&given), number::won(&given));
+        let _ = (link::token(&given), contact::phone(&given), contact::email(&given), time::split_time_and_zone(&given), number::won(&given));
     }
 }
 
 #[test]
 fn the_end_of_the_year_9999_is_a_timestamp() {
-    let last = time::moment("9999-12-30T22:00:00Z").expect("the last second of the type");
+    let last = time::timestamp("9999-12-30T22:00:00Z").expect("the last second of the type");
     for given in ["9999-12-31T23:59:59Z", "9999-12-31T23:59:59.9999999+09:00"] {
-        assert_eq!(time::moment(given), Some(last), "{given}");
+        assert_eq!(time::timestamp(given), Some(last), "{given}");
     }
     for given in ["9999-12-32T00:00:00Z", "9999-12-31T23:59:59", "9999-12-31"] {
-        assert_eq!(time::moment(given), None, "{given}");
+        assert_eq!(time::timestamp(given), None, "{given}");
     }
 }

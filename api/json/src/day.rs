@@ -28,7 +28,7 @@ pub(crate) fn local_time(object: Json<'_>) -> Result<Option<String>, Error> {
     let date_time = match time {
         None => day.to_string(),
         Some(time) => {
-            let text = time.text().ok().flatten().map(|text| format!("{day}T{}", input::text::plain(&text)));
+            let text = time.text().ok().flatten().map(|text| format!("{day}T{}", input::text::normalize_ascii(&text)));
             let text = text.filter(|text| input::time::date_time(text).is_some());
             text.ok_or_else(|| time.expected("a time such as 09:30").within("time"))?
         }

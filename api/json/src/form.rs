@@ -145,6 +145,6 @@ mod tests {
             let read: AddTerminalRequest = crate::message(read).expect(given);
             assert_eq!(read.terminal_id, "till-1");
         }
-        assert_eq!(name(&crate::called(&message, "terminal_id").expect("there")), "id");
+        assert_eq!(name(&crate::find_field(&message, "terminal_id").expect("there")), "id");
     }
 }

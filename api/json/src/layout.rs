@@ -97,7 +97,7 @@ pub(crate) fn by_name(name: &str) -> Result<&'static MessageLayout, Error> {
 }
 
 /// Finds a field by its name in the HTTP API, in ProtoJSON, or in the .proto file.
-pub fn called(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
+pub fn find_field(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
     let layout = by_name(message.full_name()).ok()?;
     let key = layout.key(name).filter(|key| key.spelling == Spelling::Plain)?;
     Some(layout.fields[key.field].descriptor.clone())

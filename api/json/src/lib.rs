@@ -47,12 +47,12 @@ use serde_json::{Map, Value};
 pub use encoded::Encoded;
 pub use error::Error;
 pub use form::{Form, POOL, dynamic_response, dynamic_value, form, name};
-pub use layout::called;
-pub use payload::rounded;
+pub use layout::find_field;
+pub use payload::rounded_payload;
 pub use prost_reflect;
 pub use raw::{Json, Member};
 pub use syntax::{Document, values};
-pub use text::{find_name, length, moment};
+pub use text::{find_name, parse_duration, parse_timestamp};
 
 /// Returns the descriptor of a message, given its full name.
 pub fn describe(name: &str) -> Result<MessageDescriptor, Error> {

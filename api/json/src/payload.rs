@@ -29,7 +29,7 @@ pub(crate) enum PayloadForm {
 }
 
 /// Returns a payload as releases up to 0.3.0 stored it, if it is in the exact form and the two differ.
-pub fn rounded(payload: &[u8]) -> Option<Vec<u8>> {
+pub fn rounded_payload(payload: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(payload).ok()?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
     let form = |payload_form| {
@@ -164,14 +164,14 @@ mod tests {
         ] {
             assert_eq!(stored(given, PayloadForm::Exact).as_deref(), Ok(exact));
             assert_eq!(stored(given, PayloadForm::Rounded).as_deref(), Ok(released));
-            assert_eq!(rounded(exact.as_bytes()), (exact != released).then(|| released.into()), "{given}");
+            assert_eq!(rounded_payload(exact.as_bytes()), (exact != released).then(|| released.into()), "{given}");
         }
     }
 
     #[test]
     fn only_the_exact_form_has_a_rounded_one() {
         for payload in ["", "text", " 1.10", r#"{"b":1.10,"a":1}"#, "[1.10, 2]", "[1.10", "1e999"] {
-            assert_eq!(rounded(payload.as_bytes()), None, "{payload}");
+            assert_eq!(rounded_payload(payload.as_bytes()), None, "{payload}");
         }
     }
 
@@ -201,7 +201,7 @@ mod tests {
             let released = serde_json::from_str::<Value>(&given).expect("JSON").to_string();
             prop_assert_eq!(&stored(&given, PayloadForm::Rounded).expect("written"), &released);
             let exact = stored(&given, PayloadForm::Exact).expect("written").into_bytes();
-            prop_assert_eq!(rounded(&exact).unwrap_or(exact), released.into_bytes());
+            prop_assert_eq!(rounded_payload(&exact).unwrap_or(exact), released.into_bytes());
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::error::{Error, truncate_for_error};
 use crate::layout::{self, Cardinality, FieldLayout, JsonKey, MessageLayout, Spelling, ValueKind};
 use crate::payload::{self, PayloadForm};
 use crate::raw::{Json, Member};
-use crate::text::moment;
+use crate::text::parse_timestamp;
 use crate::wire::{self, WireValue};
 use crate::{day, form, scalar};
 
@@ -142,7 +142,7 @@ impl Reader {
         let time_and_zone = |encoded: &EncodedField<'_>| {
             let (_, raw) = wire::take_field(&mut &self.out[encoded.bytes.clone()])?;
             let local = LocalTime::decode(raw.bytes()?).ok()?;
-            let (date_time, _) = input::time::local(&local.date_time)?;
+            let (date_time, _) = input::time::split_time_and_zone(&local.date_time)?;
             Some((input::time::date_time(&date_time)?, local.time_zone.to_ascii_lowercase()))
         };
         let is_pair = short.key.field != short.field && [long.key.field, long.field] == [short.field; 2];
@@ -155,7 +155,7 @@ impl Reader {
         let value_start = self.out.len();
         if let Some(local_field) = field.local
             && let Some(text) = value.text()?
-            && moment(&text).is_none()
+            && parse_timestamp(&text).is_none()
         {
             let local = local_time(&text).ok_or_else(|| value.expected(EXPECTED_TIMESTAMP_OR_LOCAL))?;
             wire::put_bytes(&mut self.out, layout.fields[local_field].number, &local.encode_to_vec());
@@ -242,7 +242,7 @@ impl Reader {
 
 /// Parses `2027-02-14T00:00 Asia/Seoul`. The zone may be in brackets, and the time may follow a space or be omitted.
 fn local_time(text: &str) -> Option<LocalTime> {
-    let (date_time, time_zone) = input::time::local(text).filter(|(_, zone)| !zone.is_empty())?;
+    let (date_time, time_zone) = input::time::split_time_and_zone(text).filter(|(_, zone)| !zone.is_empty())?;
     Some(LocalTime { date_time, time_zone, ..LocalTime::default() })
 }
 

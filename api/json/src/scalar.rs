@@ -7,7 +7,7 @@ use prost::Message as _;
 use crate::error::Error;
 use crate::layout::{Cardinality, FieldLayout, ValueKind};
 use crate::raw::Json;
-use crate::text::{find_name, length, moment};
+use crate::text::{find_name, parse_duration, parse_timestamp};
 use crate::wire;
 
 /// Appends a value of a field, under the field number `number`.
@@ -31,7 +31,7 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(moment).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+                &text.and_then(parse_timestamp).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
             );
         }
         ValueKind::Duration => {
@@ -39,7 +39,7 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: Json<'_>, out: &mut
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(length).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
+                &text.and_then(parse_duration).ok_or_else(|| value.expected(expectation))?.encode_to_vec(),
             );
         }
         // No JSON request has a field of another kind.

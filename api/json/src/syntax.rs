@@ -15,7 +15,7 @@ pub struct Document<'a>(Cow<'a, str>);
 impl<'a> Document<'a> {
     /// Checks the text of an object. Empty text, `null` and `[]` count as an empty object.
     pub fn parse(original: &'a str) -> Result<Document<'a>, Error> {
-        input::file::parse(original, |text| {
+        input::file::parse_pasted(original, |text| {
             if is_empty_object(text)? {
                 return Ok(Document("{}".into()));
             }
@@ -51,7 +51,7 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
         "" | "null" | "[]" => Ok(true),
         text if text.starts_with('{') => Ok(false),
         text => {
-            let beginning = input::text::line(input::text::cut(text, 20));
+            let beginning = input::text::normalize_line(input::text::truncate(text, 20));
             let expected = r#"expected an object in JSON such as {"id": "a"}"#;
             Err(Error::without_path(format!("{expected}, got text that begins with {beginning}")))
         }

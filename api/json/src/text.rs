@@ -3,8 +3,8 @@
 use prost_types::{Duration, Timestamp};
 
 /// Parses an RFC 3339 timestamp.
-pub fn moment(text: &str) -> Option<Timestamp> {
-    let moment = input::time::moment(text)?;
+pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
+    let moment = input::time::timestamp(text)?;
     let nanos = moment.as_nanosecond();
     let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok()?;
     let nanos = i32::try_from(nanos.rem_euclid(1_000_000_000)).ok()?;
@@ -12,7 +12,7 @@ pub fn moment(text: &str) -> Option<Timestamp> {
 }
 
 /// Parses a duration: `90s`, `0.250s`, `250ms`, `5m`, `1h30m`, `30d`, `2w`.
-pub fn length(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     input::duration::parse(text)?.try_into().ok()
 }
 
@@ -20,7 +20,7 @@ pub fn length(text: &str) -> Option<Duration> {
 /// first name in `variants` must be that prefix followed by `UNSPECIFIED`.
 pub fn find_name<T: Copy>(variants: &[(&str, T)], name: &str) -> Option<T> {
     let prefix = variants.first()?.0.strip_suffix("UNSPECIFIED")?;
-    let name = input::text::plain(name).to_ascii_uppercase().replace('-', "_");
+    let name = input::text::normalize_ascii(name).to_ascii_uppercase().replace('-', "_");
     let variant = variants.iter().find(|(text, _)| *text == name || text.strip_prefix(prefix) == Some(name.as_str()));
     variant.map(|(_, value)| *value)
 }
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     fn ms(text: &str) -> Option<(i64, i32)> {
-        length(text).map(|found| (found.seconds, found.nanos / 1_000_000))
+        parse_duration(text).map(|found| (found.seconds, found.nanos / 1_000_000))
     }
 
     #[test]
@@ -57,23 +57,23 @@ mod tests {
 
     #[test]
     fn timestamps_need_an_offset() {
-        let found = moment("2027-02-14T00:00:00.007+09:00").expect("a moment");
+        let found = parse_timestamp("2027-02-14T00:00:00.007+09:00").expect("a moment");
         assert_eq!(found.to_string(), "2027-02-13T15:00:00.007Z");
         for text in ["2027-02-14T00:00", "tomorrow", "", "1802530800"] {
-            assert_eq!(moment(text), None, "{text}");
+            assert_eq!(parse_timestamp(text), None, "{text}");
         }
     }
 
     proptest! {
         #[test]
         fn no_text_causes_a_panic(text in ".*") {
-            let _ = (length(&text), moment(&text));
+            let _ = (parse_duration(&text), parse_timestamp(&text));
         }
 
         #[test]
         fn durations_round_trip(ms in 0u64..1_000_000_000_000) {
             let given = Duration { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 };
-            prop_assert_eq!(length(&given.to_string()), Some(given));
+            prop_assert_eq!(parse_duration(&given.to_string()), Some(given));
         }
     }
 }

@@ -25,7 +25,7 @@ impl Access {
     pub fn read(path: impl AsRef<Path>) -> Result<Access, Error> {
         let file = path.as_ref().display().to_string();
         let text = input::file::read(path).map_err(|error| Error::new(&file, error))?;
-        let access: Access = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| {
+        let access: Access = input::file::parse_pasted(&text, |text| toml::from_str(text)).map_err(|error| {
             // The full error quotes the input, which may be a bare API key.
             let reason = error.message();
             Error::new(&file, format!("expected an access file, as `bosingak setup` writes it: {reason}"))

@@ -227,7 +227,7 @@ impl Folder {
 
 /// Returns the entry of a key in the text of a keys file.
 fn find_key_entry(id: &str, text: &str, path: &Path) -> Result<Option<toml::Value>, Error> {
-    let table: toml::Table = input::file::parse(text, |text| toml::from_str(text))
+    let table: toml::Table = input::file::parse_pasted(text, |text| toml::from_str(text))
         .map_err(|error| Error::new(path.display(), error.message()))?;
     let mut entries = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
     Ok(entries.find(|entry| entry.get("id").and_then(toml::Value::as_str) == Some(id)).cloned())

@@ -203,7 +203,7 @@ impl Config {
 
     /// Parses a text, like [`Config::read`]. Relative paths in it start at the working directory.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        input::file::parse(text, |text| toml::from_str(text))
+        input::file::parse_pasted(text, |text| toml::from_str(text))
             .map_err(|error: toml::de::Error| Error::new("settings", error.to_string().trim().to_owned()))
     }
 

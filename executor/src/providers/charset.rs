@@ -30,7 +30,7 @@ pub(crate) fn transliterate(text: &str) -> String {
     let mut output = String::with_capacity(text.len());
     let mut nothing_removed = true;
     // Compose first, because some devices write 가 as ㄱ and ㅏ.
-    for c in input::text::composed(text).chars() {
+    for c in input::text::to_nfc(text).chars() {
         if is_supported_syllable(c) || is_supported(c) {
             output.push(c);
         } else {

@@ -81,7 +81,7 @@ impl Cx {
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
-        let subject = input::text::cut(format!("{namespace} {subject}").trim(), SUBJECT_CHARS_MAX).to_owned();
+        let subject = input::text::truncate(format!("{namespace} {subject}").trim(), SUBJECT_CHARS_MAX).to_owned();
         let details = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
         self.console.gateway.audit_action(self.caller()?, self.address, details, action).await
     }

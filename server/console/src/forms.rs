@@ -116,7 +116,7 @@ impl Cx {
     }
 
     pub fn required_text(&self, name: &str) -> Result<String, Error> {
-        let text = input::text::line(self.param(name));
+        let text = input::text::normalize_line(self.param(name));
         if text.is_empty() {
             Err(self.invalid_field(name, "필수 항목입니다.", "This field is required."))
         } else {
@@ -149,7 +149,7 @@ impl Cx {
         let text = self.param(name);
         if text.is_empty() {
             return Ok(None);
-        } else if let Some(at) = input::time::typed_moment(text) {
+        } else if let Some(at) = input::time::typed_timestamp(text) {
             return Ok(to_proto_time(at));
         }
         let invalid = |text: String| Error::invalid(name, text);
@@ -203,7 +203,7 @@ fn parse_duration(text: &str) -> Option<Duration> {
         ("m", &["minutes", "minute", "mins", "min", "분"]),
         ("s", &["seconds", "second", "sec", "초"]),
     ];
-    let mut text = input::text::plain(text).to_lowercase();
+    let mut text = input::text::normalize_ascii(text).to_lowercase();
     for (unit, words) in WORDS {
         text = words.iter().fold(text, |text, word| text.replace(word, unit));
     }

@@ -97,7 +97,7 @@ impl<'a> RequestHandler<'a> {
             person: sign_ins.first().map(|sign_in| Caller::Key(sign_in.key.clone())),
             address: rpc::address::client_address_of(&console.gateway.node, &head.extensions, &head.headers),
             language: pages::negotiate(session::cookie(head, session::LANGUAGE_COOKIE).as_deref(), accept_language),
-            zone: zone.or_else(|| input::time::zone(input::time::HOME)).unwrap_or(jiff::tz::TimeZone::UTC),
+            zone: zone.or_else(|| input::time::zone(input::time::DEFAULT_ZONE)).unwrap_or(jiff::tz::TimeZone::UTC),
             namespace: "default".to_owned(),
             params: parse_params(head.uri.query().unwrap_or_default().as_bytes()),
             file: Arc::default(),

@@ -152,12 +152,12 @@ impl Violations {
     /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
     /// if it is invalid.
     pub fn name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
-        self.text(field, given, chars, input::text::line)
+        self.text(field, given, chars, input::text::normalize_line)
     }
 
     /// Does the same as [`name`](Self::name) for a text that may have several lines.
     pub fn message(&mut self, field: &str, given: &str, chars_max: usize) -> String {
-        self.text(field, given, 0..=chars_max, input::text::lines)
+        self.text(field, given, 0..=chars_max, input::text::normalize_lines)
     }
 
     fn text(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>, read: fn(&str) -> String) -> String {

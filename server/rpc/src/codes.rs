@@ -26,7 +26,7 @@ pub fn parse_field(text: &str) -> Result<Code, Error> {
 
 /// Parses a code after normalizing its characters.
 pub fn parse(text: &str) -> Result<Code, CodeError> {
-    gifticon::parse(&input::text::plain(text))
+    gifticon::parse(&input::text::normalize_ascii(text))
 }
 
 #[cfg(test)]

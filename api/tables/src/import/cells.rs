@@ -1,6 +1,6 @@
 //! Reads the values of one row. Each reader records its errors, so that all errors of a row are reported together.
 
-use input::text::{line, plain};
+use input::text::{normalize_ascii, normalize_line};
 
 use super::columns::{Column, Columns, Field};
 use super::settings::Settings;
@@ -33,12 +33,13 @@ impl<'a> Cells<'a> {
         let descriptions: Vec<String> =
             self.errors.iter().map(|(column, error)| format!("{column}: {error}")).collect();
         let separator = if self.settings.audience == Audience::Korean { " / " } else { "; " };
-        (!descriptions.is_empty()).then(|| input::text::cut(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
+        (!descriptions.is_empty())
+            .then(|| input::text::truncate(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
     }
 
     /// Records an error in a column, unless it has one already.
     pub fn record_error(&mut self, column: &str, error: &Message) {
-        let column = input::text::cut(column, HEADER_CHARS_MAX);
+        let column = input::text::truncate(column, HEADER_CHARS_MAX);
         if self.errors.len() < ERRORS_MAX && !self.errors.iter().any(|(other, _)| other == column) {
             self.errors.push((column.to_owned(), error.text(self.settings.audience).to_owned()));
         }
@@ -77,7 +78,7 @@ impl<'a> Cells<'a> {
 
     /// Reads an id or key of 1 to `length_max` printable ASCII characters.
     pub fn identifier(&mut self, field: Field, length_max: usize) -> String {
-        let code = expand_scientific(&plain(self.text(field))).into_owned();
+        let code = expand_scientific(&normalize_ascii(self.text(field))).into_owned();
         if !(1..=length_max).contains(&code.len()) || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = message!(
                 "1 to {length_max} ASCII characters without blanks",
@@ -85,7 +86,7 @@ impl<'a> Cells<'a> {
             );
             self.reject(field, expected);
         }
-        input::text::cut(&code, length_max + 1).to_owned()
+        input::text::truncate(&code, length_max + 1).to_owned()
     }
 
     /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
@@ -99,7 +100,7 @@ impl<'a> Cells<'a> {
 
     /// Reads a person's name as a single line.
     pub fn name(&mut self, field: Field) -> String {
-        self.limited_text(field, 60, line)
+        self.limited_text(field, 60, normalize_line)
     }
 
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.

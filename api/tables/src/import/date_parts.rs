@@ -1,8 +1,8 @@
 //! Looks for a time zone and other parts of a due date in the columns that have no field. `time_column` looks for the
 //! time of day, and `lunar` for the calendar.
 
-use input::text::plain;
-use input::time::HOME;
+use input::text::normalize_ascii;
+use input::time::DEFAULT_ZONE;
 
 use super::columns::{Column, Field, Table, advice_to_declare_other, unmapped_columns};
 use super::due;
@@ -33,8 +33,8 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
     let has_own_zone = |row: &Row| {
         let date_cell =
             table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
-        let text = plain(date_cell.or(settings.default_due()).unwrap_or_default());
-        input::time::typed_moment(&text).is_some() || due::split_zone(&text).is_some()
+        let text = normalize_ascii(date_cell.or(settings.default_due()).unwrap_or_default());
+        input::time::typed_timestamp(&text).is_some() || due::split_zone(&text).is_some()
     };
     for column in unmapped_columns(table) {
         let header_key = normalize_header(&column.header);
@@ -48,8 +48,9 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
             }
             let is_korean_offset =
                 || matches!(text.trim_start_matches(char::is_alphabetic), "9" | "+9" | "+09:00" | "+0900");
-            let means_default =
-                || text == "-" || header_key == "시차" && text == "0" || used_zone == HOME && is_korean_offset();
+            let means_default = || {
+                text == "-" || header_key == "시차" && text == "0" || used_zone == DEFAULT_ZONE && is_korean_offset()
+            };
             iana_name(text).map_or_else(|| has_zone_header && !means_default(), |zone| zone != used_zone)
         };
         let is_misread = |row: &&Row| names_other_zone(row.cell(column.index)) && !has_own_zone(row);

@@ -1,7 +1,7 @@
 //! Computes the due time of a row from its date, time and zone.
 
 use input::date_formats::{Error, Order};
-use input::text::plain;
+use input::text::normalize_ascii;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp, Zoned};
@@ -49,7 +49,7 @@ impl Due {
             Field::Due
         };
         let text = super::lunar::to_solar(cells, markers, field)?;
-        if let Some(moment) = input::time::typed_moment(&text) {
+        if let Some(moment) = input::time::typed_timestamp(&text) {
             let has_single_time = field == Field::Time || cells.text(Field::Time).is_empty();
             cells.require(has_single_time, Field::Time, expected_single_time());
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
@@ -146,11 +146,15 @@ pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a Due)> + Clone) -> Vec<M
 
 /// Parses the name of a time zone. Common names for Korean time, such as KST, are accepted too.
 pub fn zone(text: &str) -> Option<TimeZone> {
-    let name = plain(text);
+    let name = normalize_ascii(text);
     let is_korean = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
     // Most words are not zone names. This check avoids a file lookup for them.
     let may_be_name = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.len() > 2;
-    if is_korean { input::time::zone(input::time::HOME) } else { may_be_name.then(|| input::time::zone(&name))? }
+    if is_korean {
+        input::time::zone(input::time::DEFAULT_ZONE)
+    } else {
+        may_be_name.then(|| input::time::zone(&name))?
+    }
 }
 
 /// Splits off the zone at the end of a date, as in "2027-02-14 09:00 Asia/Seoul".

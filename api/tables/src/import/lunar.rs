@@ -1,7 +1,7 @@
 //! Converts the lunar dates of a file.
 
 use input::lunar_formats::{self, Error};
-use input::text::plain;
+use input::text::normalize_ascii;
 
 use super::cells::Cells;
 use super::columns::{Field, Table, advice_to_declare_other};
@@ -44,7 +44,7 @@ pub fn to_solar(cells: &mut Cells<'_>, markers: &LunarColumns, field: Field) -> 
             Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
             _ => ("", date_text),
         };
-    let text = format!("{prefix}{}", plain(text));
+    let text = format!("{prefix}{}", normalize_ascii(text));
     let expected = match lunar_formats::to_solar(&text) {
         Ok(solar) => return Some(solar.unwrap_or(text)),
         Err(Error::Unreadable(_)) => message!(

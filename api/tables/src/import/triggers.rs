@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use input::text::{line, lines, plain};
+use input::text::{normalize_ascii, normalize_line, normalize_lines};
 use jiff::SignedDuration;
 use proto::v1::{ScheduleRequest, Trigger, TriggerState, When, when};
 
@@ -93,7 +93,7 @@ impl Rows for Triggers {
                 "ID는 접두사를 포함해 128자 이내여야 하고 bosingak.으로 시작할 수 없습니다.",
             ),
         );
-        let topic = plain(cells.text(Field::Topic));
+        let topic = normalize_ascii(cells.text(Field::Topic));
         let has_valid_characters = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         let expected = message!(
             cli: "1 to 64 characters of [A-Za-z0-9._-]",
@@ -102,7 +102,7 @@ impl Rows for Triggers {
         );
         cells.require(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
         let payload = match cells.columns.for_field(Field::Payload) {
-            Some(_) => lines(cells.text(Field::Payload)),
+            Some(_) => normalize_lines(cells.text(Field::Payload)),
             None => json_payload(cells),
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
@@ -160,8 +160,8 @@ fn json_payload(cells: &mut Cells<'_>) -> String {
         let value = match column.field {
             Some(field @ (Field::Phone | Field::SenderPhone)) => cells.phone(field),
             Some(field @ (Field::Email | Field::SenderEmail)) => cells.email(field),
-            Some(field @ (Field::Name | Field::SenderName)) => line(cells.text(field)),
-            _ => lines(cells.cell(column)),
+            Some(field @ (Field::Name | Field::SenderName)) => normalize_line(cells.text(field)),
+            _ => normalize_lines(cells.cell(column)),
         };
         let name =
             column.field.filter(|field| *field != Field::Other).map_or(column.header.as_str(), |field| field.name());

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use input::date_formats::{self, Error, Order};
-use input::text::plain;
+use input::text::normalize_ascii;
 use jiff::SignedDuration;
 use jiff::civil::Date;
 
@@ -24,7 +24,7 @@ const ERRORS: &[&str] = &[
 pub(super) fn is_blank(cell: &str) -> bool {
     !cell.bytes().any(|byte| byte.is_ascii_graphic())
         && !cell.contains(|c| ('가'..='힣').contains(&c))
-        && plain(cell).is_empty()
+        && normalize_ascii(cell).is_empty()
 }
 
 pub(super) fn is_digits(text: &str) -> bool {
@@ -96,7 +96,7 @@ pub fn expand_scientific(text: &str) -> Cow<'_, str> {
 /// Parses a date with an optional time of day. Accepts the forms of [`date_formats::day_and_time`], and those that
 /// programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
 pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
-    let text = plain(given);
+    let text = normalize_ascii(given);
     let text = expand_scientific(&text);
     let split_after_date = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
     let compact = text.rsplit_once([' ', 'T', '_']).or_else(split_after_date);
@@ -108,7 +108,7 @@ pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<S
 
 /// Parses a time of day. Accepts the forms of [`date_formats::time_of_day`], and `0930` and `093000`.
 pub fn time_of_day(given: &str) -> Option<SignedDuration> {
-    let text = plain(given);
+    let text = normalize_ascii(given);
     date_formats::time_of_day(&with_colons(&text).unwrap_or(text))
 }
 

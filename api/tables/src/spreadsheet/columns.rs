@@ -39,7 +39,9 @@ impl<F> Choices<F> {
 
 /// Normalizes a header: lower case, without spaces and punctuation.
 pub fn normalize_header(header: &str) -> String {
-    input::text::plain(&input::text::composed(header)).to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
+    input::text::normalize_ascii(&input::text::to_nfc(header))
+        .to_lowercase()
+        .replace(|c: char| !c.is_alphanumeric(), "")
 }
 
 /// A map from normalized headers to fields, including the user's choices.
@@ -102,7 +104,7 @@ impl<F: Field> Columns<F> {
         for index in (0..width).filter(|index| !header.cell(*index).is_empty() || headerless_columns.contains(index)) {
             let has_header = !headerless_columns.contains(&index);
             let header = if has_header {
-                input::text::line(header.cell(index))
+                input::text::normalize_line(header.cell(index))
             } else {
                 format!("column {}", column_letters(index))
             };

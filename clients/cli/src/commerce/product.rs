@@ -141,7 +141,7 @@ fn omitted_settings(mut stored: Product, request: &Product) -> Result<Vec<Omissi
 type ReminderDays = Vec<u32>;
 
 fn parse_days(text: &str) -> Result<ReminderDays, &'static str> {
-    let text = input::text::plain(text);
+    let text = input::text::normalize_ascii(text);
     let days = text.split([',', ' ']).filter(|day| !day.is_empty());
     days.map(|day| day.parse().map_err(|_| "expected numbers of days such as 3,1")).collect()
 }

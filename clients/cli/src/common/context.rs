@@ -82,7 +82,7 @@ impl Context {
 }
 
 fn read_api_key(path: &Path) -> Result<String, Failure> {
-    input::file::read(path).map(|text| input::text::plain(&text)).map_err(|error| {
+    input::file::read(path).map(|text| input::text::normalize_ascii(&text)).map_err(|error| {
         let message = format!("{}: {error}", path.display());
         Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
     })

@@ -15,7 +15,7 @@ static ZONE: OnceLock<jiff::tz::TimeZone> = OnceLock::new();
 
 /// Reads the time zone of text output from the environment. JSON stays in UTC.
 pub fn read_zone(is_json: bool) -> Result<(), Failure> {
-    let name = input::text::plain(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
+    let name = input::text::normalize_ascii(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
     if !name.is_empty() && !is_json {
         let unknown = || {
             Failure::usage(ZONE_VARIABLE, format!("unknown time zone {name:?}"), format!("{ZONE_VARIABLE}=Asia/Seoul"))

@@ -114,7 +114,7 @@ pub fn resolve_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failur
         return Ok(moment);
     }
     let (date_time, name) = parse_local(argument, text)?;
-    let zone = input::time::zone(if name.is_empty() { input::time::HOME } else { &name });
+    let zone = input::time::zone(if name.is_empty() { input::time::DEFAULT_ZONE } else { &name });
     let zone = zone.ok_or_else(|| Failure::usage(argument, format!("unknown time zone {name:?}"), EXAMPLES))?;
     let resolve_timestamp = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
     resolve_timestamp
@@ -139,13 +139,13 @@ fn parse_local(argument: &str, text: &str) -> Result<(String, String), Failure> 
         return Ok(lunar);
     }
     let message = || format!("expected a day such as 2027-02-14, with or without a time such as 09:30, got {text:?}");
-    input::time::local(text).ok_or_else(|| Failure::usage(argument, message(), EXAMPLES))
+    input::time::split_time_and_zone(text).ok_or_else(|| Failure::usage(argument, message(), EXAMPLES))
 }
 
 /// Converts a lunar date to a solar local time, and returns it with the zone that follows it, which may be empty.
 /// Returns `None` if the text is not marked as lunar.
 fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, Failure> {
-    let text = input::text::plain(text);
+    let text = input::text::normalize_ascii(text);
     let is_zone = |word: &str| word.starts_with(|c: char| c.is_ascii_alphabetic());
     let last_word = text.rsplit_once([' ', '[']).filter(|(_, word)| is_zone(word));
     // The last word may also belong to the time, as PM does.
@@ -160,7 +160,7 @@ fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, F
 
 /// Parses a timestamp with an offset. Returns `None` for any other text.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    input::time::typed_moment(text).and_then(round_up_to_millis)
+    input::time::typed_timestamp(text).and_then(round_up_to_millis)
 }
 
 /// Rounds up to a millisecond, as the server does, so that nothing fires early.

@@ -81,7 +81,7 @@ impl Rows for Gifts {
             product_id: cells.identifier(Field::Product, 128),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: cells.limited_text(Field::Message, 500, input::text::lines),
+            message: cells.limited_text(Field::Message, 500, input::text::normalize_lines),
             send: Some(SendTime { when }),
             payment: Some(PaymentRequest { payment_key, amount_won, ..PaymentRequest::default() }),
             ..ReserveRequest::default()

@@ -63,7 +63,7 @@ pub struct ImportOptions {
     #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "TIME", value_parser = parse_time)]
     pub time: Option<SignedDuration>,
     /// The time zone of the dates and times.
-    #[arg(long, help_heading = DEFAULTS_HEADING, default_value = input::time::HOME, value_parser = parse_zone)]
+    #[arg(long, help_heading = DEFAULTS_HEADING, default_value = input::time::DEFAULT_ZONE, value_parser = parse_zone)]
     zone: String,
     /// The product of the gifts.
     #[arg(long, help_heading = DEFAULTS_HEADING, value_name = "ID")]

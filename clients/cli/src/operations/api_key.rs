@@ -109,8 +109,8 @@ pub fn run(out: &mut Output, subcommand: ApiKeySubcommand) -> Result<(), Failure
     match subcommand {
         ApiKeySubcommand::New { id, role, namespaces, topics, shop, deny, folder } => {
             check_id(&id)?;
-            let [namespaces, topics] =
-                [namespaces, topics].map(|list| list.iter().map(|name| input::text::plain(name)).collect::<Vec<_>>());
+            let [namespaces, topics] = [namespaces, topics]
+                .map(|list| list.iter().map(|name| input::text::normalize_ascii(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
             let shop = shop.map(|shop| checked_shop(role, &shop)).transpose()?;
             let deny = checked_denials(out, role, &deny)?;
@@ -162,7 +162,7 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
     let text = input::file::read(path).map_err(|error| usage_error(&error.to_string()))?;
     // The full text of an error quotes the invalid line, which may contain a secret.
     let file: Value =
-        input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| usage_error(error.message()))?;
+        input::file::parse_pasted(&text, |text| toml::from_str(text)).map_err(|error| usage_error(error.message()))?;
     if file.get("node_secrets").is_none() {
         return Err(usage_error("expected a keys file, which has node_secrets"));
     }
@@ -229,7 +229,7 @@ fn checked_shop(role: Role, given: &str) -> Result<String, Failure> {
     if !matches!(role, Role::Shop) {
         return Err(Failure::usage("--shop", "expected only with --role shop", hint));
     }
-    let shop = input::text::line(given);
+    let shop = input::text::normalize_line(given);
     // This counts code points. The nodes count visible characters, which are never more, so they accept the name too.
     let length = shop.chars().count();
     if !(1..=NAME_CHARS_MAX).contains(&length) {

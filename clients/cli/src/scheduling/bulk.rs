@@ -92,7 +92,7 @@ pub struct BulkOptions {
 
 /// Parses a signed duration. Returns whether it is negative, and its magnitude.
 fn parse_signed_duration(text: &str) -> Result<(bool, Duration), String> {
-    let text = input::text::plain(text);
+    let text = input::text::normalize_ascii(text);
     Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))
 }
 

@@ -144,7 +144,7 @@ fn ellipsize(text: &str, chars_max: usize) -> String {
     if text.chars().count() <= chars_max {
         return text.to_owned();
     }
-    let kept = input::text::cut(text, chars_max - 1);
+    let kept = input::text::truncate(text, chars_max - 1);
     format!("{}…", kept.trim_end())
 }
 
@@ -157,13 +157,13 @@ fn single_line(text: &str, chars_max: usize) -> String {
 
 /// Limits the length of a text, and removes all control characters except line breaks.
 fn multi_line(text: &str, chars_max: usize) -> String {
-    let text = input::text::line_feeds(text).replace(|c: char| c != '\n' && c.is_control(), "");
+    let text = input::text::normalize_line_endings(text).replace(|c: char| c != '\n' && c.is_control(), "");
     ellipsize(text.trim(), chars_max)
 }
 
 fn person_name(text: &str) -> String {
     // Release 0.1.0 stored names without normalizing them.
-    if ERASED_NAMES.contains(&text) { String::new() } else { single_line(&input::text::line(text), 60) }
+    if ERASED_NAMES.contains(&text) { String::new() } else { single_line(&input::text::normalize_line(text), 60) }
 }
 
 /// Returns the word for a product without a name.

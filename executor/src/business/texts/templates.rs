@@ -60,7 +60,7 @@ impl Templates {
         let variables = template.variables.iter().map(|(placeholder, field)| {
             // Kakao rejects a message with an empty value.
             let value = non_empty_or(values.field(field).unwrap_or_default(), default_value(field, subject, language));
-            (placeholder.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
+            (placeholder.clone(), input::text::truncate(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })
     }

@@ -51,7 +51,7 @@ impl FromStr for Statuses {
 
     /// Parses statuses (`409`), ranges (`409-412`) and classes (`4xx`), separated by commas, semicolons or spaces.
     fn from_str(text: &str) -> Result<Self, StatusError> {
-        let text = input::text::plain(text).to_lowercase();
+        let text = input::text::normalize_ascii(text).to_lowercase();
         let text = text.split(['-', '~']).map(str::trim).collect::<Vec<_>>().join("-");
         let mut statuses = Statuses::default();
         for item in text.split([',', ';', ' ']).filter(|item| !item.is_empty()) {

@@ -36,7 +36,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {
-                let Some(Person::Email(email)) = parse_address(&input::text::plain(&email)) else {
+                let Some(Person::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
                     return Err(Error::invalid("email", "expected one e-mail address"));
                 };
                 let list = GiftsByEmail { namespace: namespace.clone(), email };

@@ -85,7 +85,7 @@ impl PagedList for GiftSearch {
                 |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));
             gifts.into_iter().map(row).collect()
         };
-        let at_shop = |gift: &Gift| shop.is_empty() || input::text::line(&gift.shop) == *shop;
+        let at_shop = |gift: &Gift| shop.is_empty() || input::text::normalize_line(&gift.shop) == *shop;
         Ok(candidates
             .into_iter()
             .map(|(cursor, gift)| (cursor, gift.filter(at_shop).map(convert::gift_to_proto)))

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
-use input::text::plain;
-use input::time::HOME;
+use input::text::normalize_ascii;
+use input::time::DEFAULT_ZONE;
 use node::time::zones::Zones;
 use node::validate::Violations;
 use parking_lot::RwLock;
@@ -39,8 +39,8 @@ impl KakaoDirectory {
         let Some(DirectoryFile { path, entries }) = self.0.as_deref() else { return Ok(()) };
         let with_path = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
         let text = input::file::read(path).map_err(|error| with_path(error.to_string()))?;
-        let parsed =
-            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| with_path(error.to_string()))?;
+        let parsed = input::file::parse_pasted(&text, |text| toml::from_str(text))
+            .map_err(|error| with_path(error.to_string()))?;
         *entries.write() = parsed;
         Ok(())
     }
@@ -85,7 +85,7 @@ pub(crate) fn check_party(
     v.require(given.push_token.is_empty() || is_push_token(&given.push_token), &path("push_token"), || {
         "expected at most 512 characters of printable ASCII, or none".into()
     });
-    let zone = if plain(&given.time_zone).is_empty() { HOME } else { &given.time_zone };
+    let zone = if normalize_ascii(&given.time_zone).is_empty() { DEFAULT_ZONE } else { &given.time_zone };
     let zone = match zones.zone(zone) {
         Ok((name, _)) => name,
         Err(error) => {
@@ -124,9 +124,10 @@ pub(crate) fn apply_changes(
     zones: &Zones,
     directory: &KakaoDirectory,
 ) -> Party {
-    let or_stored = |given: String, stored: String| if plain(&given).is_empty() { stored } else { given };
-    let keeps_addresses =
-        [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|address| plain(address).is_empty());
+    let or_stored = |given: String, stored: String| if normalize_ascii(&given).is_empty() { stored } else { given };
+    let keeps_addresses = [&given.phone, &given.kakao, &given.email, &given.push_token]
+        .iter()
+        .all(|address| normalize_ascii(address).is_empty());
     // A caller may send back the value from a response. That is a resolved address and not an id, so do not resolve it
     // again.
     let kakao = if keeps_addresses || given.kakao == stored.kakao { stored.kakao } else { String::new() };

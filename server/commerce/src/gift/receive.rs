@@ -124,7 +124,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let request = v.request_id("request_id", &message.request_id);
         let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
         let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
-        let terminal_secret = input::text::plain(&message.terminal_secret);
+        let terminal_secret = input::text::normalize_ascii(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {

@@ -134,7 +134,7 @@ pub(super) fn saturating_u32(count: u64) -> u32 {
 /// Normalizes the name of a seat. Input may have leading zeros (`A-03-12`), spaces, full-width characters, or the
 /// decomposed Hangul of macOS.
 pub(super) fn normalize_seat(given: String) -> String {
-    let given = input::text::plain(&input::text::line(&given));
+    let given = input::text::normalize_ascii(&input::text::normalize_line(&given));
     let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
     let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
     let numbers =

@@ -139,7 +139,11 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Zone
 
 /// Normalizes the name of a section in the same way as the name of a seat: without spaces around a hyphen.
 fn normalize_section(given: &str) -> String {
-    input::text::plain(&input::text::line(given)).split('-').map(str::trim).collect::<Vec<_>>().join("-")
+    input::text::normalize_ascii(&input::text::normalize_line(given))
+        .split('-')
+        .map(str::trim)
+        .collect::<Vec<_>>()
+        .join("-")
 }
 
 fn block_from_proto(given: v1::SeatBlock) -> Block {

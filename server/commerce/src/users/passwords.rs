@@ -93,7 +93,7 @@ pub(super) fn normalize(given: &str) -> Result<String, Error> {
     // A syllable of Hangul takes nine bytes when it is decomposed.
     (1..=16 * LENGTH_CHARS.end())
         .contains(&given.len())
-        .then(|| input::text::composed(given).into_owned())
+        .then(|| input::text::to_nfc(given).into_owned())
         .ok_or_else(wrong_length)
 }
 

@@ -124,7 +124,7 @@ fn confine_anonymous(caller: &Caller, method: &str, message: Bytes) -> Result<By
         "SignUp" => edit_request(message, |request: &mut user::SignUpRequest| {
             // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
             // does.
-            reject_service_only(input::text::line(&request.login).contains(':'), "a login with a colon")?;
+            reject_service_only(input::text::normalize_line(&request.login).contains(':'), "a login with a colon")?;
             reject_service_only(request.without_password, "without_password")
         }),
         "LogIn" => edit_request(message, |request: &mut user::LogInRequest| {

@@ -12,7 +12,7 @@ impl Cx {
     /// Returns the cause of an error and what to do about it, if more is known than its title says.
     pub(super) fn cause(&self, problem: &Problem) -> Option<String> {
         let metadata = |name| problem.metadata_value(name);
-        let time = |name| metadata(name).and_then(input::time::moment).map(|at| self.format_time(to_proto_time(at)));
+        let time = |name| metadata(name).and_then(input::time::timestamp).map(|at| self.format_time(to_proto_time(at)));
         let t = |korean, english| Some(self.t(korean, english).to_owned());
         match problem.reason() {
             "NOT_FOUND" => {

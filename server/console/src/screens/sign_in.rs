@@ -29,8 +29,8 @@ pub fn show(cx: &Cx) -> Reply {
 
 /// Returns the key, and the URL of the page that the person wanted.
 pub async fn submit(cx: &Cx) -> Result<(Arc<Key>, String), Error> {
-    let id = input::text::plain(cx.param("id")).to_lowercase();
-    let secret = input::text::plain(cx.param("secret"));
+    let id = input::text::normalize_ascii(cx.param("id")).to_lowercase();
+    let secret = input::text::normalize_ascii(cx.param("secret"));
     // People paste the whole key.
     let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
     let Ok(Identity::Key(key)) = cx.node().keys().caller(Some(format!("Bearer {id}.{secret}").as_bytes())) else {

@@ -53,7 +53,7 @@ impl Values {
 
     /// Does the same as [`read_file`](Self::read_file) with the file's text.
     pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
-        let table: toml::Table = input::file::parse(text, str::parse)
+        let table: toml::Table = input::file::parse_pasted(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
         let origin = Origin::File(file.into());
         for (section, values) in &table {

@@ -133,7 +133,7 @@ fn report(node: &Node) -> WarningReport {
 /// Hashes an API keys file, ignoring comments, layout, encoding and the order of rows.
 fn keys_hash(path: &Path) -> Option<Bytes> {
     let mut file: serde_json::Value =
-        input::file::parse(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
+        input::file::parse_pasted(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
     file.sort_all_objects();
     if let Some(rows) = file.get_mut("keys").and_then(serde_json::Value::as_array_mut) {
         rows.sort_by_cached_key(ToString::to_string);

@@ -56,7 +56,7 @@ impl Vault {
             create_key(path).map_err(with_path)?;
         }
         let text = input::file::read(path).map_err(with_path)?;
-        let key = FromHex::from_hex(input::text::plain(&text)).ok();
+        let key = FromHex::from_hex(input::text::normalize_ascii(&text)).ok();
         let key =
             key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
         Ok(Vault::new(key))

@@ -215,7 +215,7 @@ impl Zones {
 
     /// Looks up a zone by name, and returns it with its canonical name.
     pub fn zone(&self, given: &str) -> Result<(String, TimeZone), Error> {
-        let given = &*input::text::plain(given);
+        let given = &*input::text::normalize_ascii(given);
         let canonical =
             ALIASES.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(given)).map_or(given, |(_, name)| name);
         // Some systems leave old names out.
@@ -234,7 +234,7 @@ impl Zones {
             upper.trim_start_matches("GMT").trim_start_matches("UTC"),
             "+9" | "+09" | "+9:00" | "+09:00" | "+0900"
         ) {
-            return say(input::time::HOME);
+            return say(input::time::DEFAULT_ZONE);
         }
         // Do not guess for short texts, which are close to many names, or for offsets. The name closest to an offset
         // has the opposite meaning: Etc/GMT+9 is nine hours west.

@@ -1,7 +1,7 @@
 //! Decides what an audit entry shows of each field. Entries outlive the erasure of personal data, so a string is shown
 //! only if its field is known to hold an id or a setting.
 
-use input::text::cut;
+use input::text::truncate;
 use protojson::prost_reflect::{FieldDescriptor, Value};
 
 pub(super) const TEXT_CHARS_MAX: usize = 256;
@@ -40,7 +40,7 @@ pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<Strin
 
 /// Shortens a text, and quotes it if it could be mistaken for several parts of a subject.
 pub(super) fn quoted(text: &str) -> String {
-    let text = cut(text, TEXT_CHARS_MAX);
+    let text = truncate(text, TEXT_CHARS_MAX);
     let is_plain = !text.is_empty() && !text.chars().any(|c| c.is_whitespace() || c.is_control() || "\",".contains(c));
     if is_plain { text.to_owned() } else { format!("{text:?}") }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use input::text::cut;
+use input::text::truncate;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
@@ -41,7 +41,7 @@ enum ListStyle {
 
 /// Returns an entry with the subject, reason and operator of a request.
 pub(super) fn entry_for_request(request: &DynamicMessage, replacement: Option<&Replacement>) -> AuditEntry {
-    let text = |name: &str| Some(cut(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
+    let text = |name: &str| Some(truncate(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
     let parts = match replacement {
         Some(replacement) => changes_of(replacement),
         None => parts_of(request, ListStyle::Summarized),

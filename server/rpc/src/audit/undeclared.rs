@@ -48,7 +48,7 @@ impl AuditLog {
         let is_http = head.uri.path().starts_with("/v1/");
         let mut details = AuditEntry::default();
         if is_http {
-            details.subject = format!("path={}", input::text::cut(head.uri.path(), TEXT_CHARS_MAX));
+            details.subject = format!("path={}", input::text::truncate(head.uri.path(), TEXT_CHARS_MAX));
         } else if !method.is_client_streaming() {
             // The port has already limited and decompressed the message.
             let framed_message =

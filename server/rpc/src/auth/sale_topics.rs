@@ -61,7 +61,7 @@ pub(crate) async fn put_sale(
 fn check_change(caller: &Caller, (verb, (item, field, topic)): TopicChange<'_>) -> Result<(), Error> {
     caller.check_campaign_topic(topic).map_err(|denial| {
         // The request has not been validated yet.
-        let [item, topic] = [item, topic].map(|name| input::text::cut(name, 64));
+        let [item, topic] = [item, topic].map(|name| input::text::truncate(name, 64));
         let owner = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
         Error::Forbidden { why: format!("the request would {verb} the {field} {topic:?} of {owner}, but {denial}") }
     })

@@ -107,7 +107,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Deadline {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let Some(value) = parts.headers.get(REQUEST_TIMEOUT) else { return Ok(Deadline(None)) };
-        let timeout = value.to_str().ok().and_then(protojson::length);
+        let timeout = value.to_str().ok().and_then(protojson::parse_duration);
         match timeout.and_then(|timeout| Duration::try_from(timeout).ok()).filter(|timeout| !timeout.is_zero()) {
             Some(timeout) => Ok(Deadline(Some(timeout))),
             None => Err(Problem::field("Request-Timeout", "expected a positive duration such as 5s or 250ms")),

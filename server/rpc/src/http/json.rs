@@ -83,7 +83,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
         if let Some(meter) = meter.filter(|_| body.len() > received_bytes) {
             meter.add(body.len() - received_bytes)?;
         }
-        let text = input::file::in_charset(&body, &charset).ok_or_else(|| {
+        let text = input::file::decode_with_charset(&body, &charset).ok_or_else(|| {
             Problem::field(
                 "body",
                 "expected UTF-8; declare any other encoding, as in Content-Type: application/json; charset=euc-kr",

@@ -1,4 +1,4 @@
-//! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::rounded) when it was
+//! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::rounded_payload) when it was
 //! stored, as releases up to 0.3.0 did. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Tran
     let mut rounded = exact.clone();
     for operation in &mut rounded.operations {
         if let Some(ProtoOperation::Schedule(request)) = &mut operation.operation
-            && let Some(payload) = protojson::rounded(&request.payload)
+            && let Some(payload) = protojson::rounded_payload(&request.payload)
         {
             request.payload = payload.into();
         }
@@ -46,7 +46,7 @@ pub(crate) fn seal_series(
     expected_version: u64,
     payload: &mut Bytes,
 ) -> Result<(), Error> {
-    let rounded = if expected_version == 0 { None } else { protojson::rounded(payload) };
+    let rounded = if expected_version == 0 { None } else { protojson::rounded_payload(payload) };
     intake.seal(id, payload)?;
     let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
     intake.seal(id, &mut rounded)?;

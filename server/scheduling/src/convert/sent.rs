@@ -85,7 +85,7 @@ fn toggle<T: PartialEq>(value: &mut T, pair: [T; 2]) -> Option<()> {
 
 /// Releases up to 0.3.0 rounded the numbers in `payloadJson`.
 fn round_payload(request: &mut ScheduleRequest) -> Option<()> {
-    request.payload = protojson::rounded(&request.payload)?.into();
+    request.payload = protojson::rounded_payload(&request.payload)?.into();
     Some(())
 }
 

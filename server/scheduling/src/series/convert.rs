@@ -121,7 +121,7 @@ fn rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
         return String::new();
     }
     let words: Vec<String> =
-        requested.split_whitespace().map(input::text::plain).filter(|word| !word.is_empty()).collect();
+        requested.split_whitespace().map(input::text::normalize_ascii).filter(|word| !word.is_empty()).collect();
     v.require(!words.is_empty(), field, || "expected a rule, got nothing".into());
     words.join(" ")
 }

@@ -86,6 +86,6 @@ fn find_named_date(series: &Series, calendar: &Calendar, text: &str) -> Result<D
 fn not_an_occurrence(calendar: &Calendar, at: u64, text: &str) -> Error {
     let next = calendar.dates(at.saturating_sub(1), plan::horizon(at)).next();
     let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.name));
-    let text = input::text::cut(text, 64);
+    let text = input::text::truncate(text, 64);
     Error::invalid("local_time", format!("expected an occurrence of the series, got {text:?}{hint}"))
 }

@@ -31,7 +31,7 @@ pub(super) fn parse_time(field: &str, text: &str) -> Result<TimeInput, Error> {
     let parsed = match local_and_zone(text) {
         Some((local, zone)) if zone.is_empty() => Some(TimeInput::Local(local)),
         Some((local, zone)) => input::time::zone(&zone).and_then(|zone| zone.to_timestamp(local).ok()).and_then(moment),
-        None => input::time::moment(text).and_then(moment),
+        None => input::time::timestamp(text).and_then(moment),
     };
     let expected = "a local time such as \"2027-02-14T00:00\" or a timestamp such as \"2027-02-13T15:00:00Z\"";
     parsed.ok_or_else(|| invalid_time(field, expected, text))
@@ -50,14 +50,14 @@ pub(super) fn parse_start(text: &str) -> Result<DateTime, Error> {
 }
 
 fn local_and_zone(text: &str) -> Option<(DateTime, String)> {
-    let (local, zone) = input::time::local(text)?;
+    let (local, zone) = input::time::split_time_and_zone(text)?;
     Some((input::time::date_time(&local).filter(|local| YEARS.contains(&local.year()))?, zone))
 }
 
 fn invalid_time(field: &str, expected: &str, text: &str) -> Error {
     let first = YEARS.start();
     let last = YEARS.end();
-    let text = input::text::cut(text, 64);
+    let text = input::text::truncate(text, 64);
     Error::invalid(field, format!("expected {expected}, in the years {first} to {last}, got {text:?}"))
 }
 

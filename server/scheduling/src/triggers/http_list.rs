@@ -2,7 +2,7 @@
 //! triggers are declared calls.
 
 use axum::extract::State;
-use input::time::with_plus;
+use input::time::restore_offset_plus;
 use node::call::Call;
 use node::validate::Violations;
 use proto::v1;
@@ -86,8 +86,8 @@ pub(super) fn parse_filter(
     let filter = json!({
         "topic": topic,
         "states": states,
-        "dueFrom": due_from.map(with_plus),
-        "dueTo": due_to.map(with_plus),
+        "dueFrom": due_from.map(restore_offset_plus),
+        "dueTo": due_to.map(restore_offset_plus),
         "labels": label_map,
     });
     let Value::Object(filter) = filter else { return Ok(v1::TriggerFilter::default()) };
@@ -101,8 +101,8 @@ pub(super) fn parse_dead_letter_filter(
     died_from: Option<String>,
     died_to: Option<String>,
 ) -> Result<Option<v1::DeadLetterFilter>, Problem> {
-    let from = died_from.map(with_plus);
-    let to = died_to.map(with_plus);
+    let from = died_from.map(restore_offset_plus);
+    let to = died_to.map(restore_offset_plus);
     let fields = json!({ "errorContains": error_contains, "errorGroup": error_group, "diedFrom": from, "diedTo": to });
     let Value::Object(fields) = fields else { return Ok(None) };
     let filter: v1::DeadLetterFilter = protojson::message(fields)?;

@@ -127,7 +127,7 @@ impl<'a> SheetChooser<'a> {
 
     /// Returns whether the user named this sheet, or `None` if the user named none.
     fn is_wanted(&self, name: &str) -> Option<bool> {
-        let normalize = |name: &str| input::text::line(truncate_name(name)).to_lowercase();
+        let normalize = |name: &str| input::text::normalize_line(truncate_name(name)).to_lowercase();
         self.wanted_name.map(|wanted_name| normalize(wanted_name) == normalize(name))
     }
 }

@@ -133,7 +133,7 @@ impl OpenTable {
             // Exports often forget to escape text such as <VIP>. A browser would hide it.
             (_, Some(cell)) if !is_formatting(name) => {
                 let row = cell.position.0 + 1;
-                let name = input::text::cut(name, 20);
+                let name = input::text::truncate(name, 20);
                 return Err(message!(
                     "row {row}: a cell has the unknown tag <{name}>: write its < as &lt;",
                     "{row}행: 셀에 알 수 없는 태그(<{name}>)가 있습니다. < 기호를 &lt;로 바꾸세요.",

@@ -93,7 +93,7 @@ fn unsupported(name: Message) -> Message {
 fn unreadable(format: &str, error: impl std::fmt::Display) -> Message {
     // The error may quote the file.
     let error = error.to_string();
-    let error = input::text::cut(&error, 200);
+    let error = input::text::truncate(&error, 200);
     message!(
         cli: "it cannot be read as {format} ({error}): save it as xlsx or CSV, without a password",
         "the file is damaged, or is not a spreadsheet: save it as xlsx or CSV, without a password",

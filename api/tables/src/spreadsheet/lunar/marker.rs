@@ -5,7 +5,7 @@
 //! family names and everyday words, so they alone do not make a column a marker.
 
 use input::lunar_formats;
-use input::text::{composed, plain};
+use input::text::{normalize_ascii, to_nfc};
 
 use crate::message::Message;
 use crate::spreadsheet::{Row, normalize_header};
@@ -113,11 +113,11 @@ impl MarkerColumn {
     /// user named the column as a marker.
     pub fn find(index: usize, header: &str, date_header: &str, rows: &[Row], is_chosen: bool) -> Option<MarkerColumn> {
         let values = || rows.iter().map(|row| row.cell(index)).filter(|text| !text.is_empty());
-        let is_sign = |text: &str| text.len() <= 3 && matches!(plain(text).as_str(), "+" | "-");
+        let is_sign = |text: &str| text.len() <= 3 && matches!(normalize_ascii(text).as_str(), "+" | "-");
         let has_plus = || values().any(|text| matches!(text, "+" | "＋"));
         let has_signs = || values().all(is_sign) && has_plus();
         let has_letters = || values().all(|text| matches!(text, "L" | "S" | "l" | "s"));
-        let normalized = normalize_header(input::text::cut(header, MARKER_BYTES_MAX));
+        let normalized = normalize_header(input::text::truncate(header, MARKER_BYTES_MAX));
         let remaining_words = subject_words(&normalized, date_header);
         let is_neutral =
             NEUTRAL_WORDS.iter().fold(remaining_words.clone(), remove_word).trim_end_matches('s').is_empty()
@@ -174,7 +174,7 @@ impl MarkerColumn {
         if let Some(mark) = mark_of_words(text) {
             return Some(mark);
         }
-        match (self.subject, plain(text).to_lowercase().as_str()) {
+        match (self.subject, normalize_ascii(text).to_lowercase().as_str()) {
             (_, "-") => self.dash_mark,
             (MarkerSubject::Remark, _) => (!mentions_lunar(text)).then(CalendarMark::default),
             (MarkerSubject::Calendar, "+") | (MarkerSubject::Calendar | MarkerSubject::Lunar, "s") => {
@@ -208,13 +208,13 @@ impl MarkerColumn {
 
 /// Returns whether a header names a date that people keep in the lunar calendar, such as a birthday.
 pub fn is_personal_date(header: &str) -> bool {
-    let normalized = normalize_header(input::text::cut(header, MARKER_BYTES_MAX));
+    let normalized = normalize_header(input::text::truncate(header, MARKER_BYTES_MAX));
     PERSONAL_DATE_WORDS.iter().any(|word| normalized.contains(word))
 }
 
 /// Returns whether a free text speaks of a lunar date.
 pub fn mentions_lunar(text: &str) -> bool {
-    !text.is_ascii() && ["음력", "윤달"].iter().any(|word| composed(text).contains(word))
+    !text.is_ascii() && ["음력", "윤달"].iter().any(|word| to_nfc(text).contains(word))
 }
 
 /// Splits a normalized text into [`CALENDAR_WORDS`]. Returns `None` if it has anything else, or nothing.
@@ -310,7 +310,7 @@ fn mark_of_date(text: &str) -> Option<CalendarMark> {
 }
 
 fn parse_yes_or_no(text: &str) -> Option<bool> {
-    let text = plain(&composed(text)).to_lowercase().replace(' ', "");
+    let text = normalize_ascii(&to_nfc(text)).to_lowercase().replace(' ', "");
     [(&YES[..], true), (&NO[..], false)]
         .iter()
         .find(|(spellings, _)| spellings.contains(&text.as_str()))

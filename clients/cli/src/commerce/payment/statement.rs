@@ -152,7 +152,9 @@ fn text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&
 
 fn order_id(row: &Record<'_, StatementField>) -> Result<String, String> {
     let is_id = |id: &String| (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
-    row.value(StatementField::Order, "the id of a gift or SALE=ORDER", |id| Some(input::text::plain(id)).filter(is_id))
+    row.value(StatementField::Order, "the id of a gift or SALE=ORDER", |id| {
+        Some(input::text::normalize_ascii(id)).filter(is_id)
+    })
 }
 
 fn won(row: &Record<'_, StatementField>, field: StatementField) -> Result<u64, String> {

@@ -24,7 +24,7 @@ pub struct Node {
 
 /// Parses `N=ZONE`.
 pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
-    let text = input::text::plain(text);
+    let text = input::text::normalize_ascii(text);
     let (id, zone) = text.split_once('=').ok_or("expected N=ZONE, as in 1=seoul-a")?;
     let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
     let zone = zone.trim();
@@ -38,7 +38,7 @@ pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
 impl Node {
     /// Parses `N=HOST[:PORT][,NAME...]`.
     pub fn parse(text: &str) -> Result<Node, String> {
-        let text = input::text::plain(text).to_ascii_lowercase();
+        let text = input::text::normalize_ascii(text).to_ascii_lowercase();
         let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
         let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
         let mut hosts = hosts.split(',').map(str::trim);

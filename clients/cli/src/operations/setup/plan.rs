@@ -46,8 +46,8 @@ impl SetupPlan {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             text => text.map_err(|error| file_error(error.to_string()))?,
         };
-        let plan: SetupPlan =
-            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| file_error(error.to_string()))?;
+        let plan: SetupPlan = input::file::parse_pasted(&text, |text| toml::from_str(text))
+            .map_err(|error| file_error(error.to_string()))?;
         if plan.nodes.is_empty() {
             return Err(file_error("nodes: expected at least one".into()));
         }
@@ -231,7 +231,7 @@ link_base = {link_base}
 }
 
 fn cluster_name(given: &str) -> Result<String, Failure> {
-    let name = input::text::line(given);
+    let name = input::text::normalize_line(given);
     match name.len() {
         1..=64 => Ok(name),
         _ => Err(Failure::usage(
@@ -243,7 +243,7 @@ fn cluster_name(given: &str) -> Result<String, Failure> {
 }
 
 fn link_base(given: &str) -> Result<String, Failure> {
-    let base = format!("{}/", input::text::plain(given).trim_end_matches('/'));
+    let base = format!("{}/", input::text::normalize_ascii(given).trim_end_matches('/'));
     if base.starts_with("https://") || base.starts_with("http://") {
         return Ok(base);
     }

@@ -47,7 +47,7 @@ struct WarningItem {
 impl DayCollector {
     /// Adds periods, each with its first and its last day.
     pub fn add(&mut self, periods: impl IntoIterator<Item = (Date, Date)>, name: &str) -> Result<(), String> {
-        let name: String = input::text::line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
+        let name: String = input::text::normalize_line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
         for (first, last) in periods {
             if last < first {
                 return Err(format!("expected an end on or after {first}, got {last}"));
@@ -81,7 +81,7 @@ impl DayCollector {
     /// Adds a row or an event to the list in the warning with this text.
     pub fn warn(&mut self, text: &'static str, name: &str, day: Date) {
         let list = self.warning_lists.entry(text).or_default();
-        let name = truncate(&input::text::line(name), 40);
+        let name = truncate(&input::text::normalize_line(name), 40);
         match list.named.iter().position(|item| item.name == name) {
             Some(index) => list.named[index].further_days += 1,
             None if list.named.len() < LISTED_MAX => {
@@ -97,7 +97,7 @@ impl DayCollector {
         for (date, names) in std::mem::take(&mut self.names) {
             let mut name = names.join(", ");
             if input::text::count(&name) > NAME_CHARS_MAX || name.chars().count() > NAME_CODE_POINTS_MAX {
-                name = format!("{}…", input::text::cut(&name, NAME_CHARS_MAX - 1));
+                name = format!("{}…", input::text::truncate(&name, NAME_CHARS_MAX - 1));
                 self.warn("names are cut to 50 characters", &name, date);
             }
             days.push(CalendarDay { date: date.to_string(), name, built_in: false });

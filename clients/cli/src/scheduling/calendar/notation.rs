@@ -1,7 +1,7 @@
 //! Parses days and periods as people write them: `2027-08-02~04`, `8/2(월) ~ 8/4(수)`, `12월 30일부터 1월 2일까지`.
 
 use input::date_formats::{self, Order};
-use input::text::{composed, plain};
+use input::text::{normalize_ascii, to_nfc};
 use input::{lunar, lunar_formats};
 use jiff::SignedDuration;
 use jiff::civil::Date;
@@ -111,7 +111,8 @@ fn split_period(given: &str) -> Option<(String, String)> {
     }
     // `plain` would make a dash look like the hyphens of the dates.
     let has_one_dash = given.matches(['–', '—']).count() == 1;
-    let text = plain(&composed(&if has_one_dash { given.replace(['–', '—'], "~") } else { given.to_owned() }));
+    let text =
+        normalize_ascii(&to_nfc(&if has_one_dash { given.replace(['–', '—'], "~") } else { given.to_owned() }));
     let is_date = |text: &str| text.contains(['/', '.', '월']) || text.len() >= 8;
     let split_at_hyphen = || text.split_once('-').filter(|(first, last)| is_date(first) && !last.contains('-'));
     let (first, last) = SEPARATORS.iter().find_map(|word| text.split_once(word)).or_else(split_at_hyphen)?;

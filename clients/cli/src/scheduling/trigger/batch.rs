@@ -81,7 +81,7 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
 
 fn read_ids_from_stdin() -> Result<Vec<String>, Failure> {
     let bytes = text_file::read_unlimited("-".as_ref())?;
-    Ok(input::file::decode(&bytes)?.lines().map(input::text::plain).filter(|id| !id.is_empty()).collect())
+    Ok(input::file::decode(&bytes)?.lines().map(input::text::normalize_ascii).filter(|id| !id.is_empty()).collect())
 }
 
 /// A response as JSON and as text.

@@ -221,7 +221,7 @@ fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, 
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
     // Parse all lines before sending any, so that a typo in the last line schedules nothing.
-    for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::plain(line).is_empty()) {
+    for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::normalize_ascii(line).is_empty()) {
         items.push(parse_line(line).map_err(|failure| {
             let message = format!("line {}: {}", number + 1, failure.message());
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)

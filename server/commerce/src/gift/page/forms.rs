@@ -51,8 +51,8 @@ impl TransferInput {
     fn of(form: SubmittedForm) -> Option<TransferInput> {
         Some(TransferInput {
             nonce: form.nonce?,
-            name: input::text::line(&form.name?),
-            contact: input::text::plain(&form.contact?),
+            name: input::text::normalize_line(&form.name?),
+            contact: input::text::normalize_ascii(&form.contact?),
         })
     }
 

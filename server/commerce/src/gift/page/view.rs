@@ -43,7 +43,7 @@ fn sender_name(stored: &str, language: Language) -> String {
     match (stored, language) {
         (ERASED_NAME_EN | ERASED_NAME_KO, Language::English) => ERASED_NAME_EN.to_lowercase(),
         (ERASED_NAME_EN | ERASED_NAME_KO, Language::Korean) => ERASED_NAME_KO.to_owned(),
-        _ => input::text::line(stored),
+        _ => input::text::normalize_line(stored),
     }
 }
 

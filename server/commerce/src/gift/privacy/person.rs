@@ -1,7 +1,7 @@
 //! Parses the person whose data is to be erased or searched for.
 
 use domain::gift::Person;
-use input::text::plain;
+use input::text::normalize_ascii;
 use node::error::Error;
 use proto::gift::v1;
 
@@ -9,7 +9,11 @@ use crate::gift::KakaoDirectory;
 
 /// Returns the subject of an erasure. No error quotes it, so that an address cannot reach a log.
 pub(crate) fn parse_subject(request: &v1::EraseGiftDataRequest, directory: &KakaoDirectory) -> Result<Person, Error> {
-    match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
+    match (
+        request.sender_id.as_str(),
+        normalize_ascii(&request.recipient_address).as_str(),
+        request.recipient_kakao.trim(),
+    ) {
         ("", "", "") => {
             Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
         }

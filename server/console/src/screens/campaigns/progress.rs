@@ -17,8 +17,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if cx.form_error.is_some() {
         return Ok(list_page(cx, Vec::new()).into());
     }
-    let name = &input::text::line(cx.param("name"));
-    let topic = input::text::plain(cx.param("topic"));
+    let name = &input::text::normalize_line(cx.param("name"));
+    let topic = input::text::normalize_ascii(cx.param("topic"));
     let request = ListCampaignsRequest {
         name: name.clone(),
         topic,
@@ -220,5 +220,5 @@ fn change_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
 
 /// Returns whether the console's filters keep this name as it is. Otherwise a link would lead to another campaign.
 fn is_normalized(name: &str) -> bool {
-    input::text::line(name) == name
+    input::text::normalize_line(name) == name
 }

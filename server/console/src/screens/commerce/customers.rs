@@ -28,7 +28,7 @@ fn page(cx: &Cx, text: &str, results: Vec<Section>) -> Reply {
 }
 
 pub async fn search(cx: &Cx) -> ScreenResult {
-    let text = input::text::plain(&cx.required_text("search")?);
+    let text = input::text::normalize_ascii(&cx.required_text("search")?);
     let mut results = cx.with_audit_entry("SearchCustomers", "", find(cx, &text, cx.param("page"))).await?;
     results.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
     results.gifts.dedup_by(|a, b| a.id == b.id);

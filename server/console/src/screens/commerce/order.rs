@@ -160,7 +160,7 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
 
 pub async fn reissue(cx: &Cx) -> ScreenResult {
     let voucher: u32 = cx.required_number("voucher")?;
-    let user_id = input::text::plain(cx.param("user_id"));
+    let user_id = input::text::normalize_ascii(cx.param("user_id"));
     if user_id.len() > 64 || !user_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let expected = cx
             .t("영문, 숫자, 기호로 공백 없이 64자까지 입력하세요.", "Enter up to 64 ASCII characters without spaces.");

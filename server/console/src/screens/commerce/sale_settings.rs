@@ -145,13 +145,13 @@ impl SaleSetting {
             SaleSetting::OpensAt => (sale.opens_at, sale.opens_at_local) = (cx.required_time(name)?, None),
             SaleSetting::ClosesAt => (sale.closes_at, sale.closes_at_local) = (cx.required_time(name)?, None),
             SaleSetting::Title => {
-                sale.title = check_length(cx, name, input::text::line(cx.param(name)), TITLE_CHARS_MAX)?
+                sale.title = check_length(cx, name, input::text::normalize_line(cx.param(name)), TITLE_CHARS_MAX)?
             }
             SaleSetting::CloseWhenSoldOut => sale.close_when_sold_out = cx.param(name) == "yes",
             SaleSetting::Rejoins => sale.line.get_or_insert_default().rejoin_max = number_in(cx, name, REJOIN_RANGE)?,
             SaleSetting::RestrictReads => sale.line.get_or_insert_default().restrict_reads = cx.param(name) == "yes",
             SaleSetting::Description(index) => {
-                let text = check_length(cx, name, input::text::lines(cx.param(name)), DESCRIPTION_CHARS_MAX)?;
+                let text = check_length(cx, name, input::text::normalize_lines(cx.param(name)), DESCRIPTION_CHARS_MAX)?;
                 price_classes(sale, index).for_each(|item| item.description.clone_from(&text));
             }
             SaleSetting::Duration(index) => {

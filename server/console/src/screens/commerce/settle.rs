@@ -120,7 +120,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         finding @ ("sent" | "not-sent") => resolve_gift(cx, id, finding == "sent", operator).await?,
         finding @ ("captured" | "not-captured") => {
             let was_captured = finding == "captured";
-            let payment_key = input::text::plain(cx.param("payment_key"));
+            let payment_key = input::text::normalize_ascii(cx.param("payment_key"));
             if was_captured && payment_key != get_payment(cx).await?.payment_key {
                 let text = cx.t("이 결제의 결제 키가 아닙니다.", "This is not the key of this payment.");
                 return Err(Error::invalid("payment_key", text));

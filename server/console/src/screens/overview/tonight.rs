@@ -164,7 +164,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
             counts::cell(cx, backlog.executors.into(), Tone::Plain, executors),
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
-            Cell::text(input::text::cut(&backlog.last_error, 120)),
+            Cell::text(input::text::truncate(&backlog.last_error, 120)),
             Cell::actions(name, [toggle, cx.link(cx.t("속도", "Rate"), "rate", &params)]),
         ]
     };

@@ -115,7 +115,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     let split_response = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
     let trigger_page = TriggerPage::read(cx, request, split_response).await?;
     let row = |trigger: &Trigger| {
-        let error = input::text::cut(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
+        let error = input::text::truncate(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
             links::id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),

@@ -41,13 +41,13 @@ pub fn read(cx: &Cx) -> Result<TriggerFilter, Error> {
             .split_once('=')
             .filter(|(_, value)| !value.is_empty())
             .ok_or_else(|| Error::invalid("label", expected))?;
-        filter.labels.insert(input::text::line(key), input::text::line(value));
+        filter.labels.insert(input::text::normalize_line(key), input::text::normalize_line(value));
     }
     Ok(filter)
 }
 
 pub fn topic(cx: &Cx) -> String {
-    input::text::plain(cx.param("topic"))
+    input::text::normalize_ascii(cx.param("topic"))
 }
 
 /// Returns the single state that the request selects, if there is one.

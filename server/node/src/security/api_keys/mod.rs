@@ -235,7 +235,7 @@ fn read(path: &Path) -> anyhow::Result<KeyFile> {
             format!("line {}: {}", before.split('\n').count(), error.message())
         })
     };
-    let written = input::file::parse(&text, parse).map_err(wrong)?;
+    let written = input::file::parse_pasted(&text, parse).map_err(wrong)?;
     check(written).map_err(wrong)
 }
 

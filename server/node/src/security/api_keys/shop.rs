@@ -40,7 +40,7 @@ impl Keys {
 /// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
 pub fn shop_of_call(key: Option<&ShopKey>, named: &str) -> Result<String, Error> {
     let Some(ShopKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else { return Ok(named.to_owned()) };
-    let named = input::text::line(named);
+    let named = input::text::normalize_line(named);
     if named.is_empty() || named == *shop {
         return Ok(shop.clone());
     }

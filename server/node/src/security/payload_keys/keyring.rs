@@ -66,7 +66,8 @@ impl Keyring {
             ErrorKind::InvalidData => NoKey::Malformed(name()),
             kind => NoKey::Unreadable(name(), kind),
         })?;
-        let key = FromHex::from_hex(input::text::plain(&text)).ok().ok_or_else(|| NoKey::Malformed(name()))?;
+        let key =
+            FromHex::from_hex(input::text::normalize_ascii(&text)).ok().ok_or_else(|| NoKey::Malformed(name()))?;
         let key = Key::new(namespace, key);
         self.0.known.lock().insert(name(), Known { key: key.clone(), was_missed: false });
         Ok(key)

@@ -18,7 +18,7 @@ use node::wire::trace::TraceParent;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::calls::{CALLS, Call};
 use protojson::prost_reflect::MessageDescriptor;
-use protojson::{Encoded, Error as JsonError, called, form};
+use protojson::{Encoded, Error as JsonError, find_field, form};
 
 pub(super) use document::document;
 
@@ -235,7 +235,7 @@ fn http_field_name(call: &Call, field: &str) -> String {
     let end = rest.find(['.', '[']).unwrap_or(rest.len());
     let (first, suffix) = rest.split_at(end);
     match message.get_field_by_json_name(first) {
-        Some(descriptor) if descriptor.name() == call.record && called(&message, "id").is_none() => {
+        Some(descriptor) if descriptor.name() == call.record && find_field(&message, "id").is_none() => {
             format!("id{suffix}")
         }
         Some(descriptor) => format!("{}{suffix}", protojson::name(&descriptor)),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use proto::calls::Call;
 use protojson::prost_reflect::{Kind, MessageDescriptor};
-use protojson::{Document, Encoded, Error as JsonError, Json, Member, called};
+use protojson::{Document, Encoded, Error as JsonError, Json, Member, find_field};
 
 use super::{PathParams, fields_in_path, http_calls, internal_problem, message_in_field, name_in_path, route};
 use crate::http::Problem;
@@ -27,7 +27,7 @@ pub(super) fn build(
         Some(record_type) => {
             // The body may mix fields of the request, such as expectedVersion, with those of its record.
             let is_request_field = |(name, _): &Member<'_>| {
-                called(&record_type, name).is_none() && name != call.body && called(&descriptor, name).is_some()
+                find_field(&record_type, name).is_none() && name != call.body && find_field(&descriptor, name).is_some()
             };
             let members = body_members(call, &descriptor, &record_type, body.json())?;
             let request = Encoded::read(call.request, members.clone().filter(is_request_field).chain(query))?;
@@ -60,13 +60,13 @@ fn parameters(
     query: Vec<(String, String)>,
 ) -> Result<Vec<(String, Document<'static>)>, Problem> {
     let parameter = |(name, text): (String, String)| {
-        let field = called(descriptor, &name).filter(|field| {
+        let field = find_field(descriptor, &name).filter(|field| {
             let is_in_body = call.body == "*" || call.body == field.name();
             !is_in_body && !fields_in_path(call.route).any(|path| path == field.name())
         });
         let field =
             field.ok_or_else(|| Problem::field(name.as_str(), "expected nothing: there is no such parameter"))?;
-        let text = if field.kind() == Kind::String { text } else { input::time::with_plus(text) };
+        let text = if field.kind() == Kind::String { text } else { input::time::restore_offset_plus(text) };
         Ok((name, Document::string(&text)))
     };
     query.into_iter().map(parameter).collect()
@@ -87,11 +87,12 @@ fn body_members<'a>(
     let (record, answer) = wrapped.unzip();
     let added = body
         .members()?
-        .filter(move |(name, _)| answer.as_ref().is_none_or(|get_response| called(get_response, name).is_none()));
+        .filter(move |(name, _)| answer.as_ref().is_none_or(|get_response| find_field(get_response, name).is_none()));
     // The fields that the caller has added take precedence.
     let mut replaced = BTreeSet::new();
     if record.is_some() {
-        let is_known = |name: &Cow<'_, str>| called(record_type, name).or_else(|| called(request, name)).is_some();
+        let is_known =
+            |name: &Cow<'_, str>| find_field(record_type, name).or_else(|| find_field(request, name)).is_some();
         replaced.extend(added.clone().map(|(name, _)| name).filter(is_known));
     }
     let record = record.map(Json::members).transpose()?.into_iter().flatten();

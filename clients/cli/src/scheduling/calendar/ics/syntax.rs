@@ -49,7 +49,7 @@ impl<'a> Event<'a> {
             Some(day) => format!("{day}, "),
             None => format!("{:?}, ", truncate(text, 20)),
         });
-        let summary = truncate(&input::text::line(&self.text("SUMMARY")), 40);
+        let summary = truncate(&input::text::normalize_line(&self.text("SUMMARY")), 40);
         format!("event {summary:?} ({}line {}): {error}", start.unwrap_or_default(), self.line)
     }
 }

@@ -160,7 +160,7 @@ fn check_columns_agree(
 pub fn parse_flag(text: &str) -> Option<bool> {
     const YES: &str = "y yes true t 1 o ○ ◯ ● ✓ ✔ v 예 네 참";
     const NO: &str = "n no false f 0 x × - none 아니오 아니요 거짓 없음 안함";
-    let text = input::text::plain(&input::text::composed(text)).to_lowercase();
+    let text = input::text::normalize_ascii(&input::text::to_nfc(text)).to_lowercase();
     (contains_word(YES, &text) || contains_word(NO, &text)).then(|| contains_word(YES, &text))
 }
 

@@ -49,7 +49,7 @@ pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) 
                 _ => {}
             }
             if verdict.0.is_good() {
-                let payload = || input::text::cut(&String::from_utf8_lossy(&request.payload), 300).to_owned();
+                let payload = || input::text::truncate(&String::from_utf8_lossy(&request.payload), 300).to_owned();
                 rows.first_payload.get_or_insert_with(payload);
                 rows.topics.insert(request.topic);
             }

@@ -109,7 +109,7 @@ pub fn audience(cx: &Cx) -> Audience {
 /// Returns a message in the person's language, with a final period.
 pub fn sentence(cx: &Cx, message: &Message) -> String {
     let text = message.sentence(audience(cx));
-    let short = input::text::cut(&text, MESSAGE_CHARS_MAX);
+    let short = input::text::truncate(&text, MESSAGE_CHARS_MAX);
     if short.len() < text.len() { format!("{short}...") } else { text }
 }
 
@@ -125,9 +125,10 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
     if let Some(name) = ["topic", "at", "id-prefix"].into_iter().find(|name| cx.param(name).len() > OPTION_BYTES_MAX) {
         return Err(cx.invalid_field(name, "더 짧게 입력하세요.", "Enter a shorter text."));
     }
-    let optional_text = |name: &str| Some(input::text::line(cx.param(name))).filter(|text| !text.is_empty());
-    let lines =
-        |name: &str| cx.param(name).lines().map(input::text::line).filter(|line| !line.is_empty()).collect::<Vec<_>>();
+    let optional_text = |name: &str| Some(input::text::normalize_line(cx.param(name))).filter(|text| !text.is_empty());
+    let lines = |name: &str| {
+        cx.param(name).lines().map(input::text::normalize_line).filter(|line| !line.is_empty()).collect::<Vec<_>>()
+    };
     let columns: Result<_, _> =
         lines("column").iter().map(|line| columns::parse_mapping(line.trim_matches('"'))).collect();
     let time = |text: String| {

@@ -45,7 +45,7 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
         let row = |entry: &&Entry| {
             let cells = [
                 Cell::text(entry.row.to_string()),
-                Cell::Id(input::text::cut(&entry.id, 60).into()),
+                Cell::Id(input::text::truncate(&entry.id, 60).into()),
                 Cell::Badge(Tone::Bad, outcome_name(cx, entry.outcome).into()),
                 Cell::text(&entry.detail),
             ];
@@ -156,11 +156,11 @@ fn figures(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
 fn facts(cx: &Cx, rows: &ImportRows) -> Block {
     let good_rows = || rows.entries.iter().filter(|entry| entry.outcome.is_good());
     let due_times = || good_rows().filter_map(|entry| Some(entry.due.as_ref()?.timestamp()));
-    let truncated_cell = |text: &str| Cell::text(input::text::cut(text, MESSAGE_CHARS_MAX));
+    let truncated_cell = |text: &str| Cell::text(input::text::truncate(text, MESSAGE_CHARS_MAX));
     let list = &rows.source.list;
     let topics = Vec::from_iter(rows.topics.iter().map(String::as_str));
     Block::facts([
-        (cx.t("토픽", "Topics"), Cell::text(input::text::cut(&topics.join(", "), 300))),
+        (cx.t("토픽", "Topics"), Cell::text(input::text::truncate(&topics.join(", "), 300))),
         (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.format_long_time(due_times().min().and_then(to_proto_time)))),
         (
             cx.t("마지막 예정 시각", "Last due"),
