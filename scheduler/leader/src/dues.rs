@@ -184,7 +184,8 @@ impl Counting {
             let minutes = read::minute_counts_between(rows, from, to)?.into_iter();
             minutes.map(|row| (row.lane, row.minute, signed(row.count))).collect()
         } else {
-            read::count_dues(rows, from, to)?.into_iter().map(|(due, lane, count)| (lane, due, signed(count))).collect()
+            let dues = read::count_pending_dues(rows, from, to)?.into_iter();
+            dues.map(|(due, lane, count)| (lane, due, signed(count))).collect()
         })
     }
 }

@@ -55,7 +55,7 @@ pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result
     Ok(u64::try_from(count).unwrap_or(0))
 }
 
-/// Like [`minute_counts`], for the minutes that begin at or after `from` and before `to`. Both must be whole minutes.
+/// Like [`minute_counts`], for the minutes that overlap `from..to`.
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
     let from = keys::count(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
@@ -97,28 +97,47 @@ pub fn count_dues(
     if let Some(error) = failed {
         return Err(error);
     }
+    let lanes = topics.into_iter().flat_map(|topic| Class::ALL.map(|class| LaneId::new(topic, class)));
+    count_dues_in(store, lanes.filter(|lane| lane.class() != Class::Dead), from, to)
+}
+
+/// Like [`count_dues`], for a range within one minute. It scans only the lanes that have a count in that minute, so it
+/// may omit rows at or before the watermark.
+pub fn count_pending_dues(
+    store: &dyn Read,
+    from: Timestamp,
+    to: Timestamp,
+) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
+    let lanes = minute_counts_between(store, from, to)?.into_iter().map(|count| count.lane);
+    count_dues_in(store, lanes, from, to)
+}
+
+fn count_dues_in(
+    store: &dyn Read,
+    lanes: impl Iterator<Item = LaneId>,
+    from: Timestamp,
+    to: Timestamp,
+) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
+    let mut failed = None;
     let mut counts: BTreeMap<(Timestamp, LaneId), u64> = BTreeMap::new();
     let at = |due| Position { due, ..Position::MIN };
-    for topic in topics {
-        for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
-            let lane = LaneId::new(topic, class);
-            let mut last: Option<(Timestamp, u64)> = None;
-            store.scan(&keys::due(lane, at(from)), &keys::due(lane, at(to)), &mut |key, _| {
-                let Some(position) = keys::position_of(key) else {
-                    failed = Some(corrupt("trigger"));
-                    return ControlFlow::Break(());
-                };
-                match &mut last {
-                    Some((due, count)) if *due == position.due => *count += 1,
-                    _ => {
-                        let before = last.replace((position.due, 1));
-                        counts.extend(before.map(|(due, count)| ((due, lane), count)));
-                    }
+    for lane in lanes {
+        let mut last: Option<(Timestamp, u64)> = None;
+        store.scan(&keys::due(lane, at(from)), &keys::due(lane, at(to)), &mut |key, _| {
+            let Some(position) = keys::position_of(key) else {
+                failed = Some(corrupt("trigger"));
+                return ControlFlow::Break(());
+            };
+            match &mut last {
+                Some((due, count)) if *due == position.due => *count += 1,
+                _ => {
+                    let before = last.replace((position.due, 1));
+                    counts.extend(before.map(|(due, count)| ((due, lane), count)));
                 }
-                ControlFlow::Continue(())
-            })?;
-            counts.extend(last.map(|(due, count)| ((due, lane), count)));
-        }
+            }
+            ControlFlow::Continue(())
+        })?;
+        counts.extend(last.map(|(due, count)| ((due, lane), count)));
     }
     match failed {
         Some(error) => Err(error),

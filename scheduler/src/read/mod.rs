@@ -34,8 +34,8 @@ use crate::time::Timestamp;
 pub use by_time::{TimePage, list_by_time};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
-    MinuteCount, TopicCounts, count_dues, dead_letter_count, lane_counts, minute_count, minute_counts,
-    minute_counts_between, retry_count, topic_counts, unfinished_count,
+    MinuteCount, TopicCounts, count_dues, count_pending_dues, dead_letter_count, lane_counts, minute_count,
+    minute_counts, minute_counts_between, retry_count, topic_counts, unfinished_count,
 };
 pub use dispatch::{
     DueRow, DueRows, due_positions, due_rows, ended_positions, ids_before, pending_with_prefix, rows_to_deliver,
