@@ -14,7 +14,7 @@ use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::Keys;
 use crate::security::payload_keys::Keyring;
-use crate::time::clock::Clock;
+use crate::time::clock::{Clock, sleep_about};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// A node opens only a few stores in this time, and the files that no budget uses are enough for them.
@@ -87,7 +87,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
 /// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.
 async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, poll: fn(&T)) {
     loop {
-        tokio::time::sleep(interval).await;
+        sleep_about(interval).await;
         let owner = owner.clone();
         // This fails only when the process ends.
         let _ = tokio::task::spawn_blocking(move || poll(&owner)).await;
@@ -97,7 +97,7 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 /// Keeps the client port from using the files that the replicas on this node need.
 async fn guard_files(node: Node) {
     loop {
-        tokio::time::sleep(FILES_EVERY).await;
+        sleep_about(FILES_EVERY).await;
         node.ports().make_room(node.raft().store_files_max()).await;
     }
 }

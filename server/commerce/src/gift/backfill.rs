@@ -6,6 +6,7 @@ use domain::Business;
 use domain::gift::{self, Backfill, Cleanup};
 use node::error::Error;
 use node::partition::{Partition, Replica};
+use node::time::clock::sleep_about;
 use node::validate::DEFAULT_NAMESPACE;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -15,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        sleep_about(LOOK_EVERY).await;
         let Some(replica) = partition.led_here() else { continue };
         if let Err(error) = complete(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");

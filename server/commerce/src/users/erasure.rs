@@ -8,6 +8,7 @@ use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::{Error, invalid};
 use node::partition::Partition;
+use node::time::clock::sleep_about;
 use proto::user::v1;
 use rpc::calls::Anywhere;
 use scheduler::store::Read;
@@ -19,7 +20,7 @@ const STEP_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        sleep_about(LOOK_EVERY).await;
         while let Some(replica) = partition.led_here()
             && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.present()))
         {

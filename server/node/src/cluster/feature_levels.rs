@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::protocol::{LEVEL, Level, Wire};
 use crate::partition::Partition;
 use crate::replica::machine::Adapter;
+use crate::time::clock::sleep_about;
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
@@ -155,7 +156,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
-        () = tokio::time::sleep(ASK_EVERY) => {}
+        () = sleep_about(ASK_EVERY) => {}
         }
     }
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::protocol::{Opcode, Wire};
 use crate::replica::machine::Adapter;
+use crate::time::clock::sleep_about;
 
 /// Well below the 5 s after which a new leader starts to balance.
 const SEND_EVERY: Duration = Duration::from_secs(2);
@@ -82,7 +83,7 @@ impl<T: Gossip> Gossiped<T> {
         loop {
             before();
             self.publish(raft).await;
-            tokio::time::sleep(SEND_EVERY).await;
+            sleep_about(SEND_EVERY).await;
         }
     }
 }

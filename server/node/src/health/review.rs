@@ -9,6 +9,7 @@ use super::report::Survey;
 use crate::metrics::gauges::Page;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
+use crate::time::clock::sleep_about;
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// The most records of a list that are counted in one partition.
@@ -43,7 +44,7 @@ fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
 /// Keeps the counts for this node's health report current, because a report must not wait for the disk.
 pub(crate) async fn run(node: Node) {
     loop {
-        tokio::time::sleep(COUNT_EVERY).await;
+        sleep_about(COUNT_EVERY).await;
         let led: Vec<Replica> = node.partitions().iter().filter_map(Partition::led_here).collect();
         let gifts = count(ReviewList::Gifts, &led);
         let orders = count(ReviewList::Orders, &led);

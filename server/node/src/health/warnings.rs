@@ -16,6 +16,7 @@ use crate::cluster::reports::{Difference, Other};
 use crate::config::Config;
 use crate::node::Node;
 use crate::security::preflight::{is_client_port_exposed, is_exposed};
+use crate::time::clock::sleep_about;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
 pub const BLOCKED: &str = "blocked work: ";
@@ -116,7 +117,7 @@ pub async fn exchange(node: Node) {
         let (members, unreachable) = (node.raft().members(), node.unreachable());
         let is_member = |id: &u64| members.iter().any(|member| member.node == *id);
         node.reports().lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
-        tokio::time::sleep(ASK_EVERY).await;
+        sleep_about(ASK_EVERY).await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::episodes::Episodes;
 use super::{alarms, placement, report, review, warnings};
 use crate::node::Node;
+use crate::time::clock::sleep_about;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// An alarm must last this long to be logged. A shorter one is a start or an election.
@@ -18,7 +19,7 @@ pub async fn run(node: Node) {
     let (mut logged, mut warned) = (Episodes::new(LOG_AFTER, LOG_AFTER), Episodes::new(LOG_AFTER, LOG_AFTER));
     let mut alerted = Episodes::new(ALERT_AFTER, LOG_AFTER);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        sleep_about(LOOK_EVERY).await;
         let mut survey = report::survey(&node, report::PATIENT).await;
         if node.is_leaving() {
             continue;

@@ -150,6 +150,8 @@ impl Term<'_> {
         let mut number = 0;
         loop {
             let now = self.clock.now();
+            let clock = self.clock.clock();
+            let pause = if clock.is_virtual() { interval } else { until_next_beat(delay(clock.mono()), interval) };
             for _ in 0..IDS {
                 number = (number + 1) % IDS;
                 let command = schedule(format!("{prefix}{number}"), now.after(lead));
@@ -165,7 +167,7 @@ impl Term<'_> {
                     break;
                 }
             }
-            self.clock.sleep_until(now.after(interval)).await;
+            self.clock.sleep_until(now.after(pause)).await;
         }
     }
 
@@ -209,6 +211,13 @@ fn id_prefix(partition: u32, count: u32) -> String {
     tags.find(|id| routing::partition(NAMESPACE, id, count) == partition).expect("slots are many and spread")
 }
 
+/// Returns the time until the node's uptime is the next multiple of `interval`, so that the canaries of all its
+/// partitions share their rounds. A timer that fires slightly early still counts for its own beat.
+fn until_next_beat(uptime: Delay, interval: Delay) -> Delay {
+    let earliest_ms = uptime.as_millis() + interval.as_millis() / 10;
+    Delay::from_millis(earliest_ms.next_multiple_of(interval.as_millis()) - uptime.as_millis())
+}
+
 fn half(delay: Delay) -> Delay {
     Delay::from_millis(delay.as_millis() / 2)
 }
@@ -220,6 +229,12 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// Fails if a late canary increases the age.
+    #[test]
+    fn partitions_that_start_at_different_times_meet_on_one_beat() {
+        let next_beat = |ms| ms + until_next_beat(Delay::from_millis(ms), Delay::from_secs(10)).as_millis();
+        assert_eq!([0, 3_456, 9_999, 10_002].map(next_beat), [10_000, 10_000, 20_000, 20_000]);
+    }
+
     #[test]
     fn the_age_is_that_of_the_newest_completed_canary() {
         let clock = Clock::standing_at(Timestamp::from_millis(0));

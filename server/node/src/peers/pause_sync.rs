@@ -18,6 +18,7 @@ use crate::cluster::pauses::Pauses;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
+use crate::time::clock::sleep_about;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// The age at which a new leader does not rely on the last comparison.
@@ -37,7 +38,7 @@ pub(crate) async fn run(node: Node) {
         compare(&node, ANSWER_WITHIN).await;
         // A leader without a majority waits for its proposal until its term ends.
         let _ = tokio::time::timeout(COMPARE_EVERY, join_all(node.led().iter().map(|led| update(&node, led)))).await;
-        tokio::time::sleep(COMPARE_EVERY).await;
+        sleep_about(COMPARE_EVERY).await;
     }
 }
 

@@ -11,6 +11,7 @@ use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
+use node::time::clock::sleep_about;
 
 use super::timers::recalculate;
 
@@ -45,7 +46,10 @@ async fn follow(node: &Node, partition: &Partition) {
                 tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
             }
         }
-        let _ = tokio::time::timeout(LOOK_EVERY, watcher.changed()).await;
+        tokio::select! {
+            () = watcher.changed() => {}
+            () = sleep_about(LOOK_EVERY) => {}
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
+use node::time::clock::sleep_about;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
@@ -28,7 +29,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let least = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_from };
     let mut progress = Progress::new();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        sleep_about(LOOK_EVERY).await;
         let replica = partition.led_here().filter(|_| least > 0);
         let (Some(replica), Ok(vault)) = (replica, node.gift_vault()) else { continue };
         let now = replica.present();
