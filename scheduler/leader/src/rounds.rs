@@ -4,11 +4,17 @@
 //! entries themselves. So partitions propose in rounds, and those that get commands during a round wait for the next
 //! one. The wait is limited by the size of the round, so it is short under light load, and a slow partition cannot
 //! prolong it. A single caller never waits (docs/adr/0030).
+//!
+//! Under light load, each job would need one round to fire and another to complete. So a success that nothing waits for
+//! is *deferred*: it starts no round, and is proposed together with the node's next entry.
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use scheduler::time::{Delay, Timestamp};
 
 /// Number of calls from which a round counts as busy, so that the next one lingers.
 pub const BUSY_CALLS: usize = 4;
@@ -16,6 +22,10 @@ pub const BUSY_CALLS: usize = 4;
 const HOLD_PER_CALL: Duration = Duration::from_millis(1);
 /// The longest hold of an undecided round, and the longest time for which a round lingers.
 const WAIT_MAX: Duration = Duration::from_millis(10);
+/// A success is deferred only if a partition of the node fires within this time.
+const FIRING_WITHIN: Delay = Delay::from_millis(48);
+/// A deferral ends after this time, even if the expected firing has not happened.
+const DEFERRAL_MAX: Duration = Duration::from_millis(50);
 
 /// The rounds of one node. `P` identifies a partition. A call is a group of commands that were queued together.
 #[derive(Debug)]
@@ -30,22 +40,60 @@ pub struct Rounds<P> {
     /// Number of calls that must still arrive to end the lingering early.
     expected: usize,
     next_at: Duration,
+    /// The end of the deferral. It is set only while all joined partitions are deferred.
+    deferred_until: Option<Duration>,
+    /// The time of the next firing, by partition number. It may be outdated.
+    firings: BTreeMap<u32, Timestamp>,
 }
 
 impl<P> Rounds<P> {
     /// `busy_calls` is [`BUSY_CALLS`], or fewer to test lingering under light load.
     pub fn new(busy_calls: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
-        Rounds { busy_calls, joined: Vec::new(), began: origin, undecided: 0, expected: 0, next_at: origin }
+        Rounds {
+            busy_calls,
+            joined: Vec::new(),
+            began: origin,
+            undecided: 0,
+            expected: 0,
+            next_at: origin,
+            deferred_until: None,
+            firings: BTreeMap::new(),
+        }
     }
 
     /// Adds a partition to the next round.
     pub fn join(&mut self, partition: P) {
+        self.deferred_until = None;
         self.joined.push(partition);
     }
 
-    /// Records that a call was queued in any partition.
+    /// Records when a partition will propose its next entry to fire triggers.
+    pub fn expect_firing(&mut self, partition: u32, at: Timestamp) {
+        self.firings.insert(partition, at);
+    }
+
+    /// Returns whether a partition fires soon enough for a deferral.
+    pub fn fires_soon(&self, now: Timestamp) -> bool {
+        self.firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
+    }
+
+    /// Adds a partition to the next round, without making that round due.
+    pub fn defer(&mut self, now: Duration, partition: P) {
+        if self.joined.is_empty() {
+            self.deferred_until = Some(now + DEFERRAL_MAX);
+        }
+        self.joined.push(partition);
+    }
+
+    /// Ends the deferral, and returns its partitions. The caller must admit them.
+    pub fn take_deferred(&mut self) -> Vec<P> {
+        if self.deferred_until.take().is_some() { std::mem::take(&mut self.joined) } else { Vec::new() }
+    }
+
+    /// Records that a call was queued in any partition, and was not deferred.
     pub fn arrived(&mut self, now: Duration) {
+        self.deferred_until = None;
         if self.expected == 1 {
             self.next_at = now;
         }
@@ -71,12 +119,12 @@ impl<P> Rounds<P> {
 
     /// Returns whether [`start`](Self::start) would begin a round.
     pub fn is_due(&self, now: Duration) -> bool {
-        now >= self.next_at && !self.joined.is_empty()
+        self.closed_until(now).is_none() && !self.joined.is_empty()
     }
 
     /// Returns the time before which no round begins, unless it has passed.
     pub fn closed_until(&self, now: Duration) -> Option<Duration> {
-        (now < self.next_at).then_some(self.next_at)
+        Some(self.next_at).max(self.deferred_until).filter(|until| now < *until)
     }
 
     /// Begins a round if one is due. `admit` lets a partition propose, and returns the number of its waiting calls.
@@ -84,6 +132,7 @@ impl<P> Rounds<P> {
         if !self.is_due(now) {
             return;
         }
+        self.deferred_until = None;
         let calls = self.joined.drain(..).map(admit).sum();
         let hold = HOLD_PER_CALL.saturating_mul(u32::try_from(calls).unwrap_or(u32::MAX)).min(WAIT_MAX);
         (self.began, self.undecided, self.expected, self.next_at) = (now, calls, 0, now + hold);

@@ -7,15 +7,16 @@ use bytes::Bytes;
 
 use super::Dispatcher;
 use super::floors::Removal;
-use super::lanes::TakenBack;
+use super::lanes::{Lane, TakenBack};
 use super::late::AttemptInfo;
 use super::leases::{Held, Phase};
-use super::types::{Action, Decision, Done, Hints, Origin, Outcome, OutcomeResult, Ticket, Verdict};
+use super::types::{Action, Decision, Done, Hints, Origin, Outcome, OutcomeResult, RowSource, Ticket, Verdict};
 use super::withdraw::Withdrawal;
 use crate::command::run_codec::{self, Success};
 use crate::command::{Complete, Fail, Kind, Report, Retry, Token};
 use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
+use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
 use crate::upgrade::LEVEL_0_3;
 
@@ -67,6 +68,30 @@ impl Dispatcher {
         for outcome in outcomes {
             self.report_one(now, from, executor, outcome);
         }
+    }
+
+    /// Returns whether the log has yet to decide an outcome.
+    pub fn has_undecided(&self) -> bool {
+        self.undecided > 0
+    }
+
+    /// Returns whether these outcomes are a lone success whose commit no other job waits for. Call it before
+    /// [`report`](Self::report).
+    pub fn may_defer(&self, from: Origin, outcomes: &[Outcome], source: &dyn RowSource) -> Result<bool, StoreError> {
+        let [Outcome { lease, result: Done::Success { .. }, .. }] = outcomes else { return Ok(false) };
+        let Some(held) = self.working(lease) else { return Ok(false) };
+        let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
+        let is_executor_full = matches!(from, Origin::Session(session) if self.room(session) == 0);
+        let has_backlog = topic.lanes.iter().any(Lane::backlog);
+        let has_concurrency_limit = topic.slots_free().is_some();
+        if self.has_undecided() || is_executor_full || has_backlog || has_concurrency_limit {
+            return Ok(false);
+        }
+        // The row is read again, because a dependent may have been linked to it since the delivery.
+        let mut rows = Vec::new();
+        source.rows(held.lane, held.position, held.position, 1, usize::MAX, &mut rows)?;
+        // A last attempt occupies its handler until its report is answered.
+        Ok(rows.first().is_some_and(|row| !row.has_links && !row.is_last_attempt(&topic.info)))
     }
 
     fn report_one(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcome: Outcome) {

@@ -11,10 +11,15 @@ use crate::deadline;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
 
+/// The metadata that forwards [`Call::can_wait`].
+const CAN_WAIT: &str = "bosingak-can-wait";
+
 /// The context of a call, apart from its request message.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     pub forwarded: bool,
+    /// Whether it is the report of an idle worker, which may be [deferred](leader::rounds).
+    pub can_wait: bool,
     key_id: &'static str,
     pub given: Duration,
     until: Instant,
@@ -25,12 +30,13 @@ impl Call {
     pub fn new(metadata: &MetadataMap, cap: Duration) -> Call {
         let given = forward::time_left(metadata, cap);
         let trace = TraceParent::of(metadata.as_ref());
-        Call { forwarded: forward::is_forwarded(metadata), trace, ..Call::within(given) }
+        let can_wait = metadata.contains_key(CAN_WAIT);
+        Call { forwarded: forward::is_forwarded(metadata), can_wait, trace, ..Call::within(given) }
     }
 
     /// Creates the context of a call that was not forwarded, with the timeout `given`.
     pub fn within(given: Duration) -> Call {
-        Call { forwarded: false, key_id: "", given, until: Instant::now() + given, trace: None }
+        Call { forwarded: false, can_wait: false, key_id: "", given, until: Instant::now() + given, trace: None }
     }
 
     /// Creates the context of one item of a stream. Each item gets the full timeout `cap`.
@@ -120,6 +126,9 @@ impl Call {
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = forward::marked(message);
         request.set_timeout(self.left());
+        if self.can_wait {
+            request.metadata_mut().insert(CAN_WAIT, MetadataValue::from_static("1"));
+        }
         if !self.key_id().is_empty() {
             request.metadata_mut().insert(forward::KEY_ID, MetadataValue::from_static(self.key_id()));
         }

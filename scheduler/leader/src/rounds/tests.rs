@@ -78,3 +78,45 @@ fn only_the_first_entry_of_the_latest_round_ends_it() {
     rounds.decided(ms(105), ms(100));
     assert_eq!(rounds.closed_until(ms(105)), Some(ms(106)));
 }
+
+/// Returns rounds in which one partition was deferred at 100 ms, and another at 120 ms.
+fn with_two_deferred() -> Rounds<usize> {
+    let mut rounds = Rounds::new(BUSY_CALLS);
+    rounds.defer(ms(100), 1);
+    rounds.defer(ms(120), 2);
+    rounds
+}
+
+#[test]
+fn a_deferral_ends_with_a_firing_or_at_its_deadline() {
+    let mut rounds = with_two_deferred();
+    assert_eq!(rounds.take_deferred(), [1, 2]);
+    assert_eq!(rounds.closed_until(ms(130)), None);
+
+    let mut rounds = with_two_deferred();
+    assert_eq!(rounds.closed_until(ms(130)), Some(ms(150)));
+    assert!(start(&mut rounds, 149).is_empty());
+    assert_eq!(start(&mut rounds, 150), [1, 2]);
+}
+
+#[test]
+fn other_commands_never_wait_for_a_deferral() {
+    let mut rounds = with_two_deferred();
+    rounds.arrived(ms(121));
+    assert_eq!(start(&mut rounds, 121), [1, 2]);
+
+    let mut rounds = with_two_deferred();
+    rounds.join(3);
+    rounds.defer(ms(121), 4);
+    assert!(rounds.take_deferred().is_empty());
+    assert_eq!(start(&mut rounds, 121), [1, 2, 3, 4]);
+}
+
+#[test]
+fn only_a_firing_in_the_near_future_is_worth_a_deferral() {
+    let mut rounds = Rounds::<usize>::new(BUSY_CALLS);
+    rounds.expect_firing(0, Timestamp::from_millis(1_000));
+    rounds.expect_firing(1, Timestamp::from_millis(9_000));
+    let fires_soon = [900, 960, 1_001].map(|now| rounds.fires_soon(Timestamp::from_millis(now)));
+    assert_eq!(fires_soon, [false, true, false]);
+}

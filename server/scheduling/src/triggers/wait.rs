@@ -50,6 +50,7 @@ impl Lead<v1::WaitRequest> for TriggerHandler {
         let until = Instant::now() + wait.min(at.call.left() * 9 / 10);
         // Register before the first read, so that no change falls between the two.
         let mut watcher = at.partition.feed().triggers().wait_for(at.namespace, &message.id);
+        at.partition.proposer().rounds().end_deferral();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
             let trigger = Lead::<v1::GetRequest>::lead(self, at, get).await?.trigger;

@@ -148,7 +148,28 @@ impl Proposer {
         self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| awaited)
     }
 
+    /// Like [`propose_internal`](Self::propose_internal), for a command that [starts no round](leader::rounds).
+    pub fn propose_deferred(&self, kind: Kind) -> Result<Awaited, Error> {
+        let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
+        if self.push(Commands::of(kind), reply)? {
+            self.0.rounds.defer(self);
+        }
+        Ok(awaited)
+    }
+
+    /// Returns the rounds of this node.
+    pub fn rounds(&self) -> &Rounds {
+        &self.0.rounds
+    }
+
     fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
+        let joins = self.push(commands, reply)?;
+        self.0.rounds.arrived(joins.then_some(self));
+        Ok(())
+    }
+
+    /// Queues commands, and returns whether the caller must add this partition to the next round.
+    fn push(&self, commands: Commands, reply: ReplyTo) -> Result<bool, Error> {
         let (wake, joins) = {
             let mut state = self.0.state.lock();
             match &state.standing {
@@ -170,11 +191,10 @@ impl Proposer {
             }
             (state.queue.push(commands, reply), state.queue.joins())
         };
-        self.0.rounds.arrived(joins.then_some(self));
         if wake {
             self.0.wake.notify_one();
         }
-        Ok(())
+        Ok(joins)
     }
 
     /// Fails with [`Error::ClockHeld`] while time is held. Call it for a business command with a relative time, because
@@ -241,13 +261,14 @@ impl Proposer {
             let (rounds, empty_entry_from) = (&self.0.rounds, self.0.state.lock().queue.empty_entry_from());
             let time_needs_entry = async {
                 if in_flight > 0 {
-                    // The publication of the entry in flight wakes this loop.
+                    // The slot of the entry in flight wakes this loop.
                     return std::future::pending().await;
                 }
                 match term.feed.next_entry() {
                     NextEntry::Never => std::future::pending().await,
                     NextEntry::Owed => rounds.sleep_until(Some(empty_entry_from)).await,
                     NextEntry::At(at) => {
+                        rounds.expect_firing(self.0.partition, at);
                         rounds.sleep_until(Some(empty_entry_from)).await;
                         term.clock.sleep_until(at).await;
                     }
@@ -258,13 +279,14 @@ impl Proposer {
             tokio::select! {
                 () = time_needs_entry => {
                     let batch = self.0.state.lock().queue.take(rounds.now());
+                    rounds.end_deferral();
                     if batch.is_empty() {
                         crate::metrics::count(crate::metrics::BARE_ENTRIES);
                     }
                     self.submit(&term, batch, &slots).await;
                 }
                 () = self.0.wake.notified() => {}
-                _ = progress.changed() => {}
+                _ = progress.changed(), if in_flight == 0 => {}
             }
         }
     }

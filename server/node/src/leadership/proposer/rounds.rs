@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use leader::rounds::BUSY_CALLS;
 use parking_lot::Mutex;
+use scheduler::time::Timestamp;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -57,6 +58,28 @@ impl Rounds {
     /// Adds a proposer to the next round.
     pub(super) fn join(&self, proposer: &Proposer) {
         self.change(|rounds, _| rounds.join(proposer.clone()));
+    }
+
+    pub(super) fn expect_firing(&self, partition: u32, at: Timestamp) {
+        self.state.lock().expect_firing(partition, at);
+    }
+
+    /// Returns whether a partition of this node fires soon enough for a deferral.
+    pub fn fires_soon(&self, now: Timestamp) -> bool {
+        self.state.lock().fires_soon(now)
+    }
+
+    pub(super) fn defer(&self, proposer: &Proposer) {
+        self.change(|rounds, now| rounds.defer(now, proposer.clone()));
+    }
+
+    /// Lets the partitions with deferred successes propose now.
+    pub fn end_deferral(&self) {
+        self.change(|rounds, _| {
+            for proposer in rounds.take_deferred() {
+                proposer.admit();
+            }
+        });
     }
 
     /// Records that an entry, proposed at `began`, was applied or has failed.

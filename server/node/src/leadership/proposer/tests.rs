@@ -40,6 +40,22 @@ async fn a_stuck_partition_delays_another_by_one_short_hold() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
+    for (is_ended, proposed_at_ms) in [(true, 0), (false, 50)] {
+        let proposer = proposer(1 << 20);
+        proposer.lead();
+        assert!(proposer.next(0).is_none());
+        let _awaited = proposer.propose_deferred(cancel("a")).expect("queued");
+        if is_ended {
+            proposer.rounds().end_deferral();
+        }
+        proposer.0.wake.notified().await;
+        assert_eq!(proposer.next(0).expect("a batch").len(), 1);
+        assert_eq!(proposer.rounds().now().as_millis(), proposed_at_ms);
+    }
+}
+
 #[tokio::test]
 async fn only_the_leader_accepts_commands_and_followers_name_it() {
     let proposer = proposer(1 << 20);
