@@ -60,13 +60,14 @@ impl Works {
         self.next += 1;
         let id = self.next;
         let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
-        if delivery.run_alone && delivery.offer {
+        // A server before 0.5.0 makes no offers, so a crash during a long wait would use an attempt.
+        let may_wait = delivery.offer && !delivery.drain;
+        if delivery.run_alone && may_wait {
             self.suspects.insert(id, delivery.partition);
         } else {
             self.queue.push_back(id);
         }
-        // A server before 0.5.0 makes no offers, so a crash during a long wait would use an attempt.
-        if delivery.run_alone && !delivery.offer {
+        if delivery.run_alone && !may_wait {
             self.alone.get_or_insert(id);
         }
         let work = Work { timer: lease.next_timer(), lease, delivery, progress: None };
@@ -167,11 +168,14 @@ impl Works {
     }
 
     pub fn remove(&mut self, id: WorkId) -> Option<Work> {
-        let work = self.works.remove(&id)?;
+        let mut work = self.works.remove(&id)?;
         self.timers.remove(&(work.timer, id));
         self.by_key.remove(&(work.delivery.id.clone(), work.delivery.generation));
         self.running -= usize::from(work.is_running());
-        self.claiming.remove(&id);
+        if self.claiming.remove(&id) {
+            // The server may have granted the claim, and then no longer treats it as an offer.
+            Arc::make_mut(&mut work.delivery).offer = false;
+        }
         self.suspects.remove(&id);
         self.alone = self.alone.filter(|alone| *alone != id);
         Some(work)

@@ -41,6 +41,7 @@ impl RowSource for Source<'_> {
                 position: row.position,
                 shard: shard(row),
                 attempt: row.attempt + 1,
+                ended_token: row.trigger.progress.as_ref().and_then(|progress| progress.token),
                 fired: row.fired,
             });
         })?;

@@ -41,7 +41,7 @@ impl Dispatcher {
             && self.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
-    pub(super) fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired }: Located) {
+    pub(super) fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired, .. }: Located) {
         self.hold_row(lane, position);
         self.leases.insert(Held {
             lane,
@@ -57,6 +57,7 @@ impl Dispatcher {
             instance: 0,
             is_displaced: false,
             is_offer: false,
+            claim_by: Uptime::MAX,
             length: Delay::ZERO,
             started: Uptime::MAX,
             deadline: Uptime::MAX,
@@ -66,7 +67,7 @@ impl Dispatcher {
         });
     }
 
-    /// Notifies the executor that works on an aborted row. One without a stream finds out at its next extension.
+    /// Notifies the executor that holds a row of its loss. One without a stream finds out at its next extension.
     pub(super) fn revoke(&mut self, lane: LaneId, position: Position) {
         let Some(held) = self.leases.at(lane, position).filter(|held| held.phase == Phase::Working) else { return };
         let Some(session) = self.sessions.get(&held.session).filter(|session| !session.poll) else { return };

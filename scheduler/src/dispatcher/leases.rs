@@ -14,6 +14,13 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::reply::Fired;
 use crate::time::{Delay, Now, Uptime};
 
+/// A suspect, which is an offer that runs alone, waits until its executor is idle. Under a concurrency limit it blocks
+/// a slot meanwhile, so it is snoozed if it is not claimed in this time.
+pub(super) const SUSPECT_CLAIM_WAIT: Delay = Delay::from_secs(1);
+const SUSPECT_SNOOZE: Delay = Delay::from_secs(14);
+/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor drains for it.
+pub(super) const SUSPECT_SNOOZES_MAX: u32 = 20;
+
 /// A row that was dispatched, or is being skipped or withheld, and whose outcome the log has not decided.
 #[derive(Clone, Debug)]
 pub(super) struct Held {
@@ -36,6 +43,8 @@ pub(super) struct Held {
     pub is_displaced: bool,
     /// Whether it is an [offer](super::Delivery::is_offer) that has not been claimed.
     pub is_offer: bool,
+    /// When it is snoozed unless it has been claimed, or [`Uptime::MAX`]. The deadline is never later.
+    pub claim_by: Uptime,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
     pub length: Delay,
@@ -93,7 +102,8 @@ impl Leases {
         self.held.len()
     }
 
-    pub fn insert(&mut self, held: Held) {
+    pub fn insert(&mut self, mut held: Held) {
+        held.deadline = held.deadline.min(held.claim_by);
         if held.phase == Phase::Working {
             self.watch(held.deadline, held.position.generation);
         }
@@ -117,6 +127,7 @@ impl Leases {
     /// Sets the deadline of a lease, if it exists.
     pub fn extend(&mut self, generation: Generation, deadline: Uptime) {
         if let Some(held) = self.held.get_mut(&generation) {
+            let deadline = deadline.min(held.claim_by);
             held.deadline = deadline;
             self.watch(deadline, generation);
         }
@@ -229,6 +240,7 @@ impl Dispatcher {
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.is_offer = false;
+                held.claim_by = Uptime::MAX;
                 held.started = now.up;
             }
         }
@@ -265,10 +277,14 @@ impl Dispatcher {
         }
     }
 
-    /// Proposes a failed attempt for each expired lease.
+    /// Proposes a failed attempt for each expired lease, and a snooze for each suspect that was not claimed in time.
     pub(super) fn expire(&mut self, now: Now) {
         while let Some(generation) = self.leases.expired(now.up) {
             let held = self.leases.get(generation);
+            if held.is_some_and(|held| held.claim_by <= now.up) {
+                self.snooze_suspect(now, generation);
+                continue;
+            }
             let session = held.map(|held| held.session);
             // An executor whose stream has ended may have crashed, whatever the run time is.
             let is_present = |held: &Held| held.poll || self.sessions.contains_key(&held.session);
@@ -292,15 +308,7 @@ impl Dispatcher {
         let Some(held) = self.leases.get(generation) else {
             return;
         };
-        let namespace = self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default();
-        let report = Report {
-            namespace,
-            id: held.id.to_string(),
-            generation: generation.number(),
-            token: Some(held.token),
-            attempt: held.attempt,
-            executor: held.executor.to_string(),
-        };
+        let report = self.report_for(held);
         let session = held.session;
         self.count_attempt(now, held.lane, held.token, held.started);
         self.expired_count += 1;
@@ -317,6 +325,32 @@ impl Dispatcher {
         let lease_expired = loss != Loss::Overran;
         let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         self.propose_single(Kind::Retry(retry), Some(generation), None);
+    }
+
+    /// Frees the slot of a suspect through the log, so that no later leader grants its claim.
+    fn snooze_suspect(&mut self, now: Now, generation: Generation) {
+        let Some(held) = self.leases.get(generation) else { return };
+        let snooze = Retry {
+            report: Some(self.report_for(held)),
+            error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
+            retry_after_ms: SUSPECT_SNOOZE.as_millis(),
+            snooze: true,
+            ..Retry::default()
+        };
+        self.revoke(held.lane, held.position);
+        self.stop_working(now, generation);
+        self.propose_single(Kind::Retry(snooze), Some(generation), None);
+    }
+
+    fn report_for(&self, held: &Held) -> Report {
+        Report {
+            namespace: self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default(),
+            id: held.id.to_string(),
+            generation: held.position.generation.number(),
+            token: Some(held.token),
+            attempt: held.attempt,
+            executor: held.executor.to_string(),
+        }
     }
 
     /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
@@ -384,6 +418,7 @@ mod tests {
             instance: 0,
             is_displaced: false,
             is_offer: false,
+            claim_by: Uptime::MAX,
             length: Delay::ZERO,
             started: Uptime::default(),
             deadline: Uptime::from_millis(deadline),

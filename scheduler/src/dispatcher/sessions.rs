@@ -208,8 +208,10 @@ impl Dispatcher {
                 (held.lane, held.position, held.shard, held.attempt, held.fired)
             }
             None => match located {
-                Some(Located { lane, position, shard, attempt, fired })
-                    if attempt == lease.attempt && position.generation == lease.generation =>
+                Some(Located { lane, position, shard, attempt, ended_token, fired })
+                    if attempt == lease.attempt
+                        && position.generation == lease.generation
+                        && ended_token < Some(lease.token) =>
                 {
                     (lane, position, shard, attempt, fired)
                 }
@@ -226,6 +228,7 @@ impl Dispatcher {
         let (started, length) = known.map_or((now.up, longest), |held| (held.started, held.length));
         let lists_offers = poll && self.sessions.get(&session).is_some_and(|session| session.accepts_offers);
         let is_offer = self.working(lease).map_or(lists_offers, |held| held.is_offer);
+        let claim_by = self.working(lease).map_or(Uptime::MAX, |held| held.claim_by);
         let progress = lease.progress.clone().or_else(|| self.working(lease)?.progress.clone());
         self.forget(now, lease.generation);
         let deadline = self.deadline(now, lane, started, length);
@@ -255,6 +258,7 @@ impl Dispatcher {
             instance,
             is_displaced: false,
             is_offer,
+            claim_by,
             length,
             started,
             deadline,

@@ -191,6 +191,8 @@ pub struct Located {
     pub shard: u16,
     /// The number of its next attempt, counted from 1.
     pub attempt: u32,
+    /// The token of its latest failure or snooze. That lease has ended, and so have all earlier ones.
+    pub ended_token: Option<Token>,
     /// The entry that fired it.
     pub fired: Fired,
 }
@@ -421,6 +423,8 @@ pub struct Delivery {
     /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim) it. So a
     /// last attempt can wait for a handler, and does not pay for the crash that another job causes.
     pub is_offer: bool,
+    /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
+    pub needs_drain: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
     pub delivered_before: Option<Timestamp>,
     /// Set for the first delivery of a trigger that is later than [`Config::late_bound`].

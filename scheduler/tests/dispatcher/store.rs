@@ -43,6 +43,8 @@ pub struct Live {
 /// The replicated state.
 #[derive(Debug, Default)]
 pub struct Store {
+    /// Whether all rows have links.
+    pub has_links: bool,
     pub index: u64,
     pub watermark: Timestamp,
     pub topics: Vec<Topic>,
@@ -302,7 +304,7 @@ impl RowSource for Store {
                 fired: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,
                 blocked: live.blocked,
-                has_links: false,
+                has_links: self.has_links,
                 has_concurrency_key: live.id.starts_with(KEYED),
                 value: Bytes::from(vec![0; live.bytes]),
             });
@@ -335,7 +337,7 @@ impl RowSource for Store {
             let (lane, position) = self.find(&report).filter(|&(lane, position)| position <= self.fired_to(lane))?;
             let live = &self.rows[&(lane, position)];
             let (shard, attempt) = (live.shard, live.attempt + 1);
-            Some(Located { lane, position, shard, attempt, fired: self.fired(lane, position) })
+            Some(Located { lane, position, shard, attempt, ended_token: None, fired: self.fired(lane, position) })
         };
         Ok(held.iter().map(one).collect())
     }

@@ -58,6 +58,21 @@ class Server:
         await self._call("POST", "work/poll", poll)
         return await self.list()
 
+    async def snooze(self, times: int) -> None:
+        """Polls like a worker that snoozes each job for a moment, until that has happened so many times."""
+
+        async def snooze_once() -> None:
+            poll = {"executor": "snoozes", "topics": [TOPIC], "max": 1, "wait": "0.5s"}
+            deliveries = (await self._call("POST", "work/poll", poll))["deliveries"]
+            if not deliveries:
+                raise Failure("no job was delivered")
+            lease = {field: deliveries[0][field] for field in ("id", "generation", "token", "attempt", "partition")}
+            report = {"executor": "snoozes", "outcomes": [lease | {"snooze": {"after": "0.001s"}}]}
+            await until(lambda: self._call("POST", "work/complete", report))
+
+        for _ in range(times):
+            await until(snooze_once)
+
     async def retry_now(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/retry-now", {"requestId": uuid.uuid4().hex})
 

@@ -29,10 +29,10 @@ class Suspects:
         return len(self._waiting)
 
     def add(self, delivery: Delivery) -> None:
-        if delivery._lease.is_offer:
+        if delivery._lease.may_wait:
             self._waiting.append(delivery)
-        # With a server before 0.5.0, a crash uses an attempt of a waiting job. So only one waits, and it runs next.
-        elif self.running or (self._waiting and not self._waiting[0]._lease.is_offer):
+        # It blocks a slot, or its server is older than 0.5.0 and a crash would use its attempt. So only one waits.
+        elif self.running or (self._waiting and not self._waiting[0]._lease.may_wait):
             self._leases.finish(delivery._lease, RELEASE)
         else:
             self._waiting.appendleft(delivery)
@@ -41,7 +41,7 @@ class Suspects:
         if not self._waiting:
             return False
         first = self._waiting[0]._lease
-        return not first.is_offer or now >= first.since + _WAIT_MAX_S or len(self) >= _COUNT_MAX
+        return not first.may_wait or now >= first.since + _WAIT_MAX_S or len(self) >= _COUNT_MAX
 
     def take(self, now: float) -> Delivery | None:
         """Returns the suspect whose turn begins now, if there is one."""

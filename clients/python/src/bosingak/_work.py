@@ -135,6 +135,7 @@ class Delivery(Work):
         name = {part: answer[part] for part in ("id", "generation", "attempt", "token")}
         lease = Lease(name, answer["partition"], seconds(answer["lease"]), time.monotonic())
         lease.is_offer = answer.get("offer", False)
+        lease.may_wait = lease.is_offer and not answer.get("drain")
         return cls(
             **cls._fields(answer),
             attempt=answer["attempt"],

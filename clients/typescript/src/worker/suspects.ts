@@ -10,6 +10,9 @@ const HANG_MS = 600_000;
 /** When suspects have kept the worker from polling for this long, it leaves the remaining ones to other workers. */
 const TURN_MS = 250;
 
+/** Returns whether a suspect may wait until the worker is idle. Otherwise the worker drains for it at once. */
+const mayWait = ({ polled }: Lease) => polled.offer && !polled.drain;
+
 /** Keeps suspects aside until the worker holds no other job. */
 export class Suspects {
   readonly waiting: Lease[] = [];
@@ -19,15 +22,15 @@ export class Suspects {
   constructor(readonly release: (lease: Lease) => void) {}
 
   add(lease: Lease): void {
-    if (lease.polled.offer) this.waiting.push(lease);
-    // With a server before 0.5.0, a crash uses an attempt of a waiting job. So only one waits, and it runs next.
-    else if (this.running || (this.waiting[0] && !this.waiting[0].polled.offer)) this.release(lease);
+    if (mayWait(lease)) this.waiting.push(lease);
+    // It blocks a slot, or its server is older than 0.5.0 and a crash would use its attempt. So only one waits.
+    else if (this.running || (this.waiting[0] && !mayWait(this.waiting[0]))) this.release(lease);
     else this.waiting.unshift(lease);
   }
 
   needDrain(now: number): boolean {
     const first = this.waiting[0];
-    return !!first && (!first.polled.offer || now >= first.since + WAIT_MAX_MS || this.waiting.length >= COUNT_MAX);
+    return !!first && (!mayWait(first) || now >= first.since + WAIT_MAX_MS || this.waiting.length >= COUNT_MAX);
   }
 
   /** Returns the suspect whose turn begins now, if there is one. */

@@ -1,5 +1,6 @@
 //! The limits of a topic hold for all partitions together, and their shares go where the work is.
 
+mod suspects;
 mod world;
 
 use std::collections::BTreeSet;

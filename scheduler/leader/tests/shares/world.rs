@@ -117,6 +117,14 @@ struct Job {
     is_exempt: bool,
 }
 
+/// A job that waits to run alone. Its executor learns of a lost lease only from the claim.
+struct Suspect {
+    partition: usize,
+    lease: HeldLease,
+    is_polled: bool,
+    claims_at: u64,
+}
+
 pub struct World {
     seed: u64,
     pub random: Random,
@@ -137,6 +145,9 @@ pub struct World {
     /// The shortest and the longest duration of a job. It is less than the lease.
     pub job_ms: (u64, u64),
     jobs: Vec<Job>,
+    /// The time until an executor is idle and claims a suspect. With `None`, executors accept no offers.
+    pub idle_after_ms: Option<u64>,
+    suspects: Vec<Suspect>,
     scheduled: u64,
     /// The tokens of one bucket for the whole cluster, in thousandths.
     tokens: u64,
@@ -166,6 +177,8 @@ impl World {
             has_poller: false,
             job_ms: (20, 20),
             jobs: Vec::new(),
+            idle_after_ms: None,
+            suspects: Vec::new(),
             scheduled: 0,
             tokens: 0,
             deliveries: Vec::new(),
@@ -212,6 +225,16 @@ impl World {
         self.set_limits(self.settings.concurrency_total, self.settings.rate_per_second_total);
     }
 
+    /// Makes the second attempt the last one, so that a job runs alone after one crash.
+    pub fn allow_two_attempts(&mut self) {
+        self.settings.retry.as_mut().unwrap().max_attempts = 2;
+        self.set_limits(self.settings.concurrency_total, self.settings.rate_per_second_total);
+    }
+
+    pub fn suspects(&self) -> usize {
+        self.suspects.len()
+    }
+
     pub fn schedule(&mut self, partition: usize, count: u64) {
         let trigger = |number| {
             let (namespace, topic, when) = ("shop".into(), "mail".into(), Some(When::At(self.now)));
@@ -233,6 +256,7 @@ impl World {
         let new = Partition::new(number, old.store.clone(), self.epoch, old.term + 1, self.now);
         *old = Partition { hello_at: self.now + hello_after_ms, ..new };
         self.jobs.retain(|job| job.partition != number || !job.is_exempt);
+        self.suspects.retain(|suspect| suspect.partition != number || suspect.is_polled);
     }
 
     pub fn lose_jobs(&mut self) {
@@ -269,6 +293,7 @@ impl World {
             self.tokens = self.tokens.saturating_add(u64::from(rate) * STEP_MS).min(capacity);
             self.carry_messages();
             self.end_jobs();
+            self.claim_suspects();
             for number in 0..self.partitions.len() {
                 self.commit_proposals(number);
                 self.dispatch(number);
@@ -368,6 +393,21 @@ impl World {
         }
     }
 
+    fn claim_suspects(&mut self) {
+        let now = self.now;
+        let due: Vec<Suspect> = self.suspects.extract_if(.., |suspect| suspect.claims_at <= now).collect();
+        for Suspect { partition, lease, is_polled, .. } in due {
+            let Partition { driver, store, is_touched, .. } = &mut self.partitions[partition];
+            let leases = vec![lease];
+            driver.dispatcher.claim(at(now), &leases);
+            let answer = driver.extend_by_call(at(now), executor(is_polled), "shop".into(), leases, false, &*store);
+            *is_touched = true;
+            for lease in answer.unwrap().extended {
+                self.start_job(partition, lease, is_polled);
+            }
+        }
+    }
+
     fn commit_proposals(&mut self, number: usize) {
         let (now, partition) = (self.now, &mut self.partitions[number]);
         while partition.log.front().is_some_and(|(at, ..)| *at <= now) {
@@ -393,17 +433,18 @@ impl World {
     }
 
     fn dispatch(&mut self, number: usize) {
+        let accepts_offers = self.idle_after_ms.is_some();
         let (now, partition) = (at(self.now), &mut self.partitions[number]);
         let (dispatcher, source) = (&mut partition.driver.dispatcher, Source(&partition.store));
         if self.has_stream && partition.stream.is_none() && partition.hello_at <= self.now {
             let is_own = |job: &Job| job.partition == number && !job.is_polled;
             let held = self.jobs.iter().filter(|&job| is_own(job)).map(|job| job.lease.clone()).collect();
-            let welcome = dispatcher.open(now, Hello { held, ..hello(false) }, &source).unwrap();
+            let welcome = dispatcher.open(now, Hello { held, ..hello(false, accepts_offers) }, &source).unwrap();
             self.jobs.retain(|job| !is_own(job) || welcome.adopted.contains(&job.lease));
             (partition.stream, partition.is_touched) = (Some(welcome.session), true);
         }
         let polls = self.has_poller && self.random.below(25) == 0;
-        let poll = polls.then(|| dispatcher.open(now, hello(true), &source).unwrap().session);
+        let poll = polls.then(|| dispatcher.open(now, hello(true, accepts_offers), &source).unwrap().session);
         let mut actions = Vec::new();
         if std::mem::take(&mut partition.is_touched) || polls || dispatcher.next_wake().is_some_and(|at| at <= now.up) {
             partition.is_touched = dispatcher.poll(now, &source, &mut actions).unwrap() || polls;
@@ -435,7 +476,13 @@ impl World {
                         let (id, generation, attempt) = (row.id, row.position.generation, row.attempt);
                         let lease =
                             HeldLease { namespace: "shop".into(), id, generation, token, attempt, progress: None };
-                        self.start_job(number, lease, poll == Some(session));
+                        let is_polled = poll == Some(session);
+                        if let Some(wait_ms) = self.idle_after_ms.filter(|_| delivery.is_offer) {
+                            let claims_at = self.now + if delivery.needs_drain { 0 } else { wait_ms };
+                            self.suspects.push(Suspect { partition: number, lease, is_polled, claims_at });
+                        } else {
+                            self.start_job(number, lease, is_polled);
+                        }
                     }
                 }
                 _ => {}
@@ -468,7 +515,16 @@ fn executor(is_polled: bool) -> Arc<str> {
     if is_polled { "poller".into() } else { "streamer".into() }
 }
 
-fn hello(poll: bool) -> Hello {
+fn hello(poll: bool, accepts_offers: bool) -> Hello {
     let (executor, namespace, topics) = (executor(poll), "shop".into(), vec!["mail".into()]);
-    Hello { executor, namespace, topics, in_flight_max: 1_000, bytes_max: usize::MAX, poll, ..Hello::default() }
+    Hello {
+        executor,
+        namespace,
+        topics,
+        in_flight_max: 1_000,
+        bytes_max: usize::MAX,
+        poll,
+        accepts_offers,
+        ..Hello::default()
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{Visit, earlier};
 use crate::command::{Kind, SkipLate, Token};
 use crate::dispatcher::lanes::{Lane, TakenBack};
-use crate::dispatcher::leases::{Held, Phase};
+use crate::dispatcher::leases::{Held, Phase, SUSPECT_CLAIM_WAIT, SUSPECT_SNOOZES_MAX};
 use crate::dispatcher::priority::debt_of;
 use crate::dispatcher::types::{Action, Cause, Config, Delivery, Row, SessionId};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
@@ -225,6 +225,11 @@ impl Dispatcher {
         (held.late, held.instance, held.started, held.length) = (is_late, open.instance, now, lease);
         let is_offer = open.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
         held.is_offer = is_offer;
+        let may_block_slot = is_offer && row.runs_alone(&topic.info) && topic.slots_free().is_some();
+        let needs_drain = may_block_slot && row.snoozes >= SUSPECT_SNOOZES_MAX;
+        if may_block_slot && !needs_drain {
+            held.claim_by = now.after(SUSPECT_CLAIM_WAIT);
+        }
         topic.lanes[place].hold(row.position);
         topic.begins(&held);
         self.leases.insert(held);
@@ -247,6 +252,7 @@ impl Dispatcher {
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
+            needs_drain,
             delivered_before,
             late_cause: None,
         })
@@ -383,6 +389,7 @@ fn held(
         instance: 0,
         is_displaced: false,
         is_offer: false,
+        claim_by: Uptime::MAX,
         length: Delay::ZERO,
         started: Uptime::MAX,
         deadline,

@@ -29,7 +29,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
     let inherited = delivery.is_inherited(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
-    let Delivery { topic, row, token: fencing, lease, first, is_offer, .. } = delivery;
+    let Delivery { topic, row, token: fencing, lease, first, is_offer, needs_drain, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
     let requested_due = record.requested_due(due).map(moment);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
@@ -60,6 +60,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         idempotency_key,
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
+        drain: needs_drain,
         max_run_time: (max_run_ms > 0).then(|| delay(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created))),
         no_earlier_effect,

@@ -162,7 +162,7 @@ public final class Delivery {
      * @hidden
      */
     public static Delivery of(Fields fields, Bosingak client) {
-        return new Delivery(new Lease(new Wire.Polled(fields, false), new Slots(1, 0)), client);
+        return new Delivery(new Lease(new Wire.Polled(fields, false, false), new Slots(1, 0)), client);
     }
 
     /** Returns the trigger's namespace. */

@@ -24,6 +24,8 @@ final class Lease {
     final Slots pool;
     /** A crash uses no attempt of an offer until the worker has claimed it. */
     final boolean isOffer;
+    /** If the job runs alone, it may wait until the worker is idle. Otherwise the worker drains for it at once. */
+    final boolean mayWait;
 
     volatile Delivery.Fields job;
     volatile long renewed = System.nanoTime();
@@ -61,6 +63,7 @@ final class Lease {
     Lease(Wire.Polled polled, Slots pool) {
         job = polled.job();
         isOffer = polled.isOffer();
+        mayWait = isOffer && !polled.needsDrain();
         mayStart = !isOffer;
         this.pool = pool;
     }

@@ -34,10 +34,10 @@ final class Suspects {
     }
 
     void add(Lease lease) {
-        if (lease.isOffer) {
+        if (lease.mayWait) {
             waiting.addLast(lease);
-        } else if (running == null && (waiting.isEmpty() || waiting.getFirst().isOffer)) {
-            // With a server before 0.5.0, a crash uses an attempt of a waiting job. So only one waits, and runs next.
+        } else if (running == null && (waiting.isEmpty() || waiting.getFirst().mayWait)) {
+            // It blocks a slot, or its server is older than 0.5.0 and a crash would use its attempt. So only one waits.
             waiting.addFirst(lease);
         } else {
             leases.finish(lease, Outcome.RELEASE);
@@ -84,7 +84,7 @@ final class Suspects {
 
     private boolean needDrain(long now) {
         Lease first = waiting.peekFirst();
-        return first != null && (!first.isOffer || now - first.since >= WAIT_MAX_NANOS || waiting.size() >= COUNT_MAX);
+        return first != null && (!first.mayWait || now - first.since >= WAIT_MAX_NANOS || waiting.size() >= COUNT_MAX);
     }
 
     private boolean isIdle(long now) {

@@ -77,7 +77,7 @@ class RecordsTest {
             Map.entry(Voucher.class, "forfeitedWon refundedWon"),
             Map.entry(Voucher.Owned.class, "number startsAt"),
             Map.entry(Voucher.Result.class, "receipt"),
-            Map.entry(Delivery.Fields.class, "inherited noEarlierEffect offer payloadJson payloadText shard"));
+            Map.entry(Delivery.Fields.class, "drain inherited noEarlierEffect offer payloadJson payloadText shard"));
 
     @Test
     void timestampsAndDurationsAreReadAsTheJdkReadsThem() {

@@ -22,7 +22,7 @@ class SuspectsTest {
 
     /** Returns an offer that has arrived at the time 0. */
     private Lease offer() {
-        Lease lease = new Lease(new Wire.Polled(Records.read(Delivery.Fields.class, Map.of()), true), pool);
+        Lease lease = new Lease(new Wire.Polled(Records.read(Delivery.Fields.class, Map.of()), true, false), pool);
         lease.since = 0;
         leases.hold(lease);
         return lease;
