@@ -167,9 +167,11 @@ impl Outbox {
         self.backing_off.first().map(|(until, _)| *until)
     }
 
-    /// Returns the leases of the reports that have no result yet.
+    /// Returns the leases of the reports that have no result yet. It omits released offers, because a new leader would
+    /// count them as started.
     pub fn held(&self) -> impl Iterator<Item = HeldLease> + '_ {
-        self.reports.values().map(|report| super::partition::held_lease(&report.delivery))
+        let listed = self.reports.values().filter(|report| !report.is_released_offer());
+        listed.map(|report| super::partition::held_lease(&report.delivery))
     }
 
     pub fn len(&self) -> usize {
@@ -201,6 +203,10 @@ impl Outbox {
 }
 
 impl Report {
+    fn is_released_offer(&self) -> bool {
+        self.delivery.offer && matches!(self.outcome, delivery_outcome::Outcome::Release(_))
+    }
+
     fn outcome(&self, sequence: u64, accepts_snooze: bool) -> DeliveryOutcome {
         let outcome = match self.outcome.clone() {
             delivery_outcome::Outcome::Snooze(snooze) if !accepts_snooze => delivery_outcome::Outcome::Retry(Failure {

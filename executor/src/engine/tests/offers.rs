@@ -59,6 +59,8 @@ fn the_end_of_a_stream_releases_its_offers() {
     script.offer("suspect", 2, true);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     let adopted = script.engine.hello(0).held;
+    // An unlisted claim could use an attempt under the same leader, and a listed offer under a new one.
+    assert_eq!(adopted.iter().map(|lease| lease.id.as_str()).collect::<Vec<_>>(), ["claiming"]);
     let welcome = Welcome { adopted, accepts_release: true, ..Welcome::default() };
     script.message(2, work_response::Message::Welcome(welcome));
     assert!(script.logged().contains(&"send 2 outcomes 1:claiming release token 1, 2:suspect release token 2".into()));
