@@ -93,8 +93,14 @@ impl Shards {
             let seed = fnv(name.as_bytes());
             self.members.push(Member { session, owned: 0, announced, behind_since, seed });
         }
-        if self.members.is_empty() {
-            return;
+        match &mut self.members[..] {
+            [] => return,
+            // This is the case of nearly every poll.
+            [only] => {
+                only.owned = SHARDS.into();
+                return self.owner.resize(SHARDS.into(), 0);
+            }
+            _ => {}
         }
         for shard in 0..SHARDS {
             let (mut best, mut best_weight) = (0, 0);

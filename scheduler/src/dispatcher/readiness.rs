@@ -1,10 +1,13 @@
-//! Estimates whether a new session would receive work, without reading a row. Polls open sessions only where it would.
+//! Estimates whether a poll would receive work, without reading a row.
 
 use std::sync::Arc;
 
 use super::deliver::earlier;
+use super::lending::ATTENDED_FOR;
 use super::priority::PRIORITIES;
+use super::types::{Cause, Hello};
 use super::{Dispatcher, TopicState};
+use crate::lane::TopicId;
 use crate::time::Uptime;
 
 /// Whether a partition has work for a poll of some topics. A lower value is more urgent.
@@ -19,30 +22,63 @@ pub enum Readiness {
 }
 
 impl Dispatcher {
-    /// Returns the most urgent readiness of these topics, and the time at which it may change without an event.
-    pub fn readiness(&self, now: Uptime, namespace: &Arc<str>, topics: &[Arc<str>]) -> (Readiness, Option<Uptime>) {
-        let known =
-            topics.iter().filter_map(|name| self.topics.get(self.names.get(&(namespace.clone(), name.clone()))?));
-        known
-            .map(|topic| topic.readiness(now))
-            .fold((Readiness::Empty, None), |all, one| (all.0.min(one.0), earlier(all.1, one.1)))
+    /// Records that workers poll these topics. Returns their most urgent readiness, and the time at which it may change
+    /// without an event.
+    ///
+    /// Waiting polls have no session. Without this record, their topics would seem to wait for an executor.
+    pub fn attend(&mut self, now: Uptime, namespace: &Arc<str>, topics: &[Arc<str>]) -> (Readiness, Option<Uptime>) {
+        let grace = (now < self.grace_end).then_some(Cause::Grace);
+        let mut readiness = Readiness::Empty;
+        let mut changes_at = None;
+        for name in topics {
+            let id = self.names.get(&(namespace.clone(), name.clone()));
+            let Some(topic) = id.and_then(|id| self.topics.get_mut(id)) else { continue };
+            if let Some(lending) = &mut topic.lending {
+                lending.attended_until = now.after(ATTENDED_FOR);
+            }
+            let Some(priority) = topic.waiting_priority() else { continue };
+            let (limit, until) = topic.reached_limit(now).unzip();
+            if let Some(cause) = limit.or(grace) {
+                (0..topic.lanes.len()).for_each(|place| topic.note(place, cause));
+            }
+            readiness = readiness.min(limit.map_or(Readiness::Ready(priority as u8), |_| Readiness::Limited));
+            changes_at = earlier(changes_at, until.flatten());
+        }
+        (readiness, changes_at)
+    }
+
+    /// Removes the topics without work from the hello of a poll, so that its session costs nothing there. Topics with
+    /// shares stay, because a share records that workers poll. All stay if lost polls may return their work.
+    pub fn omit_idle_topics(&self, hello: &mut Hello) {
+        hello.topics.retain(|name| {
+            let topic = self.names.get(&(hello.namespace.clone(), name.clone())).and_then(|id| self.topics.get(id));
+            !hello.lost_polls.is_empty()
+                || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.lending.is_some())
+        });
+    }
+
+    /// Returns the limit that allows a topic no delivery now, with the time at which that changes without an event.
+    pub fn reached_limit(&self, now: Uptime, id: TopicId) -> Option<(Cause, Option<Uptime>)> {
+        self.topics.get(&id)?.reached_limit(now)
     }
 }
 
 impl TopicState {
-    fn readiness(&self, now: Uptime) -> (Readiness, Option<Uptime>) {
-        let settings = &self.info.settings;
+    /// Returns the highest priority that may have work, unless the topic is paused.
+    fn waiting_priority(&self) -> Option<usize> {
         let priority = PRIORITIES.iter().position(|lanes| lanes.iter().any(|&lane| self.lanes[lane].backlog()));
-        let Some(priority) = priority.filter(|_| !settings.paused) else {
-            return (Readiness::Empty, None);
-        };
-        if self.slots_free() == Some(0) || (self.rate().is_some() && self.is_rate_closed()) {
-            return (Readiness::Limited, None);
+        priority.filter(|_| !self.info.settings.paused)
+    }
+
+    fn reached_limit(&self, now: Uptime) -> Option<(Cause, Option<Uptime>)> {
+        if self.slots_free() == Some(0) {
+            return Some((Cause::Concurrency, None));
+        }
+        let rate = self.rate()?;
+        if self.is_rate_closed() {
+            return Some((Cause::RateLimit, None));
         }
         let mut bucket = self.delivery_bucket;
-        match self.rate() {
-            Some(rate) if bucket.fill(now, rate) == 0 => (Readiness::Limited, Some(bucket.ready_at(rate))),
-            _ => (Readiness::Ready(priority as u8), None),
-        }
+        (bucket.fill(now, rate) == 0).then(|| (Cause::RateLimit, Some(bucket.ready_at(rate))))
     }
 }

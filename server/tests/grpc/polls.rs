@@ -48,6 +48,22 @@ async fn a_poll_fills_max_from_one_partition_and_busy_partitions_take_turns() {
     one.stop().await;
 }
 
+/// Fails if only the first waiting poll learns of a partition's work, on its leader or on the other node.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_burst_in_one_partition_reaches_every_waiting_poll() {
+    const POLLS: usize = 20;
+    let one = One::start().await;
+    for partition in 0..2 {
+        let partition_of = |tag: &String| one.server.node().partition_of("default", &format!("{{{tag}}}")).number();
+        let tag = (0..100).map(|tag| tag.to_string()).find(|tag| partition_of(tag) == partition).expect("a tag");
+        let polls = futures::future::join_all((0..POLLS).map(|_| poll(&one.channel, 1, 50)));
+        let (taken, ()) = tokio::join!(polls, schedule(&one.channel, &tag, POLLS));
+        let ids: BTreeSet<&str> = taken.iter().flatten().map(|job| job.id.as_str()).collect();
+        assert_eq!(ids.len(), POLLS);
+    }
+    one.stop().await;
+}
+
 /// The dispatcher numbers its sessions, so the number in a welcome shows how many came before it.
 #[tokio::test(flavor = "multi_thread")]
 async fn polls_open_no_sessions_in_partitions_without_work() {

@@ -12,7 +12,7 @@ use super::deliver::earlier;
 use super::inherited::Inherited;
 use super::leases::Leases;
 use super::outcomes::Proposal;
-use super::types::{Cause, RowSource};
+use super::types::RowSource;
 use super::{Dispatcher, Sessions, TopicState};
 use crate::command::{Kind, Part, SetShare, Share};
 use crate::lane::TopicId;
@@ -21,8 +21,8 @@ use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
 use demand::Reporting;
 
-/// How long a topic counts as having an executor after its last session. Polls open sessions only briefly.
-const ATTENDED_FOR: Delay = Delay::from_secs(10);
+/// How long a topic counts as having an executor after its last session or waiting poll.
+pub(super) const ATTENDED_FOR: Delay = Delay::from_secs(10);
 /// How long after a poll the share still allows for polling workers.
 const POLLED_FOR: Delay = Delay::from_secs(600);
 /// The most executors that a share lists.
@@ -256,13 +256,6 @@ impl Dispatcher {
         } else {
             lending.reporting.is_due = true;
         }
-    }
-
-    /// Returns the limit of which the partition has no usable share for a topic, if any.
-    pub fn lacks_share(&self, id: TopicId) -> Option<Cause> {
-        let topic = self.topics.get(&id).filter(|topic| topic.lending.is_some())?;
-        let rate = (topic.rate().is_some() && topic.is_rate_closed()).then_some(Cause::RateLimit);
-        (topic.slots_free() == Some(0)).then_some(Cause::Concurrency).or(rate)
     }
 
     /// Returns whether a concurrency limit counts leases of an earlier leader that no executor has presented.

@@ -22,12 +22,15 @@ impl ExecutorHandler {
         &self,
         message: v1::CompleteRequest,
         caller: &Caller,
-        call: Call,
+        mut call: Call,
     ) -> Result<v1::CompleteResponse, Error> {
         let mut v = Violations::new();
         v.executor("executor", &message.executor);
         v.batch("outcomes", message.outcomes.len());
         v.finish(())?;
+        if !call.forwarded {
+            call.can_wait = message.outcomes.len() == 1 && self.watches.has_idle_workers(&message.executor);
+        }
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
         let mut results: Vec<Option<v1::OutcomeResult>> = match caller.scope().is_some() {
@@ -110,7 +113,8 @@ impl ExecutorHandler {
             let dispatcher = partition.ready().await?;
             let (reply, answer) = oneshot::channel();
             let executor = executor.clone();
-            dispatcher.send(partition.number(), Event::Call { executor, outcomes: valid, reply }).await?;
+            let report = Event::Call { executor, outcomes: valid, can_wait: call.can_wait, reply };
+            dispatcher.send(partition.number(), report).await?;
             answer.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
         };
         match decided.await {

@@ -100,7 +100,7 @@ impl ExecutorHandler {
             if !dispatchers.is_empty() {
                 let activity = Activity::Renewal(handler.topic_of(&lease).await);
                 for dispatcher in dispatchers {
-                    dispatcher.offer(Event::Seen(name.clone(), activity.clone(), Duration::ZERO));
+                    dispatcher.offer(Event::Seen(name.clone(), activity.clone()));
                 }
             }
         });

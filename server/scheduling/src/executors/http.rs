@@ -51,7 +51,7 @@ async fn poll(
     let answer = tokio::select! {
         biased;
         error = revoked => Err(error),
-        answer = api.handler.poll_all(tonic::Request::new(message)) => answer,
+        answer = api.handler.poll_all(message) => answer,
     };
     Answer::of(&answer?)
 }

@@ -8,7 +8,7 @@ mod outputs;
 mod poll;
 mod poll_failures;
 mod poll_remote;
-mod poll_session;
+mod poller;
 pub mod process;
 mod readiness;
 mod relay;

@@ -1,4 +1,4 @@
-//! Records the sessions of a poll that failed, so that the poll does not report their partitions as empty.
+//! Records the requests of a poll that failed, so that the poll does not report their partitions as empty.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use node::Node;
 use node::partition::Partition;
 use parking_lot::Mutex;
 
-/// The way in which a session with another node failed.
+/// The way in which a request to another node failed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Failure {
     /// The leader has delivered nothing.
@@ -21,7 +21,7 @@ pub(super) enum Failure {
 pub(super) struct Failures(Arc<Mutex<BTreeMap<(Failure, u32), u64>>>);
 
 impl Failures {
-    /// Returns the function that records the failure of a new session. That session makes up for any that did not open.
+    /// Returns the function that records the failure of a new request. That request makes up for any that did not open.
     pub fn recorder(&self, partition: &Partition) -> impl Fn(Failure) + Clone + use<> {
         let failures = self.0.clone();
         let number = partition.number();

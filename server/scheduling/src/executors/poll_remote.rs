@@ -1,5 +1,4 @@
-//! A poll's session on another node. It uses a stream, because a stream can be closed early and still returns the
-//! deliveries in transit. A forwarded poll cannot do that.
+//! A poll's request to another node: a stream of work that ends after its hello.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,40 +9,37 @@ use node::call::Call;
 use node::cluster::forward;
 use proto::v1;
 use proto::v1::work_response::Message;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::timeout;
 
 use super::ExecutorHandler;
 use super::poll_failures::Failure;
 
-/// The timeout for opening a session on another node, and for closing it.
+/// The timeout for the welcome of another node, and again for its deliveries.
 pub(super) const REMOTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a session that has timed out is still read.
+/// How long a response that has timed out is still read.
 const LATE_MAX: Duration = Duration::from_secs(15);
 
-/// The messages of a session. They end at the first error.
+/// The messages of a response. They end at the first error.
 type Answers = BoxStream<'static, Message>;
 
 pub(super) struct Remote {
-    requests: Option<mpsc::Sender<v1::WorkRequest>>,
     answers: Answers,
-    /// Takes over a session that has timed out. The poll responds without its deliveries, so they would otherwise wait
-    /// for their leases to expire, and lose an attempt.
+    /// Takes over the rest of the response if it times out or the poll is cancelled. Those deliveries would otherwise
+    /// wait for their leases to expire, and lose an attempt.
     give_up: Option<Box<dyn FnOnce(Answers) + Send>>,
 }
 
 impl Remote {
-    /// Opens a session. Returns `None` if the node does not welcome it in time.
-    pub async fn begin(
+    pub fn new(
         handler: ExecutorHandler,
         endpoint: String,
         hello: v1::Hello,
         record: impl Fn(Failure) + Clone + Send + 'static,
-    ) -> Option<Remote> {
-        let (executor, caller) = (hello.executor.as_str().into(), handler.clone());
-        let (requests, outgoing) = mpsc::channel(1);
-        requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
-        let opening = async move { caller.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await };
+    ) -> Remote {
+        let executor = hello.executor.as_str().into();
+        let caller = handler.clone();
+        let request = v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) };
+        let opening = async move { caller.work_at(&endpoint, stream::iter([request]).boxed()).await };
         let answers = stream::once(opening).try_flatten().scan(record.clone(), |record, answer| {
             if let Err(status) = &answer {
                 record(if forward::has_broken_off(status) { Failure::BrokenOff } else { Failure::NotOpened });
@@ -54,40 +50,27 @@ impl Remote {
             record(Failure::BrokenOff);
             tokio::spawn(release_late(handler, executor, answers));
         };
-        let answers = answers.fuse().boxed();
-        Remote { requests: Some(requests), answers, give_up: Some(Box::new(give_up)) }.welcomed().await
+        Remote { answers: answers.fuse().boxed(), give_up: Some(Box::new(give_up)) }
     }
 
-    async fn welcomed(mut self) -> Option<Remote> {
-        let Ok(first) = tokio::time::timeout(REMOTE_TIMEOUT, self.answers.next()).await else {
-            self.time_out();
-            return None;
-        };
-        matches!(first, Some(Message::Welcome(_))).then_some(self)
-    }
-
-    /// Returns the next deliveries, or none if the stream has ended.
-    pub async fn next(&mut self) -> Vec<v1::Delivery> {
-        next_deliveries(&mut self.answers).await.unwrap_or_default()
-    }
-
-    /// Ends the session, and returns the deliveries that arrive in time.
-    pub async fn end(&mut self) -> Vec<v1::Delivery> {
-        // The other node ends the session, sends the remaining deliveries, and ends the stream.
-        self.requests = None;
+    /// Sends the request, and returns the deliveries that arrive in time.
+    pub async fn read(mut self) -> Vec<v1::Delivery> {
         let mut found = Vec::new();
+        let Ok(_welcome) = timeout(REMOTE_TIMEOUT, self.answers.next()).await else { return found };
         let rest = async {
             while let Some(more) = next_deliveries(&mut self.answers).await {
                 found.extend(more);
             }
         };
-        if tokio::time::timeout(REMOTE_TIMEOUT, rest).await.is_err() {
-            self.time_out();
+        if timeout(REMOTE_TIMEOUT, rest).await.is_ok() {
+            self.give_up = None;
         }
         found
     }
+}
 
-    fn time_out(&mut self) {
+impl Drop for Remote {
+    fn drop(&mut self) {
         if let Some(give_up) = self.give_up.take() {
             give_up(std::mem::replace(&mut self.answers, stream::empty().boxed()));
         }
@@ -102,7 +85,7 @@ async fn next_deliveries(answers: &mut Answers) -> Option<Vec<v1::Delivery>> {
     }
 }
 
-/// Releases the deliveries that still arrive on a session.
+/// Releases the deliveries that still arrive in a response.
 async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut answers: Answers) {
     let releasing = async {
         while let Some(late) = next_deliveries(&mut answers).await {
@@ -113,7 +96,7 @@ async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut answers:
         }
     };
     tokio::select! {
-        _ = tokio::time::timeout(LATE_MAX, releasing) => {}
+        _ = timeout(LATE_MAX, releasing) => {}
         () = handler.node.stopping() => {}
     }
 }
@@ -134,7 +117,7 @@ mod tests {
         Message::Deliveries(v1::Deliveries { deliveries: vec![v1::Delivery { id: id.into(), ..Default::default() }] })
     }
 
-    /// Returns a session whose node sends `early` at once and `late` after the timeout, and what the session gives up.
+    /// Returns a request whose node sends `early` at once and `late` after the timeout, and what the request gives up.
     fn slow(early: Vec<Message>, late: Vec<Message>) -> (Remote, oneshot::Receiver<Answers>) {
         let late = stream::once(async {
             tokio::time::sleep(REMOTE_TIMEOUT * 2).await;
@@ -143,19 +126,19 @@ mod tests {
         let (sender, given_up) = oneshot::channel();
         let give_up = Box::new(|answers| drop(sender.send(answers)));
         let answers = stream::iter(early).chain(late.flatten()).boxed();
-        (Remote { requests: None, answers, give_up: Some(give_up) }, given_up)
+        (Remote { answers, give_up: Some(give_up) }, given_up)
     }
 
-    /// Fails if the deliveries of a slow leader are dropped with the session.
+    /// Fails if the deliveries of a slow leader are dropped with the request.
     #[tokio::test(start_paused = true)]
     async fn deliveries_that_miss_the_poll_are_handed_over() {
         let welcome = || Message::Welcome(v1::Welcome::default());
         let (remote, given_up) = slow(vec![], vec![welcome(), deliveries("late")]);
-        assert!(remote.welcomed().await.is_none());
+        assert!(remote.read().await.is_empty());
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
 
         let (remote, given_up) = slow(vec![welcome(), deliveries("early")], vec![deliveries("late")]);
-        assert_eq!(remote.welcomed().await.unwrap().end().await[0].id, "early");
+        assert_eq!(remote.read().await[0].id, "early");
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use node::cluster::at::Query;
 use node::error::Error;
-use node::leadership::dispatch::{Activity, Event, PollerName, Waiter};
+use node::leadership::dispatch::{Event, PollingWorker, Waiter, WaitingPolls};
 use node::partition::Replica;
 use scheduler::dispatcher::Readiness;
 use tokio::sync::oneshot;
@@ -24,18 +24,7 @@ pub(super) struct AwaitReadiness {
     pub wait_ms: u32,
     /// The workers that poll these topics. They count as connected in this partition, although they have no session.
     #[prost(message, repeated, tag = "5")]
-    pub workers: Vec<Worker>,
-}
-
-#[derive(Clone, prost::Message)]
-pub(super) struct Worker {
-    #[prost(string, tag = "1")]
-    pub executor: String,
-    /// The time since its last poll ended, or 0 during a poll.
-    #[prost(uint32, tag = "2")]
-    pub idle_ms: u32,
-    #[prost(uint32, tag = "3")]
-    pub handlers: u32,
+    pub workers: Vec<PollingWorker>,
 }
 
 impl Query for AwaitReadiness {
@@ -44,19 +33,19 @@ impl Query for AwaitReadiness {
     type Response = u32;
 
     async fn run(&self, replica: &Replica) -> Result<u32, Error> {
+        self.wait(replica, None).await
+    }
+}
+
+impl AwaitReadiness {
+    /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`.
+    pub async fn wait(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
         let dispatcher = replica.ready().await?;
         let namespace: Arc<str> = self.namespace.as_str().into();
         let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
-        for worker in &self.workers {
-            let name = PollerName { namespace: namespace.clone(), executor: worker.executor.as_str().into() };
-            let ago = Duration::from_millis(worker.idle_ms.into());
-            dispatcher
-                .send(replica.number(), Event::Seen(name, Activity::Poll(topics.clone(), worker.handlers), ago))
-                .await?;
-        }
         let (reply, changed) = oneshot::channel();
-        let waiter = Waiter { namespace, topics, known: decode(self.known), reply };
-        dispatcher.send(replica.number(), Event::Await(waiter)).await?;
+        let waiter = Waiter { namespace, topics, known: decode(self.known), polls, reply };
+        dispatcher.send(replica.number(), Event::Await(waiter, self.workers.clone())).await?;
         match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
             Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
             Ok(Err(_)) => Err(replica.not_leader()),

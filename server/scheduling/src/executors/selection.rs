@@ -1,6 +1,6 @@
 //! Selects the partitions that one poll asks for work.
 //!
-//! Hints only save sessions. A partition whose hint is unknown, or has proved too optimistic, is asked in turn.
+//! Hints only save requests. A partition whose hint is unknown, or has proved too optimistic, is asked in turn.
 
 use scheduler::dispatcher::Readiness;
 
@@ -28,7 +28,7 @@ impl Hint {
     }
 
     /// Returns whether the partition is known to have work.
-    fn is_ready(self) -> bool {
+    pub fn is_ready(self) -> bool {
         matches!(self.readiness, Some(Readiness::Ready(_)))
     }
 }
@@ -41,17 +41,26 @@ pub(super) struct Selection {
     pub asks_all: bool,
     /// Whether the poll is about to respond, so that it no longer returns to a partition whose hint changes.
     pub is_ending: bool,
+    /// The partition for which the poll was woken. It is asked unless it is known to be empty.
+    pub woken_for: Option<usize>,
     has_begun: bool,
 }
 
 impl Selection {
     pub fn new(partitions: usize) -> Selection {
-        Selection { exhausted: vec![None; partitions], asks_all: false, is_ending: false, has_begun: false }
+        Selection {
+            exhausted: vec![None; partitions],
+            asks_all: false,
+            is_ending: false,
+            woken_for: None,
+            has_begun: false,
+        }
     }
 
     /// Returns whether a partition should be asked now.
     pub fn wants(&self, partition: usize, hint: Hint) -> bool {
         match self.exhausted[partition] {
+            _ if self.woken_for == Some(partition) => hint.readiness != Some(Readiness::Empty),
             Some(version) => !self.is_ending && hint.is_ready() && hint.version != version,
             None => self.asks_all || hint.is_ready() || hint.readiness.is_none(),
         }
@@ -77,12 +86,8 @@ impl Selection {
     /// Records that a partition had less work than it was asked for.
     pub fn exhaust(&mut self, partition: usize, hint: Hint) {
         self.exhausted[partition] = Some(hint.version);
+        self.woken_for.take_if(|woken_for| *woken_for == partition);
     }
-}
-
-/// Returns the partitions that may get work without a change of their hints. A waiting poll needs sessions there.
-pub(super) fn uncertain(hints: &[Hint]) -> impl Iterator<Item = usize> + '_ {
-    (0..hints.len()).filter(|&place| hints[place].readiness != Some(Readiness::Empty))
 }
 
 #[cfg(test)]
@@ -122,11 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn an_exhausted_partition_is_asked_again_only_for_new_work() {
+    fn an_exhausted_partition_is_asked_again_only_for_new_work_or_after_a_wakeup() {
         let ([mut hint], mut selection) = (hints([Some(Ready(1))]), Selection::new(1));
         selection.exhaust(0, hint);
         assert!(!hint.update(Some(Ready(1))) && !selection.wants(0, hint));
-        assert_eq!(uncertain(&[hint]).count(), 1);
+        selection.woken_for = Some(0);
+        assert!(selection.wants(0, hint));
+        selection.exhaust(0, hint);
+        assert!(!selection.wants(0, hint));
         assert!(hint.update(Some(Empty)) && !selection.wants(0, hint));
         assert!(hint.update(Some(Ready(1))) && selection.wants(0, hint));
         selection.is_ending = true;

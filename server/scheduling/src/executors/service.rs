@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::{self, Event, Handle, Unread};
+use node::leadership::dispatch::{self, Event, Handle, Outbound, TakenWork, Unread};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -19,6 +19,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::poll_remote::REMOTE_TIMEOUT;
 use super::{ExecutorHandler, responses};
 use crate::convert;
 
@@ -35,7 +36,7 @@ impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         Caller::of(request.extensions()).check_work(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
-        let answer = self.poll_all(request).await.map_err(Status::from)?;
+        let answer = self.poll_all(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(answer))
     }
 
@@ -148,6 +149,10 @@ impl ExecutorHandler {
             },
             Err(error) => return Err(error.into()),
         };
+        if hello.poll {
+            let work = dispatcher.ask(number, |reply| Event::Take(hello, reply)).await;
+            return Ok(work.map_or_else(|| go_away(partition.leader_endpoint()), |work| answer_poll(work, inbound)));
+        }
         let (outbound, outbox) = dispatch::encoding_outbox(move |outbound| responses::of(number, outbound));
         let Some(welcome) = dispatcher.ask(number, |reply| Event::Open { hello, outbound, reply }).await else {
             return Ok(go_away(partition.leader_endpoint()));
@@ -204,6 +209,15 @@ impl ExecutorHandler {
             }
         }
     }
+}
+
+/// Returns the response to the poll of another node. It ends after the request, so that the stream is not reset.
+fn answer_poll(mut work: TakenWork, inbound: Answers<v1::WorkRequest>) -> Answers<Bytes> {
+    let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
+    let deliveries = responses::of(work.partition, Outbound::Deliveries(std::mem::take(&mut work.deliveries)));
+    work.confirm();
+    let end = inbound.timeout(REMOTE_TIMEOUT).map_while(|_| None);
+    Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
 }
 
 /// Validates a hello.

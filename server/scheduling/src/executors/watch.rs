@@ -1,9 +1,10 @@
-//! Tracks which partitions have work for the polls of this node.
+//! Tracks which partitions have work for the polls of this node, and wakes one waiting poll for each.
 //!
 //! All polls for the same topics share one watch. It keeps a query open at the leader of each partition, and ends a few
 //! seconds after the last poll.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,24 +12,33 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::Call;
+use node::leadership::dispatch::{PollingWorker, WaitingPolls};
 use node::partition::Partition;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use scheduler::dispatcher::{Hello, Readiness};
 use tokio::time::Instant;
 
-use super::readiness::{self, AwaitReadiness, Worker};
+use super::readiness::{self, AwaitReadiness};
 use super::selection::Hint;
 
 /// The interval at which a watch reports its workers to each partition. It is also the longest wait of one query.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// A watch remembers a worker for this long after its last poll, so that every partition gets a report of that poll.
 const REMEMBER_FOR: Duration = Duration::from_millis(2_500);
-const PRUNE_EVERY: Duration = Duration::from_millis(500);
+/// The interval at which a watch forgets workers, and checks that this node reaches the leaders.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// The timeout of a query. It leaves the leader time to respond after [`REPORT_EVERY`].
 const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pause after a failed query.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
-/// The most watches on one node. Polls for further sets of topics ask the partitions in turn.
+/// The first and the longest pause before another poll asks a partition that still seems to have work.
+const REMIND_AFTER_MIN: Duration = Duration::from_millis(20);
+const REMIND_AFTER_MAX: Duration = Duration::from_millis(100);
+/// The same for work behind a limit. A leader of release 0.4.0 asks for its turn at a limit only while polls visit it.
+const REMIND_AFTER_LIMITED: Duration = Duration::from_secs(1);
+/// The workers of a watch count as idle when a poll has waited this long. It is twice the longest deferral of a report.
+const IDLE_AFTER: Duration = Duration::from_millis(100);
+/// The most watches on one node. Polls for further sets of topics ask all partitions at intervals.
 const WATCHES_MAX: usize = 1_024;
 /// The most workers in one report. A partition remembers no more.
 const REPORTED_MAX: usize = 1_024;
@@ -43,10 +53,10 @@ pub(super) struct Watches(Arc<Mutex<HashMap<Key, Arc<Watch>>>>);
 /// The state of all partitions for one set of topics.
 pub(super) struct Watch {
     key: Key,
-    hints: watch::Sender<Vec<Hint>>,
-    /// For each partition, the queue of polls that want its work. Without it, every waiting poll would open a session
-    /// for each job.
-    queues: Vec<tokio::sync::Mutex<()>>,
+    /// False if the node has too many watches. This one then gets no hints, and wakes no poll.
+    pub is_running: bool,
+    pub polls: Arc<WaitingPolls>,
+    hints: Mutex<Vec<Hint>>,
     /// For each partition, the value of `asks` when a poll last asked it.
     asked: Vec<AtomicU64>,
     asks: AtomicU64,
@@ -66,22 +76,16 @@ pub(super) struct Subscription {
 }
 
 impl Watches {
-    /// Joins the watch of these topics, and starts it if necessary.
-    pub fn subscribe(
-        &self,
-        node: &Node,
-        namespace: &Arc<str>,
-        topics: &[Arc<str>],
-        executor: &Arc<str>,
-        handlers: u32,
-    ) -> Subscription {
+    /// Joins the watch of a poll's topics, and starts it if necessary.
+    pub fn subscribe(&self, node: &Node, hello: &Hello) -> Subscription {
+        let Hello { ref namespace, ref topics, ref executor, handlers, .. } = *hello;
         let mut key = (namespace.clone(), topics.to_vec());
         key.1.sort_unstable();
         key.1.dedup();
         let mut watches = self.0.lock();
         let running = watches.get(&key).cloned();
         let starts = running.is_none() && watches.len() < WATCHES_MAX;
-        let watch = running.unwrap_or_else(|| Arc::new(Watch::new(key, node.partitions().len())));
+        let watch = running.unwrap_or_else(|| Arc::new(Watch::new(key, node.partitions().len(), starts)));
         let new = Presence { open_polls: 0, last_ended: Instant::now(), handlers };
         watch
             .workers
@@ -97,6 +101,13 @@ impl Watches {
         Subscription { watch, executor: executor.clone() }
     }
 
+    /// Returns whether this worker polls here, and each of its sets of topics has a poll that has long been waiting.
+    pub fn has_idle_workers(&self, executor: &str) -> bool {
+        let watches = self.0.lock();
+        let joined = watches.values().filter(|watch| watch.workers.lock().contains_key(executor));
+        joined.map(|watch| watch.polls.longest_wait()).min().is_some_and(|wait| wait >= IDLE_AFTER)
+    }
+
     async fn run(self, node: Node, watch: Arc<Watch>) {
         let mut partitions = FuturesUnordered::new();
         for partition in node.partitions() {
@@ -104,15 +115,18 @@ impl Watches {
         }
         tokio::select! {
             _ = partitions.next() => {}
-            () = self.expire(&watch) => {}
+            () = self.maintain(&node, &watch) => {}
             () = node.stopping() => {}
         }
     }
 
-    /// Waits until a watch has no workers, and removes it.
-    async fn expire(&self, watch: &Watch) {
+    /// Wakes the polls that may have to fail, until the watch has no workers. Then removes the watch.
+    async fn maintain(&self, node: &Node, watch: &Watch) {
         loop {
-            tokio::time::sleep(PRUNE_EVERY).await;
+            tokio::time::sleep(CHECK_EVERY).await;
+            if node.check_reach().is_err() || !node.partitions().iter().any(Partition::has_leader) {
+                watch.polls.wake_all();
+            }
             let mut watches = self.0.lock();
             let mut workers = watch.workers.lock();
             workers.retain(|_, worker| worker.idle() < REMEMBER_FOR);
@@ -125,13 +139,14 @@ impl Watches {
 }
 
 impl Watch {
-    fn new(key: Key, partitions: usize) -> Watch {
+    fn new(key: Key, partitions: usize, is_running: bool) -> Watch {
         // Start at a random partition, or a worker that polls rarely would always begin with the same one.
         let first = uuid::Uuid::now_v7().as_u128() as usize % partitions;
         Watch {
             key,
-            hints: watch::Sender::new(vec![Hint::default(); partitions]),
-            queues: (0..partitions).map(|_| tokio::sync::Mutex::new(())).collect(),
+            is_running,
+            polls: Arc::default(),
+            hints: Mutex::new(vec![Hint::default(); partitions]),
             asked: (0..partitions).map(|place| AtomicU64::new(((place + first) % partitions) as u64)).collect(),
             asks: AtomicU64::new(partitions as u64),
             workers: Mutex::default(),
@@ -139,16 +154,8 @@ impl Watch {
     }
 
     /// Returns the hints by partition.
-    pub fn hints(&self) -> watch::Receiver<Vec<Hint>> {
-        self.hints.subscribe()
-    }
-
-    pub fn hint(&self, partition: usize) -> Hint {
-        self.hints.borrow()[partition]
-    }
-
-    pub fn queue(&self, partition: usize) -> &tokio::sync::Mutex<()> {
-        &self.queues[partition]
+    pub fn hints(&self) -> Vec<Hint> {
+        self.hints.lock().clone()
     }
 
     /// Returns a number that is lowest for the partition that was asked least recently.
@@ -166,29 +173,60 @@ impl Watch {
         let topics = self.key.1.iter().map(|topic| topic.to_string()).collect();
         let mut query = AwaitReadiness { namespace: self.key.0.to_string(), topics, ..AwaitReadiness::default() };
         let mut report_at = Instant::now();
+        let mut known = None;
         loop {
             let now = Instant::now();
-            query.workers.clear();
-            if now >= report_at {
-                (query.workers, report_at) = (self.report(), now + REPORT_EVERY);
+            query.workers = if now >= report_at || known.is_none() { self.report() } else { Vec::new() };
+            // All partitions keep the same beat, so that their queries share wake-ups and packets.
+            while report_at <= now {
+                report_at += REPORT_EVERY;
             }
             query.wait_ms = (report_at - now).as_millis() as u32 + 1;
-            let answer = node.at(partition, &query, Call::within(QUERY_TIMEOUT)).await;
-            let readiness = answer.as_ref().ok().and_then(|number| readiness::decode(*number));
-            query.known = readiness::encode(readiness);
-            self.hints.send_if_modified(|hints| hints[place].update(readiness));
-            if readiness.is_none() {
-                tokio::time::sleep(RETRY_AFTER).await;
-                report_at = now;
+            query.known = readiness::encode(known);
+            known = tokio::select! {
+                readiness = self.await_change(node, partition, &query) => readiness,
+                never = self.remind(place, known) => match never {},
+            };
+            if self.hints.lock()[place].update(known) && matches!(known, None | Some(Readiness::Ready(_))) {
+                self.polls.wake_one(place);
             }
         }
     }
 
-    fn report(&self) -> Vec<Worker> {
+    /// Runs the query. Returns `None` if it fails, after a pause if the readiness was unknown before.
+    async fn await_change(&self, node: &Node, partition: &Partition, query: &AwaitReadiness) -> Option<Readiness> {
+        if let Some(replica) = partition.led_here()
+            && let Ok(number) = query.wait(&replica, Some(self.polls.clone())).await
+        {
+            return readiness::decode(number);
+        }
+        let answer = node.at(partition, query, Call::within(QUERY_TIMEOUT)).await.ok().and_then(readiness::decode);
+        if answer.is_none() && readiness::decode(query.known).is_none() {
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+        answer
+    }
+
+    /// Wakes one poll after another for a partition that is not known to be empty. Its work can become available
+    /// without a new hint, for example at the end of a new leader's grace period.
+    async fn remind(&self, partition: usize, readiness: Option<Readiness>) -> Infallible {
+        let mut pause = REMIND_AFTER_MIN;
+        loop {
+            match readiness {
+                Some(Readiness::Empty) => std::future::pending().await,
+                Some(Readiness::Limited) => tokio::time::sleep(REMIND_AFTER_LIMITED).await,
+                Some(Readiness::Ready(_)) | None => tokio::time::sleep(pause).await,
+            }
+            self.polls.wake_one(partition);
+            pause = (pause * 2).min(REMIND_AFTER_MAX);
+        }
+    }
+
+    fn report(&self) -> Vec<PollingWorker> {
         let workers = self.workers.lock();
         let reported = workers.iter().take(REPORTED_MAX);
         reported
-            .map(|(name, it)| Worker {
+            .map(|(name, it)| PollingWorker {
                 executor: name.to_string(),
                 idle_ms: it.idle().as_millis() as u32,
                 handlers: it.handlers,
@@ -210,5 +248,28 @@ impl Drop for Subscription {
             worker.open_polls -= 1;
             worker.last_ended = Instant::now();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn workers_are_idle_only_while_a_poll_for_their_topics_has_long_been_waiting() {
+        let watch = Arc::new(Watch::new(Key::default(), 1, true));
+        watch.workers.lock().insert("a".into(), Presence { open_polls: 0, last_ended: Instant::now(), handlers: 1 });
+        let watches = Watches::default();
+        watches.0.lock().insert(Key::default(), watch.clone());
+        let mut poll = watch.polls.wait(Hello::default(), std::future::pending()).boxed();
+        assert!((&mut poll).now_or_never().is_none());
+        assert!(!watches.has_idle_workers("a"));
+        tokio::time::advance(IDLE_AFTER).await;
+        assert!(watches.has_idle_workers("a"));
+        assert!(!watches.has_idle_workers("a worker of other topics"));
+        drop(poll);
+        assert!(!watches.has_idle_workers("a"));
     }
 }

@@ -15,8 +15,8 @@ use crate::replica::dispatcher_queue;
 /// The most events that are handled before the dispatcher delivers again.
 const EVENTS_AT_ONCE: usize = 256;
 
-/// A proposal in flight.
-pub type Deciding = Pin<Box<dyn Future<Output = Decided> + Send>>;
+/// The proposals in flight.
+pub type Decisions = FuturesUnordered<Pin<Box<dyn Future<Output = Decided> + Send>>>;
 
 /// A proposal and its result.
 pub struct Decided {
@@ -27,7 +27,7 @@ pub struct Decided {
 /// The channels that a dispatcher reads.
 pub struct Inputs {
     pub(super) entries: dispatcher_queue::Receiver,
-    pub decisions: FuturesUnordered<Deciding>,
+    pub decisions: Decisions,
     pub events: mpsc::Receiver<Event>,
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use proto::v1;
 use scheduler::command::Abort;
@@ -14,7 +13,7 @@ use scheduler::shares::{Assignment, Report};
 use scheduler::time::Uptime;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Activity, Outbox, PollerName, Standing, Waiter};
+use super::{Activity, Outbox, PollerName, PollingWorker, Standing, TakenWork, Waiter};
 use crate::error::Error;
 
 /// A message from the dispatcher to an executor's session.
@@ -60,6 +59,8 @@ pub enum Event {
     Drain(SessionId),
     /// The session has ended.
     Close(SessionId),
+    /// A poll takes the work that is waiting now.
+    Take(Hello, oneshot::Sender<TakenWork>),
     /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
     Abandon(SessionId),
     /// Extends the leases of a session.
@@ -80,16 +81,18 @@ pub enum Event {
         not_started: bool,
         reply: oneshot::Sender<Extended>,
     },
-    /// A polling worker made a call this long ago, which may not have reached this partition.
-    Seen(PollerName, Activity, Duration),
-    /// Waits for a change in the readiness of topics.
-    Await(Waiter),
+    /// A polling worker made a call, which may not have reached this partition.
+    Seen(PollerName, Activity),
+    /// Waits for a change in the readiness of topics, and reports the workers that poll them.
+    Await(Waiter, Vec<PollingWorker>),
     /// An executor reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// An executor reports outcomes without a stream.
     Call {
         executor: Arc<str>,
         outcomes: Vec<Outcome>,
+        /// Whether its workers are so idle that a later response delays no job.
+        can_wait: bool,
         /// The verdicts, in any order.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },

@@ -8,8 +8,10 @@ mod messages;
 pub mod outbox;
 pub(crate) mod pollers;
 mod standing;
+mod take;
 mod unseal;
 mod waiters;
+mod waiting_polls;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use leader::dues::Fed;
 use leader::rows::Source;
 use scheduler::command::Kind;
 use scheduler::dispatcher::{
-    Action, Cause, Config, Decision, Extended, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
+    Action, Config, Decision, Extended, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
 };
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
@@ -35,7 +37,9 @@ pub use messages::{ActivityRequest, Event, Handle, Holding, Outbound, ShareRepor
 pub use outbox::{Outbox, Unread, encoding_outbox, outbox};
 pub use pollers::{Activity, PollerName, is_poller};
 pub use standing::Standing;
-pub use waiters::Waiter;
+pub use take::TakenWork;
+pub use waiters::{PollingWorker, Waiter};
+pub use waiting_polls::{WaitingPolls, Wakeup};
 
 use super::activity::History;
 use super::canary;
@@ -49,9 +53,8 @@ use crate::replica::feed::Feed;
 use crate::replica::machine::{Adapter, Rows};
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::{delay, sleep_until_some};
-use inputs::{Decided, Deciding, Inputs};
+use inputs::{Decided, Decisions, Inputs};
 use pollers::Pollers;
-use waiters::Waiters;
 
 /// The capacity of the event channel. When it is full, the executors' streams wait.
 const EVENTS_MAX: usize = 1_024;
@@ -92,9 +95,10 @@ impl Running {
         let (stop, stopped) = oneshot::channel();
         let (alive, ended) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        let own_handle = handle.clone();
         std::thread::Builder::new().name(format!("dispatch-{}", context.partition)).spawn(move || {
             let _alive: oneshot::Sender<()> = alive;
-            runtime.block_on(Runner::new(context).run(inbox, stopped));
+            runtime.block_on(Runner::new(context, own_handle).run(inbox, stopped));
         })?;
         Ok(Running { handle, stop, ended })
     }
@@ -116,7 +120,10 @@ impl Running {
 
 struct Runner {
     context: Context,
+    handle: Handle,
     driver: Driver,
+    /// Whether the dispatcher has more to do without an event.
+    has_more_work: bool,
     /// The origin of the driver's monotonic clock.
     began: Instant,
     sessions: HashMap<SessionId, Outbox>,
@@ -124,16 +131,20 @@ struct Runner {
     canary: Option<SessionId>,
     calls: HashMap<u64, Call>,
     calls_made: u64,
+    /// Whether the latest report may be [deferred](leader::rounds), until the next proposal.
+    may_defer: bool,
     lateness: Lateness,
     targets: Targets,
     actions: Vec<Action>,
     /// The last log index that the driver has seen.
     index: u64,
     pollers: Pollers,
-    waiters: Waiters,
+    waiters: Vec<Waiter>,
+    /// Polls that ask for work. They are served after the streams.
+    takes: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     renewals: u64,
-    /// On a virtual clock: lanes that a limit held back at their last poll, and the time until which that is certain.
-    held_back: HashMap<LaneId, (Cause, Uptime)>,
+    /// On a virtual clock: lanes that the grace period held back at their last poll, and until when that is certain.
+    held_back: HashMap<LaneId, Uptime>,
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
     status_requests: Vec<oneshot::Sender<Standing>>,
     /// Requests for reports on shares, each with whether it wants all of them.
@@ -149,7 +160,7 @@ struct Call {
 }
 
 impl Runner {
-    fn new(context: Context) -> Runner {
+    fn new(context: Context, handle: Handle) -> Runner {
         let config = Config {
             late_bound: delay(context.late_bound),
             late_except: Some(canary::NAMESPACE.into()),
@@ -164,18 +175,22 @@ impl Runner {
         let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);
         Runner {
             context,
+            handle,
             driver,
+            has_more_work: false,
             began: Instant::now(),
             sessions: HashMap::new(),
             canary: None,
             calls: HashMap::new(),
             calls_made: 0,
+            may_defer: false,
             lateness: Lateness::default(),
             targets: Targets::default(),
             actions: Vec::new(),
             index: 0,
             pollers: Pollers::default(),
-            waiters: Waiters::default(),
+            waiters: Vec::new(),
+            takes: Vec::new(),
             renewals: 0,
             held_back: HashMap::new(),
             status_requests: Vec::new(),
@@ -215,27 +230,15 @@ impl Runner {
         let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
         loop {
             let may_send = self.may_send();
-            let mut again = false;
-            if may_send {
-                match self.poll() {
-                    Ok(more) => again = more,
-                    Err(error) => return self.unreadable(error).await,
-                }
-                for mut action in std::mem::take(&mut self.actions) {
-                    again |= self.unseal(&mut action);
-                    self.perform(action, &mut inputs.decisions);
-                }
-                if let Some(noted) = self.driver.dispatcher.take_noted() {
-                    crate::metrics::noted(&noted);
-                    self.context.late.remember(self.context.partition, noted.late);
-                }
-            }
+            let readiness_changes = match self.serve_executors(&mut inputs.decisions) {
+                Ok(at) => at,
+                Err(error) => return self.unreadable(error).await,
+            };
+            let again = std::mem::take(&mut self.has_more_work);
             self.report_shares();
             for reply in std::mem::take(&mut self.status_requests) {
                 let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
             }
-            let up = self.now().up;
-            let readiness_changes = self.waiters.notify(&self.driver.dispatcher, up);
             let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes).min();
             let floors = self.driver.floors_at().map(|at| self.began + at);
             let clock = self.context.clock.clock().clone();
@@ -272,6 +275,33 @@ impl Runner {
             let level = self.context.feed.progress().borrow().level;
             self.driver.raise_floors(elapsed, level);
         }
+    }
+
+    /// Delivers to streams, and then to polls. Returns when the readiness of polled topics changes without an event.
+    fn serve_executors(&mut self, decisions: &mut Decisions) -> Result<Option<Uptime>, StoreError> {
+        self.dispatch(decisions, None)?;
+        for (hello, reply) in std::mem::take(&mut self.takes).into_iter().filter(|(_, reply)| !reply.is_closed()) {
+            let _ = reply.send(self.take(hello, decisions)?);
+        }
+        self.notify_waiters(decisions)
+    }
+
+    /// Performs the dispatcher's next actions, if this node certainly leads. `taken` collects the deliveries of a poll.
+    fn dispatch(&mut self, decisions: &mut Decisions, mut taken: Option<&mut TakenWork>) -> Result<(), StoreError> {
+        if !self.may_send() {
+            self.has_more_work = true;
+            return Ok(());
+        }
+        self.has_more_work = self.poll()?;
+        for mut action in std::mem::take(&mut self.actions) {
+            self.has_more_work |= self.unseal(&mut action);
+            self.perform(action, decisions, taken.as_deref_mut());
+        }
+        if let Some(noted) = self.driver.dispatcher.take_noted() {
+            crate::metrics::noted(&noted);
+            self.context.late.remember(self.context.partition, noted.late);
+        }
+        Ok(())
     }
 
     /// Answers the requests for reports on shares. One for changes waits until there are some.
@@ -327,7 +357,7 @@ impl Runner {
         self.driver.dispatcher.poll(now, &Source(&Rows(&store)), &mut self.actions)
     }
 
-    fn perform(&mut self, action: Action, decisions: &mut FuturesUnordered<Deciding>) {
+    fn perform(&mut self, action: Action, decisions: &mut Decisions, taken: Option<&mut TakenWork>) {
         match action {
             // None of the payloads could be decrypted.
             Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
@@ -340,8 +370,10 @@ impl Runner {
                     self.lateness.add(now, &deliveries);
                     crate::metrics::targets(self.context.partition, self.targets.count(&deliveries, now));
                 }
-                let dispatcher = &self.driver.dispatcher;
-                self.pollers.deliver(session, &deliveries, |lane, position| dispatcher.holds(lane, position));
+                if let Some(taken) = taken.filter(|taken| taken.session == session) {
+                    return taken.deliveries.extend(deliveries);
+                }
+                self.pollers.forget(&deliveries);
                 self.send(session, Outbound::Deliveries(deliveries));
             }
             // In a later term of this node, another dispatcher may have delivered what this one withheld, or may use
@@ -351,7 +383,11 @@ impl Runner {
                     && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
                 let proposal = Proposal::of(ticket, &command);
-                let proposed = self.context.proposer.propose_internal(command);
+                let proposed = if std::mem::take(&mut self.may_defer) && matches!(command, Kind::CompleteRun(_)) {
+                    self.context.proposer.propose_deferred(command)
+                } else {
+                    self.context.proposer.propose_internal(command)
+                };
                 decisions.push(Box::pin(async move { Decided { proposal, decision: decision(proposed).await } }));
             }
             Action::Results { to: Origin::Session(session), results } => {
@@ -392,16 +428,8 @@ impl Runner {
     }
 
     fn close(&mut self, session: SessionId) {
-        self.forget(session);
-        self.driver.dispatcher.close(session);
-    }
-
-    /// Drops the runner's own records of a session. Call it before the dispatcher closes the session.
-    fn forget(&mut self, session: SessionId) {
         self.sessions.remove(&session);
-        if self.pollers.close(Instant::now().into_std(), session) {
-            self.remember_held_back();
-        }
+        self.driver.dispatcher.close(session);
     }
 
     fn hear(&mut self, event: Event) -> Result<(), StoreError> {
@@ -411,10 +439,6 @@ impl Runner {
             Event::Open { reply, .. } if reply.is_closed() => {}
             Event::Open { hello, outbound, reply } => {
                 let is_canary = *hello.executor == *canary::EXECUTOR;
-                let poll = hello.poll.then(|| {
-                    let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
-                    (name, hello.topics.clone())
-                });
                 let rows = self.store()?.snapshot();
                 let welcome = self.driver.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
                 if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
@@ -423,9 +447,6 @@ impl Runner {
                 }
                 let session = welcome.session;
                 self.sessions.insert(session, outbound);
-                if let Some((name, topics)) = poll {
-                    self.pollers.open(Instant::now().into_std(), session, name, topics);
-                }
                 if is_canary {
                     self.canary = Some(session);
                 }
@@ -440,10 +461,8 @@ impl Runner {
             }
             Event::Drain(session) => self.driver.dispatcher.drain(session),
             Event::Close(session) => self.close(session),
-            Event::Abandon(session) => {
-                self.forget(session);
-                self.driver.dispatcher.abandon(now, session);
-            }
+            Event::Take(hello, reply) => self.takes.push((hello, reply)),
+            Event::Abandon(session) => self.driver.dispatcher.abandon(now, session),
             Event::Extend { session, leases, not_started } => {
                 if not_started {
                     self.driver.dispatcher.not_started(now, &leases);
@@ -464,24 +483,23 @@ impl Runner {
                 self.renewals += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
-            Event::Seen(name, activity, ago) => {
-                let now = Instant::now().into_std();
-                self.pollers.see(now.checked_sub(ago).unwrap_or(now), name, activity);
-            }
-            Event::Await(waiter) => self.waiters.add(waiter),
+            Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
+            Event::Await(waiter, workers) => self.add_waiter(waiter, workers),
             Event::Report(session, executor, outcomes) => {
                 if *executor == *domain::triggers::INTERNAL {
                     self.withdraw_payments(&outcomes)?;
                 }
+                self.plan_deferral(now, Origin::Session(session), &outcomes, true)?;
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
-            Event::Call { executor, outcomes, reply } => {
+            Event::Call { executor, outcomes, can_wait, reply } => {
                 if self.driver.dispatcher.has_unknown_leases() {
                     let rows = self.store()?.snapshot();
                     self.driver.adopt_reported(now, &executor, &outcomes, &Rows(&rows))?;
                 }
                 let origin =
                     self.begin_call(Call { is_report: true, missing: outcomes.len(), results: Vec::new(), reply });
+                self.plan_deferral(now, origin, &outcomes, can_wait)?;
                 self.driver.dispatcher.report(now, origin, &executor, outcomes);
             }
             Event::Abort { command, generation, reply } => {
@@ -500,6 +518,28 @@ impl Runner {
                 let _ = reply.send(held.collect());
             }
         }
+        Ok(())
+    }
+
+    /// Decides whether the outcomes that are about to be reported wait for the node's next entry.
+    fn plan_deferral(
+        &mut self,
+        now: Now,
+        from: Origin,
+        outcomes: &[Outcome],
+        can_wait: bool,
+    ) -> Result<(), StoreError> {
+        let Context { proposer, feed, clock, .. } = &self.context;
+        // A lane has one run in flight, so these outcomes could queue behind a deferred one.
+        if self.driver.dispatcher.has_undecided() {
+            proposer.rounds().end_deferral();
+        }
+        let has_waiting_caller = !feed.triggers().is_empty();
+        self.may_defer = can_wait
+            && !has_waiting_caller
+            && !clock.clock().is_virtual()
+            && proposer.rounds().fires_soon(now.time)
+            && self.driver.dispatcher.may_defer(from, outcomes, &Source(&Rows(&self.store()?)))?;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Remembers workers that poll. The dispatcher knows them only during the short sessions of their polls.
+//! Remembers workers that poll. The dispatcher knows them only while they take work.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -44,8 +44,8 @@ pub type TopicName = (Arc<str>, Arc<str>);
 /// A call that shows that a worker is alive.
 #[derive(Clone, Debug)]
 pub enum Activity {
-    /// It has polled for these topics, and has this many handlers. 0 keeps the known number.
-    Poll(Vec<Arc<str>>, u32),
+    /// It has polled for these topics.
+    Poll(Vec<Arc<str>>),
     /// It has renewed a lease, of this topic if that is known. The topics of its last polls stay valid.
     Renewal(Option<Arc<str>>),
 }
@@ -54,7 +54,6 @@ pub enum Activity {
 #[derive(Debug, Default)]
 pub(super) struct Pollers {
     known: BTreeMap<PollerName, Poller>,
-    open: HashMap<SessionId, PollerName>,
     /// The worker that received each row. The row may have ended since.
     delivered: HashMap<(LaneId, Position), PollerName>,
     prune_at: usize,
@@ -69,36 +68,59 @@ struct Poller {
     topics: BTreeMap<Arc<str>, (Instant, u32)>,
 }
 
+impl Poller {
+    fn add_topics(&mut self, now: Instant, topics: &[Arc<str>], handlers: u32) {
+        for topic in topics {
+            if let Some((polled, known)) = self.topics.get_mut(topic) {
+                *polled = now;
+                *known = if handlers > 0 { handlers } else { *known };
+            } else if self.topics.len() < TOPICS_MAX {
+                self.topics.insert(topic.clone(), (now, handlers.max(1)));
+            }
+        }
+    }
+}
+
 impl Pollers {
     /// Records a poll or a renewal, in this partition or another one.
     pub fn see(&mut self, now: Instant, name: PollerName, activity: Activity) {
+        match activity {
+            Activity::Poll(topics) => {
+                self.mark_served(now, &name.namespace, &topics);
+                self.record_poll(now, name, &topics, 0);
+            }
+            Activity::Renewal(topic) => {
+                self.mark_served(now, &name.namespace, topic.as_slice());
+                self.connect(now, name).add_topics(now, topic.as_slice(), 0);
+            }
+        }
+    }
+
+    /// Records a worker's topics and its number of handlers. 0 keeps the known number.
+    pub fn record_poll(&mut self, now: Instant, name: PollerName, topics: &[Arc<str>], handlers: u32) {
+        let poller = self.connect(now, name);
+        poller.topics.retain(|topic, (polled, _)| is_recent(*polled, now) || topics.contains(topic));
+        poller.add_topics(now, topics, handlers);
+    }
+
+    fn connect(&mut self, now: Instant, name: PollerName) -> &mut Poller {
         if self.known.len() >= POLLERS_MAX
             && !self.known.contains_key(&name)
             && let Some(oldest) = self.known.iter().min_by_key(|(_, poller)| poller.seen).map(|(name, _)| name.clone())
         {
             self.known.remove(&oldest);
         }
-        let namespace = name.namespace.clone();
         let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
         poller.seen = poller.seen.max(now);
-        let (topics, handlers) = match activity {
-            Activity::Poll(topics, handlers) => {
-                poller.topics.retain(|topic, (polled, _)| is_recent(*polled, now) || topics.contains(topic));
-                (topics, handlers)
-            }
-            Activity::Renewal(topic) => (Vec::from_iter(topic), 0),
-        };
+        poller
+    }
+
+    /// Records that a worker has polled these topics, or has renewed a lease of theirs.
+    pub fn mark_served(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
         for topic in topics {
             let served = (namespace.clone(), topic.clone());
             if self.served.len() < SERVED_MAX || self.served.contains_key(&served) {
                 self.served.insert(served, now);
-            }
-            if poller.topics.len() < TOPICS_MAX || poller.topics.contains_key(&topic) {
-                let (polled, known) = poller.topics.entry(topic).or_insert((now, 1));
-                *polled = now;
-                if handlers > 0 {
-                    *known = handlers;
-                }
             }
         }
     }
@@ -116,30 +138,17 @@ impl Pollers {
         polls.filter(|(polled, _)| polled.elapsed() < Duration::from_millis(SAMPLE_MS)).map(|(_, count)| count).sum()
     }
 
-    /// Records the session of a poll.
-    pub fn open(&mut self, now: Instant, session: SessionId, name: PollerName, topics: Vec<Arc<str>>) {
-        self.see(now, name.clone(), Activity::Poll(topics, 0));
-        self.open.insert(session, name);
-    }
-
-    /// Records the end of a session, and returns whether it was a poll.
-    pub fn close(&mut self, now: Instant, session: SessionId) -> bool {
-        let Some(name) = self.open.remove(&session) else { return false };
-        if let Some(poller) = self.known.get_mut(&name) {
-            poller.seen = now;
+    /// Forgets rows that a stream has received. A polling worker may have released them.
+    pub fn forget(&mut self, deliveries: &[Delivery]) {
+        if !self.delivered.is_empty() {
+            deliveries.iter().for_each(|delivery| _ = self.delivered.remove(&(delivery.lane, delivery.row.position)));
         }
-        true
     }
 
-    /// Records deliveries to any session. `is_held` returns whether a row is still in flight.
-    pub fn deliver(&mut self, session: SessionId, deliveries: &[Delivery], is_held: impl Fn(LaneId, Position) -> bool) {
+    /// Records deliveries to a worker. `is_held` returns whether a row is still in flight.
+    pub fn deliver(&mut self, name: &PollerName, deliveries: &[Delivery], is_held: impl Fn(LaneId, Position) -> bool) {
         let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
-        match self.open.get(&session) {
-            Some(name) => self.delivered.extend(rows.map(|row| (row, name.clone()))),
-            None if self.delivered.is_empty() => {}
-            // A poller may have released these rows.
-            None => rows.for_each(|row| _ = self.delivered.remove(&row)),
-        }
+        self.delivered.extend(rows.map(|row| (row, name.clone())));
         if self.delivered.len() >= self.prune_at.max(PRUNE_FROM) {
             self.prune(is_held);
         }
@@ -151,23 +160,15 @@ impl Pollers {
         self.prune_at = 2 * self.delivered.len();
     }
 
-    /// Replaces the sessions of open polls with one entry for each connected worker, and marks lanes that wait for
-    /// such a worker as waiting for credit. `exists` returns whether a namespace has a topic in this partition.
+    /// Adds a session for each connected worker, and marks lanes that wait for such a worker as waiting for credit.
+    /// `exists` returns whether a namespace has a topic in this partition.
     pub fn add_to(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
-        let mut credits: HashMap<&PollerName, u32> = HashMap::new();
-        status.sessions.retain(|session| {
-            let name = self.open.get(&session.session).filter(|name| self.known.contains_key(name));
-            name.map(|name| *credits.entry(name).or_default() += session.credit).is_none()
-        });
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
         self.delivered.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
         let mut served: HashSet<(&str, &str)> = HashSet::new();
-        for (name, poller) in &self.known {
-            if !is_recent(poller.seen, now) && !credits.contains_key(name) {
-                continue;
-            }
+        for (name, poller) in self.known.iter().filter(|(_, poller)| is_recent(poller.seen, now)) {
             served.extend(poller.topics.keys().map(|topic| (&*name.namespace, &**topic)));
-            let [credit, in_flight] = [&credits, &in_flight].map(|counts| counts.get(name).copied().unwrap_or(0));
+            let in_flight = in_flight.get(name).copied().unwrap_or(0);
             status.sessions.push(SessionStatus {
                 session: POLLER_SESSION,
                 executor: name.executor.clone(),
@@ -175,9 +176,9 @@ impl Pollers {
                 topics: poller.topics.keys().filter(|topic| exists(&name.namespace, topic)).cloned().collect(),
                 subscribed: poller.topics.keys().cloned().collect(),
                 in_flight,
-                in_flight_max: in_flight + credit,
+                in_flight_max: in_flight,
                 handlers: poller.topics.values().map(|(_, handlers)| *handlers).collect(),
-                credit,
+                credit: 0,
                 draining: false,
                 stalled: false,
                 delivered: 0,
@@ -224,7 +225,7 @@ mod tests {
     }
 
     fn poll(topics: &[&str]) -> Activity {
-        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect(), 0)
+        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect())
     }
 
     /// Returns each connected worker as its name and its topics.
@@ -244,8 +245,7 @@ mod tests {
         assert_eq!(connected(&pollers, at(5_000)), [""; 0]);
         pollers.see(at(60_000), name("w"), Activity::Renewal(None));
         assert_eq!(connected(&pollers, at(64_999)), ["w a,b"]);
-        pollers.open(at(70_000), SessionId(1), name("w"), vec!["c".into()]);
-        assert!(pollers.close(at(90_000), SessionId(1)));
+        pollers.see(at(90_000), name("w"), poll(&["c"]));
         assert_eq!(connected(&pollers, at(94_999)), ["w c"]);
     }
 

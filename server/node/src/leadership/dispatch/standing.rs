@@ -39,10 +39,10 @@ impl Runner {
         let now = self.now();
         let mut status = self.driver.dispatcher.status(now);
         let mut wake = self.driver.dispatcher.next_wake();
-        self.held_back.retain(|_, (_, until)| *until > now.up);
+        self.held_back.retain(|_, until| *until > now.up);
         for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoExecutor)) {
-            if let Some(&(cause, until)) = self.held_back.get(&lane.lane) {
-                lane.cause = Some(cause);
+            if let Some(&until) = self.held_back.get(&lane.lane) {
+                lane.cause = Some(Cause::Grace);
                 wake = wake.into_iter().chain([until]).min();
             }
         }
@@ -51,9 +51,12 @@ impl Runner {
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
         self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
-        // Between two polls, the dispatcher does not know that work would wait for a share anyway.
+        // Between two polls, the dispatcher does not know that work would wait for a limit anyway.
         for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoCredit)) {
-            lane.cause = self.driver.dispatcher.lacks_share(lane.lane.topic()).or(lane.cause);
+            if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.up, lane.lane.topic()) {
+                lane.cause = Some(cause);
+                wake = wake.into_iter().chain(until).min();
+            }
         }
         Standing {
             status,
@@ -96,10 +99,10 @@ impl Runner {
         }
     }
 
-    /// Remembers the lanes that a limit holds back, before a poll ends and the dispatcher forgets that cause.
+    /// Remembers the lanes that the grace period holds back, before a poll ends and the dispatcher forgets that cause.
     ///
     /// A virtual clock would otherwise wait for a poll to take this work, while the work waits for the clock.
-    pub(super) fn remember_held_back(&mut self) {
+    pub(super) fn remember_grace(&mut self) {
         if !self.context.clock.clock().is_virtual() {
             return;
         }
@@ -107,11 +110,7 @@ impl Runner {
         for lane in self.driver.dispatcher.status(self.now()).lanes {
             match lane.cause {
                 Some(Cause::NoExecutor) => {}
-                Some(cause @ (Cause::RateLimit | Cause::Concurrency | Cause::Grace))
-                    if lane.ready > 0 || lane.unread =>
-                {
-                    self.held_back.insert(lane.lane, (cause, until));
-                }
+                Some(Cause::Grace) if lane.ready > 0 || lane.unread => _ = self.held_back.insert(lane.lane, until),
                 _ => _ = self.held_back.remove(&lane.lane),
             }
         }

@@ -1,0 +1,77 @@
+//! Leases the waiting work of a partition to one poll, in one step.
+
+use std::time::Instant;
+
+use leader::rows::Source;
+use scheduler::dispatcher::{Delivery, Hello, SessionId};
+use scheduler::store::StoreError;
+
+use super::inputs::Decisions;
+use super::{Activity, Event, Handle, PollerName, Runner};
+use crate::replica::machine::Rows;
+
+/// The work that a poll has taken. Unless it is confirmed, dropping it returns the work without using an attempt.
+pub struct TakenWork {
+    pub partition: u32,
+    pub deliveries: Vec<Delivery>,
+    pub(super) session: SessionId,
+    /// `None` if there is nothing to return.
+    return_to: Option<Handle>,
+}
+
+impl TakenWork {
+    /// Leaves the leases with the caller of the poll.
+    pub fn confirm(mut self) {
+        self.return_to = None;
+    }
+}
+
+impl Drop for TakenWork {
+    fn drop(&mut self) {
+        let TakenWork { partition, session, .. } = *self;
+        if let Some(dispatcher) = self.return_to.take()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            // This fails only if the term has ended, which also ends the leases.
+            runtime.spawn(async move { dispatcher.send(partition, Event::Abandon(session)).await });
+        }
+    }
+}
+
+impl Runner {
+    /// Dispatches once with a session for the poll. Streams must have had their turn before.
+    pub(super) fn take(&mut self, mut hello: Hello, decisions: &mut Decisions) -> Result<TakenWork, StoreError> {
+        let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
+        self.pollers.see(Instant::now(), name.clone(), Activity::Poll(hello.topics.clone()));
+        self.driver.dispatcher.omit_idle_topics(&mut hello);
+        let store = self.store()?;
+        let session = self.driver.dispatcher.open(self.now(), hello, &Source(&Rows(&store)))?.session;
+        let mut work =
+            TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
+        self.dispatch(decisions, Some(&mut work))?;
+        self.remember_grace();
+        self.driver.dispatcher.close(session);
+        self.pollers.deliver(&name, &work.deliveries, |lane, position| self.driver.dispatcher.holds(lane, position));
+        work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
+        // The poll's shards have returned to the streams.
+        self.dispatch(decisions, None)?;
+        Ok(work)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The work would otherwise wait for its lease to expire, and lose an attempt.
+    #[tokio::test]
+    async fn only_unconfirmed_work_returns_even_while_the_dispatcher_is_full() {
+        let (handle, mut events) = Handle::new(1);
+        handle.send(0, Event::Drain(SessionId(1))).await.expect("there is room for one");
+        let work = |session| TakenWork { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
+        work(SessionId(2)).confirm();
+        drop(work(SessionId(3)));
+        assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
+        assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(3)))));
+    }
+}

@@ -1,0 +1,118 @@
+//! The queue in which the polls of one node wait for one set of topics.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use scheduler::dispatcher::Hello;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::TakenWork;
+
+/// The reason why a poll has left the queue.
+pub enum Wakeup {
+    /// A dispatcher of this node has served it.
+    Served(TakenWork),
+    /// This partition may have work.
+    Ask(usize),
+}
+
+type WaitingPoll = (Hello, oneshot::Sender<Wakeup>);
+
+#[derive(Default)]
+pub struct WaitingPolls(Mutex<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    /// Each poll with the start of its wait.
+    polls: BTreeMap<u64, (WaitingPoll, Instant)>,
+    last_number: u64,
+}
+
+/// Removes a poll from the queue when dropped.
+struct Place<'a>(&'a WaitingPolls, u64);
+
+impl WaitingPolls {
+    /// Waits at the end of the queue for a wake-up, or until `stop` resolves.
+    pub async fn wait(&self, hello: Hello, stop: impl Future<Output = ()>) -> Option<Wakeup> {
+        let (sender, mut receiver) = oneshot::channel();
+        let place = {
+            let queue = &mut *self.0.lock();
+            queue.last_number += 1;
+            queue.polls.insert(queue.last_number, ((hello, sender), Instant::now()));
+            Place(self, queue.last_number)
+        };
+        tokio::select! {
+            wakeup = &mut receiver => return wakeup.ok(),
+            () = stop => drop(place),
+        }
+        // A dispatcher may be serving the poll right now.
+        receiver.await.ok()
+    }
+
+    /// Returns how long the first poll has been waiting, or zero if none waits.
+    pub fn longest_wait(&self) -> Duration {
+        self.0.lock().polls.values().next().map_or(Duration::ZERO, |(_, since)| since.elapsed())
+    }
+
+    /// Makes the first poll ask a partition.
+    pub fn wake_one(&self, partition: usize) {
+        if let Some((_, poll)) = self.pop() {
+            let _ = poll.send(Wakeup::Ask(partition));
+        }
+    }
+
+    pub fn wake_all(&self) {
+        self.0.lock().polls.clear();
+    }
+
+    pub(super) fn pop(&self) -> Option<WaitingPoll> {
+        self.0.lock().polls.pop_first().map(|(_, (poll, _))| poll)
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let Place(WaitingPolls(queue), number) = self;
+        queue.lock().polls.remove(number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_wakeup_reaches_only_the_first_poll_that_still_waits() {
+        let polls = WaitingPolls::default();
+        assert!(matches!(polls.wait(Hello::default(), async {}).now_or_never(), Some(None)));
+        let [cancelled, first, second] = [(); 3].map(|()| {
+            let mut poll = polls.wait(Hello::default(), pending()).boxed();
+            assert!((&mut poll).now_or_never().is_none());
+            poll
+        });
+        drop(cancelled);
+        polls.wake_one(7);
+        assert!(matches!(first.now_or_never(), Some(Some(Wakeup::Ask(7)))));
+        assert!(second.now_or_never().is_none());
+        assert!(polls.pop().is_none());
+    }
+
+    #[test]
+    fn a_poll_that_is_being_served_outlasts_its_wait() {
+        let polls = WaitingPolls::default();
+        let (stop, stopped) = oneshot::channel::<()>();
+        let mut poll = polls.wait(Hello::default(), stopped.map(drop)).boxed();
+        assert!((&mut poll).now_or_never().is_none());
+        let (_, reply) = polls.pop().expect("it waits");
+        drop(stop);
+        assert!((&mut poll).now_or_never().is_none());
+        assert!(reply.send(Wakeup::Ask(0)).is_ok());
+        assert!(matches!(poll.now_or_never(), Some(Some(_))));
+    }
+}

@@ -1,0 +1,103 @@
+//! Takes the waiting work of one partition for a poll, from a dispatcher on this node or another one.
+
+use node::leadership::dispatch::{Event, Handle, TakenWork};
+use proto::v1;
+use scheduler::dispatcher::Hello;
+
+use super::ExecutorHandler;
+use super::poll_failures::Failures;
+use super::poll_remote::Remote;
+use crate::convert;
+
+/// An upper bound for the size of one delivery: 64 KiB of payload and outputs, 20 KiB of labels, 4 KiB of ids of
+/// dependencies, and names.
+pub(super) const DELIVERY_BYTES_MAX: usize = 92 << 10;
+
+/// The state that all requests of one poll share.
+pub(super) struct Poller {
+    pub handler: ExecutorHandler,
+    /// The validated poll, with the limits of the whole response.
+    pub hello: Hello,
+    pub failures: Failures,
+}
+
+/// The part of a response that one partition has delivered.
+#[derive(Default)]
+pub(super) struct ResponsePart {
+    pub deliveries: Vec<v1::Delivery>,
+    /// The leases, if this node has granted them. Another node takes its work back when the poll is listed as lost.
+    pub local: Option<TakenWork>,
+}
+
+impl From<TakenWork> for ResponsePart {
+    fn from(mut work: TakenWork) -> ResponsePart {
+        let deliveries = convert::deliveries(work.partition, std::mem::take(&mut work.deliveries));
+        ResponsePart { deliveries, local: Some(work) }
+    }
+}
+
+/// The location of a partition's dispatcher.
+enum Location {
+    Local(Handle),
+    /// The endpoint of another node.
+    Remote(String),
+}
+
+impl Poller {
+    /// Returns whether a partition has a leader to ask.
+    pub fn reaches(&self, partition: usize) -> bool {
+        self.locate(partition).is_some()
+    }
+
+    /// Takes at most `max` deliveries, and stops after the first that exceeds `bytes_max`. Returns none if the
+    /// partition has no leader that responds.
+    pub async fn take(&self, partition: usize, max: u32, bytes_max: usize) -> ResponsePart {
+        let number = partition as u32;
+        match self.locate(partition) {
+            Some(Location::Local(handle)) => {
+                let hello = Hello { in_flight_max: max, bytes_max, ..self.hello.clone() };
+                handle.ask(number, |reply| Event::Take(hello, reply)).await.map(ResponsePart::from).unwrap_or_default()
+            }
+            Some(Location::Remote(endpoint)) => {
+                let hello = self.remote_hello(number, max, bytes_max);
+                let record = self.failures.recorder(&self.handler.node.partitions()[partition]);
+                let deliveries = Remote::new(self.handler.clone(), endpoint, hello, record).read().await;
+                ResponsePart { deliveries, local: None }
+            }
+            None => ResponsePart::default(),
+        }
+    }
+
+    fn locate(&self, partition: usize) -> Option<Location> {
+        let node = &self.handler.node;
+        let partition = &node.partitions()[partition];
+        if let Some(handle) = partition.led_here().and_then(|replica| replica.dispatcher()) {
+            return Some(Location::Local(handle));
+        }
+        partition.leader_endpoint().filter(|_| partition.has_leader()).map(Location::Remote)
+    }
+
+    /// Returns the hello for another node.
+    fn remote_hello(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
+        let polled = v1::Polled {
+            executor: self.hello.executor.to_string(),
+            bytes_max: bytes_max as u32,
+            lost_poll_ids: self.hello.lost_polls.clone(),
+        };
+        v1::Hello {
+            executor: self.hello.executor.to_string(),
+            namespace: self.hello.namespace.to_string(),
+            topics: self.hello.topics.iter().map(|topic| topic.to_string()).collect(),
+            partition,
+            held: Vec::new(),
+            client: concat!("bosingakd/", env!("CARGO_PKG_VERSION")).into(),
+            max_in_flight: in_flight_max,
+            direct: true,
+            polled: Some(polled),
+            accepts_offers: self.hello.accepts_offers,
+            credit: 0,
+            instance: self.hello.instance,
+            handlers: 0,
+        }
+    }
+}
