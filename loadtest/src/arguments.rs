@@ -91,6 +91,9 @@ pub struct Arguments {
     /// valentine: load as a multiple of an ordinary day's 500,000 gifts; 10 is December, and 50 is 14 February.
     #[arg(long, default_value_t = 10)]
     pub factor: u64,
+    /// valentine: start from the reserved gifts in this folder. If it does not exist, the run fills it first.
+    #[arg(long, value_name = "DIR")]
+    pub saved_night: Option<PathBuf>,
     /// flash-sale: price of a unit in won. With a price, orders are paid, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
@@ -271,6 +274,9 @@ impl Arguments {
         if self.polled && self.scenario != Scenario::Burst {
             return Err("--polled: allowed only with burst".into());
         }
+        if self.saved_night.is_some() && self.scenario != Scenario::Valentine {
+            return Err("--saved-night: allowed only with valentine".into());
+        }
         let has_providers = self.scenario.has_gifts() || self.price > 0;
         if self.ceiling && !has_providers {
             return Err("--ceiling: allowed only with gifts or --price".into());
@@ -393,6 +399,7 @@ mod tests {
             "gift-midnight --ceiling --handlers 0",
             "gift-failover --spawn 1",
             "burst --ceiling",
+            "burst --saved-night night",
             "valentine --factor 0",
             "valentine --seconds 3601",
             "valentine --factor 50 --seconds 1800",

@@ -37,26 +37,14 @@ impl Target {
     pub async fn start_with(arguments: &Arguments, settings: &[(&str, String)]) -> anyhow::Result<Self> {
         let cluster = match arguments.nodes() {
             0 => None,
-            nodes => {
-                let mut options = Options {
-                    nodes,
-                    partitions: arguments.partitions,
-                    settings: Vec::new(),
-                    within: Some(arguments.dir.clone()),
-                    ..Options::default()
-                }
-                .sharing_cores()
-                .with("raft.sync_delay", &format!("\"{}ms\"", arguments.sync_delay.as_millis()));
-                for (key, value) in settings {
-                    options = options.with(key, value);
-                }
-                Some(if arguments.tls {
-                    Cluster::start_with_tls(options).await?
-                } else {
-                    Cluster::start(options).await?
-                })
-            }
+            _ if arguments.tls => Some(Cluster::start_with_tls(node_options(arguments, settings)).await?),
+            _ => Some(Cluster::start(node_options(arguments, settings)).await?),
         };
+        Self::connect(arguments, cluster).await
+    }
+
+    /// Connects to running nodes: those of `cluster`, or else those of `--endpoint`.
+    pub async fn connect(arguments: &Arguments, cluster: Option<Cluster>) -> anyhow::Result<Self> {
         let endpoints = cluster.as_ref().map_or_else(|| arguments.endpoint.clone(), Cluster::endpoints);
         let router = Arc::new(Router::new(&endpoints, arguments.unrouted).await?);
         let (file_system, sync_p50) = match &cluster {
@@ -109,6 +97,18 @@ impl Target {
     pub fn own(&mut self) -> anyhow::Result<&mut Cluster> {
         self.cluster.as_mut().context("this scenario must start its own nodes: use --spawn")
     }
+}
+
+/// Returns the options of started nodes, with additional settings in TOML syntax.
+pub fn node_options(arguments: &Arguments, settings: &[(&str, String)]) -> Options {
+    let options = Options {
+        nodes: arguments.nodes(),
+        partitions: arguments.partitions,
+        settings: settings.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect(),
+        within: Some(arguments.dir.clone()),
+        ..Options::default()
+    };
+    options.sharing_cores().with("raft.sync_delay", &format!("\"{}ms\"", arguments.sync_delay.as_millis()))
 }
 
 /// Returns a directory's file system and median sync time. Fails if it is in memory, where results would be

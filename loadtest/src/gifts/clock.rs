@@ -36,6 +36,12 @@ impl Clock {
         Self::at(clock::now_ms())
     }
 
+    /// Creates the clock for nodes that start now, and whose time continues at `cluster_ms`.
+    #[must_use]
+    pub fn resume(midnight_ms: i64, cluster_ms: i64) -> Self {
+        Self { midnight_ms, behind_ms: clock::now_ms() - cluster_ms }
+    }
+
     fn at(now_ms: i64) -> Self {
         let midnight_ms = now_ms - now_ms.rem_euclid(MINUTE_MS);
         Self { midnight_ms, behind_ms: now_ms - (midnight_ms - NOON_TO_MIDNIGHT_MS) }

@@ -8,6 +8,7 @@ mod oracle;
 mod read;
 mod reserve;
 mod restore;
+mod saved_night;
 mod world;
 
 pub use calibrate::{confirms_per_s, ledger_of_gifts};
@@ -15,4 +16,5 @@ pub use oracle::Gifts;
 pub use read::{accept_some, settle};
 pub use reserve::{Patience, reserve};
 pub use restore::Backup;
+pub use saved_night::SavedNight;
 pub use world::{Spent, World};

@@ -1,5 +1,6 @@
 //! The whole setup of a gift scenario: nodes, providers, executors and the oracle.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,11 +12,12 @@ use serde_json::{Value, json};
 
 use super::clock::Clock;
 use super::oracle::Gifts;
-use super::{executors, fixtures};
+use super::saved_night::SavedNight;
+use super::{calibrate, executors, fixtures};
 use crate::arguments::Arguments;
 use crate::http::Connection;
 use crate::report::Report;
-use crate::target::Target;
+use crate::target::{self, Target};
 
 /// The time limit of a call that is not measured, including its retries.
 const CALL_WITHIN: Duration = Duration::from_secs(30);
@@ -38,6 +40,7 @@ pub struct World {
     pub clock: Clock,
     /// The start of every gift's id.
     pub(super) prefix: String,
+    pub(super) key_file: PathBuf,
 }
 
 /// A snapshot of CPU times and of counters, for comparison with a later one.
@@ -55,12 +58,22 @@ pub struct Spent {
 }
 
 impl World {
-    /// Starts everything, and puts the products on sale.
-    pub async fn start(arguments: &Arguments, expected: u64) -> anyhow::Result<Self> {
+    /// Starts everything, and puts the products on sale. With a saved night, its `expected` gifts are reserved.
+    pub async fn start(arguments: &Arguments, expected: u64, saved: Option<&SavedNight>) -> anyhow::Result<Self> {
         let place = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir_in(arguments.dir.canonicalize()?)?;
-        let (key_file, clock) = (rig::write_key(place.path())?, Clock::now());
+        let key_file = match saved {
+            Some(night) => night.key_file(),
+            None => rig::write_key(place.path())?,
+        };
+        let clock = saved.map_or_else(Clock::now, SavedNight::clock);
         let settings = [("gift.key_file", format!("{key_file:?}")), ("clock.behind", clock.setting())];
-        let mut target = Target::start_with(arguments, &settings).await?;
+        let mut target = match saved {
+            Some(night) => {
+                let cluster = night.start_nodes(target::node_options(arguments, &settings)).await?;
+                Target::connect(arguments, Some(cluster)).await?
+            }
+            None => Target::start_with(arguments, &settings).await?,
+        };
         let prefix = format!("night-{}", arguments.seed);
         let gifts = Arc::new(Mutex::new(Gifts::new(&prefix, expected, SAMPLE)));
         let oracle = gifts.clone();
@@ -75,7 +88,22 @@ impl World {
         for (id, name, price_won) in fixtures::PRODUCTS {
             shop.put_on_sale(id, "보신각 상점", name, price_won).await?;
         }
-        Ok(Self { target, shop, gifts, clock, prefix })
+        let world = Self { target, shop, gifts, clock, prefix, key_file };
+        if saved.is_some() {
+            world.record_saved_gifts(expected).await?;
+        }
+        Ok(world)
+    }
+
+    /// Adds gifts that the nodes already hold to the oracle, and their payments to the provider.
+    async fn record_saved_gifts(&self, count: u64) -> anyhow::Result<()> {
+        let orders = (0..count).map(|_| {
+            let mut gifts = self.gifts.lock();
+            let number = gifts.ask(true);
+            gifts.reserve(number, None);
+            (fixtures::id(&self.prefix, number), fixtures::price(number))
+        });
+        calibrate::capture(self.shop.fakes(), orders).await.map(drop)
     }
 
     /// Advances the nodes so that their midnight falls on `moment_ms` of the machine's clock. Fails if they would pass

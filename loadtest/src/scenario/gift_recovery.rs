@@ -32,7 +32,7 @@ pub async fn failover(run: &Run) -> anyhow::Result<Report> {
     limit(&mut report, "all_sent_after_midnight_s", ended_s, FAILOVER_WITHIN_S);
     let oracle = world.gifts.lock();
     let slowest_s = oracle.notified_after.percentiles().max / 1e3;
-    limit(&mut report, "slowest_notification_after_its_gift_s", slowest_s, NOTIFIED_WITHIN_S);
+    limit(&mut report, gifts::SLOWEST_NOTIFICATION, slowest_s, NOTIFIED_WITHIN_S);
     if let missing @ 1.. = oracle.progress.arrived.saturating_sub(oracle.progress.notified_sent) {
         report.findings.push(format!("{missing} senders were not notified"));
     }

@@ -1,5 +1,6 @@
 //! The common steps of the gift scenarios: reserving, advancing to midnight, and the final checks.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -8,8 +9,10 @@ use anyhow::Context;
 use jiff::Timestamp;
 use tokio::task::JoinSet;
 
-use super::{Run, until_ms};
-use crate::gifts::{self, Gifts, Patience, Spent, World};
+use super::{Run, idle, until_ms};
+use crate::arguments::Arguments;
+use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World};
+use crate::progress::Progress;
 use crate::report::{Report, grouped};
 
 /// The default number of concurrent reservations before midnight.
@@ -25,7 +28,7 @@ const PREPARING_BEGINS: Duration = Duration::from_secs(3);
 /// The slowest preparation that a run waits for.
 const PREPARED_PER_S_MIN: u64 = 500;
 /// Nodes that together use fewer cores count as idle. The heartbeats of each partition add to that.
-const IDLE_CORES: f64 = 0.08;
+const IDLE_CORES: f64 = 0.25;
 const IDLE_CORES_PER_PARTITION: f64 = 0.01;
 /// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -33,6 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SUCCESS_PER_MILLE: u64 = 999;
 /// The field of the report that shows whether all gifts were sent within a minute after midnight.
 pub const SENT_WITHIN_A_MINUTE: &str = "target_all_sent_within_60_s";
+/// The field of the report with the longest time from a gift's message to the notification of its sender.
+pub const SLOWEST_NOTIFICATION: &str = "slowest_notification_after_its_gift_s";
 
 /// The measurements of the reservations before midnight.
 pub struct Reservations {
@@ -44,8 +49,38 @@ pub struct Reservations {
 
 /// Starts all processes, and reports the rate of the providers alone.
 pub async fn start(run: &Run, expected: u64, scenario: &str) -> anyhow::Result<(Arc<World>, Report)> {
+    start_from(run, expected, scenario, None).await
+}
+
+/// Like [`start`] and [`reserve`], but takes the gifts from a folder. If that does not exist, it is filled first.
+pub async fn start_saved(run: &Run, count: u64, scenario: &str, folder: &Path) -> anyhow::Result<(Arc<World>, Report)> {
+    let night = match SavedNight::open(folder, &run.arguments, count)? {
+        Some(night) => night,
+        None => save_night(run, count, folder).await?,
+    };
+    let (world, mut report) = start_from(run, count, scenario, Some(&night)).await?;
+    report.throughput_per_s = night.reservations_per_s();
+    Ok((world, report))
+}
+
+/// Reserves gifts as fast as the cluster allows, and saves them.
+async fn save_night(run: &Run, count: u64, folder: &Path) -> anyhow::Result<SavedNight> {
+    let run = Run { arguments: Arguments { ceiling: true, ..run.arguments.clone() }, progress: Progress::default() };
+    let (world, _) = start(&run, count, run.arguments.scenario.name()).await?;
+    let reservations = reserve(&run, &world, count).await?;
+    let mut world = Arc::into_inner(world).context("the world is in use")?;
+    idle::wait(&run, &mut world.target).await?;
+    SavedNight::save(folder, &run.arguments, world, reservations.per_s)
+}
+
+async fn start_from(
+    run: &Run,
+    expected: u64,
+    scenario: &str,
+    saved: Option<&SavedNight>,
+) -> anyhow::Result<(Arc<World>, Report)> {
     run.progress.say(&format!("starting {} nodes, executors and providers", run.arguments.nodes()));
-    let world = World::start(&run.arguments, expected).await?;
+    let world = World::start(&run.arguments, expected, saved).await?;
     let mut report = world.target.report(scenario);
     report.success_per_mille = SUCCESS_PER_MILLE;
     let setup = if run.arguments.ceiling { "ceiling: no provider limits" } else { "default executor and limits" };
@@ -169,8 +204,9 @@ async fn until_zero(world: &World, left: impl Fn(&Gifts) -> u64) -> bool {
 
 /// Reports the searches of the provider in these periods, which had no fault. A search, or a second notification,
 /// makes the verdict bad, unless a leader has changed: its successor cannot know which work has started.
-pub fn judge_searches(world: &World, periods: [(Spent, Spent); 2], report: &mut Report) {
-    let counts = periods.map(|(from, to)| (to.searches_since(&from), to.leader_changes_since(&from)));
+pub fn judge_searches(world: &World, periods: impl IntoIterator<Item = (Spent, Spent)>, report: &mut Report) {
+    let counts: Vec<_> =
+        periods.into_iter().map(|(from, to)| (to.searches_since(&from), to.leader_changes_since(&from))).collect();
     for (searches, _) in counts.iter().filter(|(searches, leader_changes)| *searches > 0 && *leader_changes == 0) {
         report.findings.push(format!("the provider was searched {searches} times without a fault"));
     }
@@ -208,6 +244,7 @@ pub async fn judge(run: &Run, world: &World, report: &mut Report) -> anyhow::Res
     report.add("last_gift_sent_in_the_log_after_s", last_sent_s);
     report.add(SENT_WITHIN_A_MINUTE, last_sent_s <= 60.0 && tally.lost == 0);
     report.add("target_reservation_p99_below_500_ms", report.latency_ms.p99 < 500.0);
+    report.add(SLOWEST_NOTIFICATION, gifts.notified_after.percentiles().max / 1e3);
     report.add("reserved", gifts.progress.reserved);
     report.add("links_opened_and_accepted", accepted);
     report.add("gift_messages", gifts.progress.arrived);

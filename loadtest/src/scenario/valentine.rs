@@ -23,8 +23,16 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let (factor, seconds) = (run.arguments.factor, run.arguments.seconds);
     let whole_midnight = plan::GIFTS_PER_DAY * factor * AT_MIDNIGHT_PERCENT / 100;
     let due = run.arguments.count.unwrap_or(DUE).min(whole_midnight);
-    let (mut world, mut report) = gifts::start(run, due, "valentine").await?;
-    let eve = gifts::reserve(run, &world, due).await?;
+    let (mut world, mut report) = match &run.arguments.saved_night {
+        Some(folder) => gifts::start_saved(run, due, "valentine", folder).await?,
+        None => gifts::start(run, due, "valentine").await?,
+    };
+    let mut periods = Vec::new();
+    if run.arguments.saved_night.is_none() {
+        let eve = gifts::reserve(run, &world, due).await?;
+        report.throughput_per_s = eve.per_s;
+        periods.push(eve.spent);
+    }
     world.gifts.lock().latency = Times::default();
     // The new reservations are for the next midnight, so they are not sent in this run.
     let date = world.clock.date_after()?;
@@ -57,13 +65,14 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     until_ms(end_ms).await;
     let at_the_end = world.spent().await?;
     let sent_within = world.gifts.lock().progress.arrived;
-    if !gifts::arrived(&world).await || !gifts::all_notified(&world).await {
-        run.progress.say("some messages did not arrive; there was no progress for a minute");
-    }
+    let is_complete = gifts::arrived(&world).await && gifts::all_notified(&world).await;
     let after = world.spent().await?;
     gifts::judge(run, &world, &mut report).await?;
-    gifts::judge_searches(&world, [eve.spent, (before, after)], &mut report);
-    report.throughput_per_s = eve.per_s;
+    if !is_complete {
+        report.findings.push("some messages did not arrive; there was no progress for a minute".into());
+    }
+    periods.push((before, after));
+    gifts::judge_searches(&world, periods, &mut report);
     let within = at_the_end.seconds_since(&before).min(report.drain_s).max(0.001);
     #[expect(clippy::cast_precision_loss, reason = "rates for people")]
     {

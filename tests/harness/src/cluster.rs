@@ -53,7 +53,8 @@ impl Cluster {
             Some(directory) => builder.tempdir_in(directory)?,
             None => builder.tempdir()?,
         };
-        let mut cluster = Self { nodes: Vec::new(), members: String::new(), ports: Ports::reserve()?, root, options };
+        let ports = options.first_port.map_or_else(Ports::reserve, Ports::reserve_at)?;
+        let mut cluster = Self { nodes: Vec::new(), members: String::new(), ports, root, options };
         for _ in 0..cluster.options.nodes {
             cluster.place()?;
         }

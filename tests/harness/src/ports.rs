@@ -29,14 +29,24 @@ pub struct Ports {
 impl Ports {
     /// Reserves an unused block.
     pub fn reserve() -> Result<Self> {
+        // Parallel tests begin at different blocks, so that they seldom try the same one.
+        let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
+        let blocks = (0..BLOCKS).map(|turn| (start + turn) % BLOCKS);
+        Self::reserve_any(blocks)?.ok_or_else(|| Error::new("no block of free loopback ports"))
+    }
+
+    /// Reserves the block that begins at this port. Fails if it is in use.
+    pub fn reserve_at(first: u16) -> Result<Self> {
+        let block = (0..BLOCKS).filter(|block| FIRST + block * BLOCK == first);
+        Self::reserve_any(block)?.ok_or_else(|| Error(format!("no block of free loopback ports begins at {first}")))
+    }
+
+    fn reserve_any(blocks: impl Iterator<Item = u16>) -> Result<Option<Self>> {
         let directory = std::env::temp_dir().join("bosingak-ports");
         fs::create_dir_all(&directory)?;
         // All users share the ports, and so the locks. Only the folder's owner can change its mode.
         let _ = fs::set_permissions(&directory, Permissions::from_mode(0o1777));
-        // Parallel tests begin at different blocks, so that they seldom try the same one.
-        let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
-        for turn in 0..BLOCKS {
-            let block = (start + turn) % BLOCKS;
+        for block in blocks {
             let path = directory.join(block.to_string());
             let lock = File::open(&path).or_else(|_| File::create(&path))?;
             if lock.try_lock().is_err() {
@@ -44,10 +54,10 @@ impl Ports {
             }
             let first = FIRST + block * BLOCK;
             if (first..first + BLOCK).all(is_free) {
-                return Ok(Self { first, used: 0, _lock: lock });
+                return Ok(Some(Self { first, used: 0, _lock: lock }));
             }
         }
-        Err(Error::new("no block of free loopback ports"))
+        Ok(None)
     }
 
     /// Returns the next port of the block. Fails if the block is used up.
@@ -74,5 +84,6 @@ mod tests {
         let mut two = Ports::reserve().unwrap();
         assert_ne!(one.take().unwrap(), two.take().unwrap());
         assert_ne!(one.take().unwrap(), one.take().unwrap());
+        assert!(Ports::reserve_at(one.first).is_err());
     }
 }

@@ -56,7 +56,7 @@ enum Stage {
 impl Stage {
     async fn start(run: &Run) -> anyhow::Result<Stage> {
         if run.arguments.price > 0 {
-            return Ok(Stage::Paid(Box::new(World::start(&run.arguments, 0).await?)));
+            return Ok(Stage::Paid(Box::new(World::start(&run.arguments, 0, None).await?)));
         }
         let (target, directory) = shop::start(run).await?;
         Ok(Stage::Free(Box::new(target), directory))

@@ -24,6 +24,8 @@ pub struct Options {
     pub server: String,
     /// The hosts of the nodes, in order of their ids. Nodes beyond this list run on loopback.
     pub hosts: Vec<Host>,
+    /// The client port of node 1 in an earlier cluster, whose addresses the nodes then get. Default: any free ports.
+    pub first_port: Option<u16>,
     /// The number of worker threads per node. Default: the number of cores.
     pub threads: Option<usize>,
     /// The prefix of the command that starts each node, such as `prlimit --data=BYTES`.
@@ -42,6 +44,7 @@ impl Default for Options {
             within: None,
             server: "bosingakd".into(),
             hosts: Vec::new(),
+            first_port: None,
             threads: None,
             prefix: Vec::new(),
         }
