@@ -58,6 +58,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         let until = Instant::now() + wait.min(at.call.left() * 9 / 10);
         // Register before the first read, so that no change falls between the two.
         let mut watcher = at.partition.feed().triggers().wait_for(at.namespace, &message.id);
+        at.partition.proposer().rounds().end_deferral();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
             let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, at, get).await?.trigger;
