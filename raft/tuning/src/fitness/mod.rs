@@ -7,6 +7,10 @@
 //!
 //! The caller sends the probes, and calls [`Monitor::end_round`] every [`Timing::round_trip_max`]. Time is counted in
 //! rounds, so a node that was suspended does not blame the others for its absence.
+//!
+//! A disk or a link must exceed its limit for 1.5 s, or repeatedly for more than a third of the time. A round trip may
+//! take up to 3 s longer if a node is busy, or if all nodes are far apart. If all nodes are equally slow, none is
+//! unfit.
 
 mod report;
 #[cfg(test)]

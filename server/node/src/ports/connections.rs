@@ -1,4 +1,7 @@
 //! The connections of one port, and the choice of which one to close when the port is full.
+//!
+//! `anonymous_budget` counts 8 KiB for each request in flight, its headers and body, and responses that the caller has
+//! not read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

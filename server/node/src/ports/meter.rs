@@ -1,4 +1,18 @@
 //! The memory of one request body, and the budget that all bodies share.
+//!
+//! A body counts against `body_budget` until its response begins, and a compressed one counts with its decompressed
+//! size. A gRPC message also counts about 512 bytes for each item of a list, and 128 for each label, up to 10/16 of the
+//! budget. An item of ScheduleStream counts until it is answered. The node stops reading such a stream while its
+//! unanswered items hold 1/24 of the budget, or earlier if the budget is half full. A forwarded call counts on both
+//! nodes.
+//!
+//! Each kind of body may fill a share of the budget, so large uploads cannot block small requests:
+//!
+//! | caller | body up to 128 KiB, and 1 MiB with its items | larger body |
+//! |---|---|---|
+//! | anonymous, on a connection that a proxy shares with keys | 8/16 | 8/16 |
+//! | with a key | 15/16 | 12/16 |
+//! | node, executor, operator | 16/16 | 13/16 |
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

@@ -4,6 +4,10 @@
 //! a batch:        items=(737) items[*].topic=mail,push
 //! a replacement:  sale.id=tour sale.items[i2].price_won=123 (was 500) sale.items[i0]=removed
 //! ```
+//!
+//! A list shows its size and the first five values of each field. A stream of triggers gets a second entry with its
+//! size when it ends. A sale, product, series or calendar shows what differs from the stored one, such as
+//! `sale.items[seat].price_won=123 (was 55000)`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,9 @@
 //! The work that gifts and sales will create, and that is not a trigger yet.
+//!
+//! - **Gifts** notify their senders and report to the seller when they are sent. The topics are estimated from a
+//!   sample. Reminders, delivery checks and refunds count once they are scheduled.
+//! - **A sale** needs executors for its payments, approvals and events while it is open. At its opening, it may get an
+//!   order for every unit within a minute, or for every place that its line admits.
 
 use std::collections::BTreeMap;
 

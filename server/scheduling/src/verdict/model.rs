@@ -2,6 +2,11 @@
 //!
 //! The [parent module](super) defines problems, doubts, cells and peaks. A *handler* is an executor's capacity for one
 //! job at a time.
+//!
+//! Failures do not expire. The verdict counts the 15 minutes up to the topic's latest attempt, until three jobs succeed
+//! in later minutes without a failure. Failures are also over when the topic has no dead letter or retry left, unless
+//! more work is due and none has succeeded. Successes stop counting after 30 failures in a row that retries do not
+//! explain.
 
 use std::cmp::Reverse;
 

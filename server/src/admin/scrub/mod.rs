@@ -2,6 +2,8 @@
 //!
 //! Each node does that by itself: `pending` finds the work, `schedule` decides when to do it, and [`raft::scrub`] does
 //! it. This file collects the nodes' reports.
+//!
+//! A rewrite skips the triggers of callers wherever 10,000 or more wait in a topic and priority of a partition.
 
 mod pending;
 mod schedule;

@@ -3,6 +3,17 @@
 //! Near the limit, every call waits for a round that asks the other leaders for their counts and reservations. Further
 //! away, replicas on this node are counted for every call. The counts of the other partitions come from their leaders,
 //! and are reused for longer the further the namespace is from its limit.
+//!
+//! The quota can be exceeded only in these cases:
+//!
+//! - The server adds triggers for accepted work, such as an occurrence of a series.
+//! - While counts are reused, for up to 0.5 s, other nodes have over 20,000 new triggers in flight, or add over 200,000
+//!   per second.
+//! - A call times out or is cancelled while its triggers are being replicated.
+//! - A leader changes, or does not respond within 0.5 s, and has accepted triggers since its last known count.
+//!
+//! A partition without a leader keeps its last count. If the node has none, calls that create triggers in the namespace
+//! fail with NO_QUORUM.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
