@@ -1,4 +1,8 @@
 //! The result of a run: the guarantees that held, the faults that were injected, and the verdict.
+//!
+//! A run is NOT PROVEN if a selected fault was never injected and `--allow-skip` does not name it, or if a crash point
+//! or a step of a move was never reached. The same holds if a workload did too little, or if the status became healthy
+//! within 20 s after fewer than half of the faults.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-"""The conformance driver of `bosingak-executor`. docs/internals/testing.md describes its commands.
+"""The conformance driver of `bosingak-executor`. tests/conformance/runner/drivers.py describes its commands.
 
 Its arguments are `shell` or `webhook`, and the path of the executor. Both kinds of worker send each job to a receiver
 in this process: `--http` directly, and `--exec` with curl. The command then runs the response as a shell script. The

@@ -1,4 +1,4 @@
-"""The conformance driver of the Python client. docs/internals/testing.md describes its commands.
+"""The conformance driver of the Python client. tests/conformance/runner/drivers.py describes its commands.
 
 Its argument is `plain` or `async`: the kind of handlers.
 """

@@ -1,4 +1,4 @@
-//! The conformance driver of the Rust client. `docs/internals/testing.md` describes its commands.
+//! The conformance driver of the Rust client. `tests/conformance/runner/drivers.py` describes its commands.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

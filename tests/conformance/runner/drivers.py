@@ -1,4 +1,64 @@
-"""Starts drivers, and exchanges JSON lines with them."""
+"""Starts drivers, and exchanges JSON lines with them.
+
+`rust`, `python`, `java` and `typescript` run all scenarios. `python-async`, `shell` and `webhook` run those that
+start a worker. All drivers take each step together, each in its own namespace and with its own TCP proxy. The
+TypeScript driver is compiled against the file of `npm pack`.
+
+A driver reads one JSON object per line from standard input, such as `{"op": "get", "id": "a"}`, and writes one line
+in reply. Durations are whole seconds, payloads are base64, and generations are strings. Its standard error has the
+worker's warnings, and the lines `delivery N of ID starts` and `a delivery of ID ends` for each call of a handler.
+
+The values of `op`, with their fields (optional ones in brackets) and replies:
+
+- `connect`: `namespace`, `timeout`, and either `access` (a file) or `addresses` and `api_key` -> `{}`, without a
+  call
+- `schedule`: `topic`, (`after`, `id`, `payload` or `json`, `traceparent`, `max_attempts`, and the links as in
+  Python) -> `id`, `generation`, `replayed`
+- `schedule_many`, `transact`: `items`, each with the fields of `schedule` -> `ids`, `generations`; or the first
+  error
+- `close_children`: `id` -> `child_counts`
+- `reschedule`: `id`, `after`, (the expected `generation`) -> `generation`
+- `cancel`, `abort`: `id`, (for `cancel`, the expected `generation`) -> `receipt`, with `outcome` and `generation`
+- `get`: `id` -> `id`, `state`, `payload`, `output`, `progress`, `blocked`, `child_counts`
+- `wait`: `ids`, each with its own caller, and `timeout` -> `triggers`, as from `get`; or the error WAIT_TIMEOUT
+- `list`: `topic`, (`blocked`) -> `ids`
+- `work`: `topic` (or several, with commas), `concurrency`, `handler`, `scripts`, (`drain_timeout`, and options of
+  one worker) -> `{}`; a worker runs in the background
+- `deliveries`: no fields -> `deliveries` of this worker so far, each with `id`, `attempt`, `generation`, `payload`,
+  `traceparent`, `context`, `child_counts` and `dependencies`
+- `release`, `stop`, `join`: no fields -> `{}`, after it has let handlers return, begun a graceful stop, or waited
+  for its end
+
+`scripts` maps an id to the behaviours of its first deliveries. `handler` is the behaviour of all other deliveries.
+A driver implements only those that its worker can express.
+
+The behaviours of a handler:
+
+- `succeed`: returns at once
+- `hold`, `hold BEHAVIOUR`: waits for `release`, and then returns or continues with that behaviour
+- `sleep MS`, `progress N`: sleeps, or reports 1 to N of N with the message `copying`; a further behaviour may
+  follow
+- `output TEXT`, `output_bytes N`: sets this output, or N bytes that count up modulo 256; a further behaviour may
+  follow
+- `echo`: reads the payload as JSON, and sets that value as its output
+- `hang`: waits for `release`, and ignores every signal to stop
+- `retry N`, `at_least N`, `snooze N`, `throttle N`: returns that outcome for N seconds, with the message `busy`
+- `give_up`: fails permanently, with the message `hopeless`
+- `throw`, `exit`: throws an ordinary exception, or one that would end its thread or is no error, with the message
+  `broken`
+- `wrapped BEHAVIOUR`, `grouped BEHAVIOUR`: throws that exception as the cause of another, or in a group
+- `unprintable`, `cyclic`, `subclass`: throws an exception that has no text, is its own cause, or is a retry without
+  a delay
+- `garbled`, `invalid`: fails with a huge text that has invalid characters, or with an outcome that the server would
+  reject
+- `leave_context`, `leave_context BEHAVIOUR`: first sets a context variable, its thread's state or a cookie
+- `leave_program`: starts a program in the background
+- `respond STATUS`, `respond STATUS N`: responds with this status, and with `Retry-After: N`
+
+The reply to a failed call has `error`, `message`, the names of the invalid `fields`, `receipt` and
+`outcome_unknown`. `error` is an error reason, or UNAVAILABLE if the retries have run out. Derive it from the
+exception's class, if the language has such classes.
+"""
 
 import asyncio
 import contextlib

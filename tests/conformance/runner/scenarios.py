@@ -1,4 +1,40 @@
-"""Reads the scenario files, and compares results with their expectations."""
+"""Reads the scenario files, and compares results with their expectations.
+
+A scenario is a list of steps. It begins with a client that uses an access file, and must end with all nodes
+running. With `shared_namespace = true`, its drivers use one namespace, and it runs only if all of them are
+selected. Overload can move a leader, which ends leases without using an attempt. So a scenario that counts the cost
+of a crash sets `needs_stable_leaders = true`: if it fails and a leader has changed, it runs once more.
+
+The fields of a step:
+
+- `do = "client.OP"`: sends a command to the driver; `runner/steps.py` has the defaults of its fields
+- `do = "worker.log"`, `"worker.order"`: returns the lines of the log `about` an id, or the order of first
+  deliveries
+- `do = "worker.keys"`: returns for each tag the `peaks` of running handlers, and the order of their `starts`
+- `do = "worker.crash"`: kills the driver with its worker once the log contains `after`, and starts a new driver
+- `do = "server.OP"`: prepares or reads triggers without the client, or waits on the cluster's clock
+  (`runner/server.py`)
+- `do = "proxy.OP"`: injects a network fault (`runner/proxy.py`), after a `client.connect` with `proxy = true`
+- `do = "nodes.kill"`, `"nodes.start"`: kills or restarts `nodes`, once for all drivers
+- `do = "nodes.serve_not_found"`: responds with 404 to some `requests`, in place of the killed nodes
+- `do = "nodes.restore"`: replaces the cluster by one that is restored from its backup
+- `expect`: the fields that the result must have; an error that is not expected fails the step
+- `until`: like `expect`, but repeats the step until it matches, for at most 60 s
+- `name`: lets later steps use the result, as in `"$NAME.generation"`; `"$driver.name"` is always defined
+- `background = true`: does not wait for the driver's reply; the step `client.result` does
+
+Other fields are arguments. `payload.bytes = N` stands for a binary payload, and `output.utf8 = TEXT` and
+`output.output_bytes = N` for outputs. An item with `count = N` stands for N items. An expected value can also be a
+condition: `min`, `max`, `not`, `contains`, `matches`, `length`, `in_any_order`, `absent`, or `json` for the decoded
+value of a payload or an output.
+
+Every result has the duration of its step in `seconds`. Limit that only with `until`, so that an overloaded machine
+causes a repetition instead of a failure. To check a delay, read the trigger's `retry_delay` instead of waiting.
+
+If drivers differ on purpose, add a `[[scenario.difference]]` with the `reason`, and either their names in `drivers`
+or those of the others in `all_but`. Name the `step` and the fields to `change`. Without those two, the drivers skip
+the scenario.
+"""
 
 import base64
 import json

@@ -2,6 +2,10 @@
 //!
 //! Whenever every node reports that all is well, a write through each node to each partition must succeed. And stopping
 //! a node whose drain was accepted must not stall a partition for longer than a failover.
+//!
+//! Writes are repeated until they succeed, and every node is asked for its status once a second meanwhile. A violation
+//! needs ten such samples, which leaves time to detect a fault or to elect a leader. A sample counts only if all
+//! running nodes respond, so an overloaded machine causes no violation.
 
 use std::time::{Duration, Instant};
 

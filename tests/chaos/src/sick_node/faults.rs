@@ -1,4 +1,24 @@
 //! The faults of one node, their random parameters, and what the status has to report about each.
+//!
+//! The names for `--only`, each with its fault and with what every responding node must name:
+//!
+//! - `slow-disk`: syncs take 0.2 to 3 s -> the node, from 700 ms
+//! - `hung-disk`: syncs hang, with or without writes -> the node
+//! - `short-delay`: a round trip of 100 to 150 ms -> nothing
+//! - `long-delay`: a round trip of 0.2 to 3 s -> the node or link, from 400 ms; on the client port, from 700 ms
+//! - `loss`: 2 to 80% of the packets are lost -> the node or link, at 80%
+//! - `blocked-port`: one or both ports are blocked -> the node
+//! - `broken-link`: the same, between two nodes -> the link, and neither node
+//! - `cut-off`: the node reaches callers, but no peer -> the node
+//! - `dropped-connections`: open connections lose all packets, and new ones work -> at most the node
+//! - `frozen`: the process is suspended -> the node
+//! - `flapping`: a fault comes and goes every 0.5 to 6 s -> at most the node or link
+//! - `all-links-slow`: all nodes are a round trip of 150 ms apart -> nothing
+//! - `all-disks-slow`: all syncs take the same 500 to 700 ms -> nothing
+//!
+//! Where nothing may be named, no leader may change either. No node may exit. The seed selects the port and the
+//! direction of a network fault, and whether it affects one peer, all peers, or the callers too. A preloaded library
+//! (`tests/chaos/shim/disk.c`) delays the disks.
 
 use std::fmt;
 use std::time::Duration;

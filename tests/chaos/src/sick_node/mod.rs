@@ -4,6 +4,13 @@
 //!
 //! `faults` draws a fault, `cluster` injects it, and `load` records a `history`. `judge` checks that, with the help of
 //! `status`, and `report` prints the result.
+//!
+//! A fault lasts 16 s, or up to 30 s while work waits or the status has not named it. The run prints these times,
+//! each from a start to an end:
+//!
+//! - write pause: the first call of a write -> its success, after any retries
+//! - lateness: a job's due time, or the end of its write if that is later -> its first arrival at the worker
+//! - named after: the start of the fault -> the sample from which every responding node names it
 
 mod cluster;
 mod faults;

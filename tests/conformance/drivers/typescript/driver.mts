@@ -1,4 +1,4 @@
-/** The conformance driver of the TypeScript client. docs/internals/testing.md describes its commands. */
+/** The conformance driver of the TypeScript client. tests/conformance/runner/drivers.py describes its commands. */
 
 import { createInterface } from 'node:readline';
 

@@ -1,4 +1,11 @@
 //! Additional faults for runs with openraft. They target the times at which Raft relies on a vote or a lease.
+//!
+//! - A voter loses power as it votes, a follower restarts as another starts an election, and leaders transfer their
+//!   leadership.
+//! - Old replies still reach a leader while its followers elect another.
+//! - Half of the snapshot transfers break.
+//! - In three of ten seeds, one fault lasts for 5 to 12 s: a hung disk, a round trip of up to 900 ms on one link or on
+//!   both links of a node, or a round trip of up to 250 ms between all nodes.
 
 use std::sync::atomic::Ordering;
 

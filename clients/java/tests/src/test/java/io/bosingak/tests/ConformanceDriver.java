@@ -52,7 +52,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.stream.IntStream;
 import tools.jackson.databind.json.JsonMapper;
 
-/** The conformance driver of the Java client. docs/internals/testing.md describes its commands. */
+/** The conformance driver of the Java client. tests/conformance/runner/drivers.py describes its commands. */
 public final class ConformanceDriver {
     // Errors are named by their class, so that the scenarios also check the classes.
     private static final Map<Class<?>, String> ERRORS = Map.of(
