@@ -6,6 +6,12 @@
 //!
 //! A return that arrives before its use is normally stored, so that the use can be rejected. That is not needed once
 //! the allowance is spent, because the use is rejected anyway.
+//!
+//! A voucher keeps its newest 32 uses in the order's row, and moves older ones to separate rows. So most vouchers need
+//! no further write.
+//!
+//! The return of an unknown use is applied as a success, and reported as an error. A rejected command writes nothing,
+//! and the return must be stored to block a use that arrives later.
 
 use prost::Message;
 use scheduler::domain::DomainError;

@@ -4,6 +4,9 @@
 //! connection task, which writes that single response. The result is 25 system calls and packets, and the peer replies
 //! in the same pattern. [`CoalescingStream`] instead buffers writes until all ready tasks have run, and then sends them
 //! in one system call. There is no timer: if no other task is ready, the bytes are sent at once.
+//!
+//! A flush does not mean that the kernel has the bytes. HTTP/2 does not need that. A shutdown waits for the buffer, and
+//! a dropped connection keeps sending it for a second.
 
 use std::io;
 use std::net::SocketAddr;

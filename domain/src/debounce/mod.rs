@@ -12,6 +12,11 @@
 //! round 1   |--------|--- quiet ---> fires and runs ........... ends
 //! round 2                                |------- parked --------> fires
 //! ```
+//!
+//! A separate row has the round and the last 32 request ids. The trigger cannot hold them, for two reasons. A retry
+//! must be recognized after its round has fired. And a trigger that has forgotten a request rejects older ones, which
+//! would affect the callers of a busy id. The row stays for a minute after `max_wait`, so that a retry does not start
+//! another round. One timer per id then deletes it.
 
 mod record;
 mod timer;

@@ -1,4 +1,7 @@
 //! Reserves a gift, and applies the results of its payment.
+//!
+//! A gift stores a copy of its product, with the version. A reservation reads the product from the local replica, and
+//! asks its leader only if it is missing there.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;

@@ -3,6 +3,15 @@
 //! Each is a trigger with its own retries and dead letter. A notification never changes a gift, with one exception: a
 //! gift whose link is not delivered needs manual review until it is. Notifications and their results are stored beside
 //! the gift ([`list`]).
+//!
+//! Only outcomes are stored. The completion (`Told`) gives the channel and the provider's id, or reports that the
+//! notification is no longer needed. Exhausted retries are stored too. Attempts, errors and the next retry are read
+//! from the trigger while it exists. A completion without a result counts as notified.
+//!
+//! A retry requeues the dead letter, through a call of the notification service.
+//!
+//! Addresses are masked when the notification is created. A list is then not sensitive, and stays correct after the
+//! recipient changes.
 
 mod channel;
 mod kind;

@@ -11,6 +11,13 @@
 //!      ^                                            |
 //!      `------------- timer for the next date ------'
 //! ```
+//!
+//! A revision guards the calculation. Each change of a series raises its revision. An `Occur` for another revision only
+//! schedules a timer that is due now. Resume uses the same path, so it carries no date.
+//!
+//! The row stores the progress of the series. Its next date is only a cache, so a timer that fires too early after a
+//! zone update corrects itself. The row also stores the name of the newest date, so that it does not run again at a
+//! later timestamp. `Move` brings a timer forward.
 
 mod command;
 mod manage;

@@ -6,6 +6,10 @@
 //! The failures are stored in the shop's partition, and codes in those of their gifts. An attempt is therefore counted
 //! before the code is looked up ([`CountAttempt`]), and removed if the code matched a gift ([`ForgetAttempt`]).
 //! Parallel guesses cannot get ahead of the count.
+//!
+//! A wrong secret is a normal reply of apply. A rejected command writes nothing, and this attempt must be counted.
+//!
+//! Apply also rejects a numeric code without a terminal, in case a handler omits the check.
 
 mod lockout;
 mod record;

@@ -3,6 +3,8 @@
 //!
 //! The gifts of an erased user can be in any partition. They are overwritten in two *passes* over all partitions: one
 //! at once, and one an hour later.
+//!
+//! A row maps a keyed hash of the login to the user's id, and erasure deletes that row.
 
 mod command;
 mod record;

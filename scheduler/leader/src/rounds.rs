@@ -7,6 +7,15 @@
 //!
 //! Under light load, each job would need one round to fire and another to complete. So a success that nothing waits for
 //! is *deferred*: it starts no round, and is proposed together with the node's next entry.
+//!
+//! A success is proposed at once if anything may be waiting for it:
+//!
+//! - The job has links, or this was its last attempt, which occupies its handler until the report is answered.
+//! - Its topic has a backlog or a concurrency limit.
+//! - Its partition has another undecided outcome, or a caller in `Wait`.
+//! - Its stream has no credit left.
+//! - It comes in a `Complete` call, and no poll for the worker's topics has been waiting on that node for 100 ms. A
+//!   simple worker polls only after the response, and the libraries send one report at a time.
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,13 @@
 //! Decides which partition gets which share, from the reports of all partitions. The [parent module](super) defines the
 //! terms.
+//!
+//! Scarce shares take turns. If more partitions have work than there are shares, a holder gives way after 100 ms and
+//! one delivery, or after a second without a delivery. The partition that has waited longest comes next. A partition
+//! asks for the rate only when it has a free slot, so that two partitions cannot each hold one of the two limits and
+//! wait.
+//!
+//! The rate moves in units of one token. A limit of N per second has N/10 units, and at least one. A unit is idle when
+//! its token has been refilled, and the borrower gets that token. So all buckets together behave like one.
 
 use std::collections::BTreeMap;
 

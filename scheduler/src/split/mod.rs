@@ -7,6 +7,15 @@
 //!
 //! A **slot** is a hash slot here: each child serves some of the parent's. Every table needs a rule. A row without one
 //! fails the split, and so does a row whose owner belongs to no child.
+//!
+//! The count of completions moves with the completions that still have rows. The rest stays with the parent's number.
+//!
+//! Children continue the parent's time and generations. A trigger is in one child, under the same key and marks, so it
+//! has fired there exactly if it had fired in the parent. The split comes before the other steps of a restore, which
+//! raise the epoch, the term and the log index of every partition.
+//!
+//! Pending cross-partition steps need no change. A step names the wallet's user, and the wallet's stored answers move
+//! with it. No stored receipt or provider key contains a partition number.
 
 mod campaigns;
 mod links;

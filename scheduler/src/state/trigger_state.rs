@@ -2,6 +2,11 @@
 //!
 //! Neither firing nor a completion in a run changes a trigger's own rows. So for a trigger in a first-attempt lane, the
 //! state follows from its position, the [marks of the lane](crate::lane), and the runs.
+//!
+//! A row does not store the entry that fired it. That is the first entry that moved the watermark to the due time or
+//! beyond (table FIRED, one small row per timestamp), unless a release of a paused or rate-limited lane covers the row
+//! (table REL). It is never before the row's own entry, which matters because entries can share a millisecond. FIRED
+//! rows that are older than the oldest waiting trigger are deleted once a minute.
 
 use bytes::Bytes;
 

@@ -33,6 +33,14 @@
 //!
 //! Until its split is finished, a slot counts as possibly due at its start. So [`Wheel::next_due`] may be early, but is
 //! never late.
+//!
+//! # Startup and totals
+//!
+//! At startup, the stored minute counts are loaded (`load_minute`). They give the forecast and the next due minute at
+//! once. The nearest minutes and seconds are then recounted, the most urgent first.
+//!
+//! Totals are running sums in a vector, indexed by lane number. If the watermark enters a slot before its split, the
+//! totals include that slot's fired triggers until the split.
 
 pub mod forecast;
 mod recount;

@@ -1,4 +1,8 @@
 //! The path of a request: identify the person, check the role and the form, run the screen, and add the headers.
+//!
+//! A few small scripts refresh live pages, send forms, and clear a tab when its sign-in ends. A refresh is taken back
+//! before the browser paints if it has changed the control under the pointer. JavaScript never parses a number or a
+//! time.
 
 use std::sync::Arc;
 

@@ -4,6 +4,10 @@
 //! it closes the stream. The sender then makes that call as a unary one, and gets the usual error.
 //!
 //! An **item** of the stream starts or cancels one call. A **reply** carries a response, or a part of a large one.
+//!
+//! The receiver closes the stream instead of rejecting a call. It does so when its connection drains, its budget is
+//! full, the stream's node secret was removed, or it has left the cluster. Its notice names the last call that it
+//! started, and it still answers those calls.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, ready};

@@ -1,5 +1,18 @@
 //! After an update of the time zone data, leaders move the triggers, gifts and series whose local time now resolves to
 //! another timestamp.
+//!
+//! A move names the state that the leader read. A trigger is moved by an ordinary `Reschedule` with its generation. A
+//! gift also stores its timestamp, so the command `Move` changes the gift and its trigger in one entry. It names the
+//! old timestamp and the local time instead of the gift's version, which a payment changes.
+//!
+//! A series stores no zone version, because each occurrence is calculated again. A leader does not move series while it
+//! knows of a node with newer data.
+//!
+//! A pass runs once per term, until the node has completed one while all nodes had its version. Passes resume when it
+//! sees another version. Only leaders resolve local times, so no outdated time can arrive during a term.
+//!
+//! A pass reads pages of 1,000 rows, each from its own snapshot. Rows that change between pages were resolved by this
+//! leader. Memory and commands in flight are bounded, and no snapshot delays compaction.
 
 use std::time::Duration;
 
@@ -96,7 +109,7 @@ impl ZoneMovePass<'_> {
         let node = self.node;
         let partition = self.partition;
         let mut cursor = None::<Vec<u8>>;
-        // A series stores no version of the zone data, so only this check keeps older data from moving it back.
+        // A series stores no zone version of the zone data, so only this check keeps older data from moving it back.
         if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
             return Ok(());
         }

@@ -9,6 +9,9 @@
 //! 3. take      one replica of each partition reaches that index, and takes a checkpoint
 //! 4. release   steps go on; if a leader has changed since 1, the attempt is repeated
 //! ```
+//!
+//! The node reaches the leaders with forwarded calls, because a hold has to wait, and requests on the peers' control
+//! connection must not.
 
 use std::time::{Duration, Instant};
 

@@ -3,6 +3,8 @@
 //! - `cut`: takes consistent checkpoints of all partitions, each on one of its replicas. `fence` is the leaders' part.
 //! - `checkpoint`: the handle to such a checkpoint. `keeper` is the replica's part.
 //! - `stream`: sends the files to the caller, and then the `manifest`.
+//!
+//! The server writes the manifest. The CLI stores it without parsing it, so the format is defined in one place.
 
 mod checkpoint;
 mod cut;

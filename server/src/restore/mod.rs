@@ -8,6 +8,11 @@
 //!
 //! Each restore begins a new **epoch**: its time in seconds, or more if the old epoch was not lower. The new log
 //! indexes and terms derive from it, so that they exceed those of the old cluster.
+//!
+//! A surviving node contributes its whole log, because a follower learns of a commit later than the caller does.
+//!
+//! Each partition comes from its newest copy, by term and index, whether that is in a data directory or in the backup.
+//! All partitions still start a new cluster, because the epoch and the name belong to the whole cluster.
 
 mod changes;
 mod gift_key;

@@ -1,4 +1,7 @@
 //! Moves a trigger between the blocked lane and the lane of its first attempt. Its generation stays the same.
+//!
+//! An unblocked row moves to its due time or the next millisecond, whichever is later. Only that position is certainly
+//! after everything that has fired, been released or been paused (ADR 0003).
 
 use prost::Message;
 

@@ -3,6 +3,13 @@
 //! A parent may have a million children, so it stores only their counts by state. The caller **closes** the parent when
 //! it has added them. Once the parent is closed and no child is pending, the counts are **final**, and the parent stops
 //! waiting for children.
+//!
+//! The counts have a small row of their own until they are final, so that a child does not rewrite the parent's
+//! payload.
+//!
+//! An output is stored in the history row, so a success with an output is a single `Complete`. That row also names the
+//! parent, or has a parent's first generation, so neither merges into a run. Listing ended children scans the history
+//! since the parent began.
 
 use crate::command::{CloseChildren, Links};
 use crate::keys::{self, IdHash};

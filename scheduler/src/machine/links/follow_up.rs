@@ -3,6 +3,9 @@
 //! One cancellation can spread down a long chain of dependents, but an entry may do only bounded work. So commands only
 //! queue these **moves**, and the entry runs them in order after its last command. A move may queue further ones. What
 //! exceeds the entry's budget is stored, and the next entries run it first.
+//!
+//! A Schedule with links or RESTART first passes on the results of the entry's earlier commands, within a second such
+//! bound for the entry.
 
 use std::collections::VecDeque;
 

@@ -3,6 +3,9 @@
 //!
 //! The *lost cluster* is the one that was backed up. It went on working after the backup, so it may have sent gifts
 //! that the restored rows still show as unsent.
+//!
+//! Executors search for every message key that the lost cluster could have used. `resumed` names only one channel and
+//! round, and would miss a gift that was sent after an outage.
 
 use bytes::Bytes;
 use domain::gift::{self, Gift, GiftSecrets, State};

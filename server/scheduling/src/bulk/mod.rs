@@ -3,6 +3,9 @@
 //! Both calls go through the partitions in order, a page at a time, and each page runs on the partition's leader. The
 //! preview records the position of every log as a mark. The change affects only triggers that are older than those
 //! marks. It uses ordinary commands with an expected generation.
+//!
+//! Requeue and drop also require that the trigger was dead-lettered before the preview, because that does not change
+//! its version.
 
 mod apply;
 mod passes;

@@ -1,4 +1,8 @@
 //! Takes the waiting work of one partition for a poll, from a dispatcher on this node or another one.
+//!
+//! A poll takes work in one step of a dispatcher, which involves only the topics that have work. For a partition on
+//! another node, that is one round trip. The lease names the worker and its poll from the start, so that lost polls and
+//! offers need no further message.
 
 use node::leadership::dispatch::{Event, Handle, TakenWork};
 use proto::v1;

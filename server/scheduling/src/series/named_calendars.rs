@@ -1,4 +1,11 @@
 //! CalendarService. Partition 0 decides each change, and `calendar_sync` brings it to the other partitions.
+//!
+//! A counter guards the calculation. Each partition counts the calendar changes of each namespace. `Put`, `Occur` and
+//! `Move` carry the count that the leader read. If it is outdated, apply discards the dates, and the leader calculates
+//! them again.
+//!
+//! A pass moves the timers. After a copy, and at the start of each term, the leader reads the series of its partition
+//! and moves the timers whose next date has changed. The pass stores no progress, so it needs no recovery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,15 @@
 //!
 //! The leader of partition 0 decides them like any other change of the settings. Without that leader, the node that
 //! received the call gives the other partitions a stamped pause or resume (`node::peers::pause_sync`).
+//!
+//! The pause of a namespace is a row, plus a flag in each of its topics, so lanes and the dispatcher handle only one
+//! kind of pause. A pause is confirmed when every leader has passed a read barrier and reports through `ListBacklog`
+//! that dispatch has stopped.
+//!
+//! A partition keeps the pause or resume with the highest stamp, and the other settings with the highest version.
+//!
+//! Nodes compare the newest stamps of their replicas every 2 s, and a leader that is new, or was frozen, stores the
+//! missing pauses with the time of its previous entry, so that nothing fires first.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;

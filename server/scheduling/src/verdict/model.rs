@@ -7,6 +7,13 @@
 //! in later minutes without a failure. Failures are also over when the topic has no dead letter or retry left, unless
 //! more work is due and none has succeeded. Successes stop counting after 30 failures in a row that retries do not
 //! explain.
+//!
+//! A topic's speed is what its executors have done: attempts per second in which any was in flight. It is a limit if
+//! work waited for full executors meanwhile, and then holds for the handlers that showed it. Otherwise the speed is at
+//! least the handlers that workers report, divided by the run time.
+//!
+//! Evidence lasts until newer evidence replaces it. Its periods end at the topic's latest attempt: 50 hours for the
+//! speed, so that last night counts, and 15 minutes for failures.
 
 use std::cmp::Reverse;
 
