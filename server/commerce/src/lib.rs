@@ -55,9 +55,7 @@ use node::partition::Replica;
 use rpc::auth::customers::Customers;
 use rpc::calls::{CallHandler, Handler};
 use rpc::http::Api;
-use rpc::pagination;
-use utoipa::openapi::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
+use rpc::{pagination, routes};
 
 pub use gift::former_secrets;
 use gift::{GiftHandler, KakaoDirectory};
@@ -161,13 +159,12 @@ impl Commerce {
 
     /// Returns the HTTP routes that are written by hand, which are those of the streams.
     pub fn http(&self, api: &Api) -> Router {
-        let gifts: OpenApiRouter = gift::http::routes().with_state(api.with(&self.gifts));
-        gifts.merge(sale::http::routes().with_state(api.with(&self.sales))).into()
-    }
-
-    /// Returns the OpenAPI description of the routes of [`http`](Self::http).
-    pub fn document() -> OpenApi {
-        gift::http::routes().into_openapi().merge_from(sale::http::routes().into_openapi())
+        let sales = api.with(&self.sales);
+        routes::WATCH_GIFT
+            .serve(gift::http::watch, &api.with(&self.gifts))
+            .merge(routes::WATCH_ORDER.serve(sale::http::watch_order, &sales))
+            .merge(routes::WATCH_PLACE.serve(sale::http::watch_place, &sales))
+            .merge(routes::PLACE_SOCKET.serve(sale::http::place_socket, &sales))
     }
 
     /// Returns the routes of the web pages.

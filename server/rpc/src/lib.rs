@@ -13,6 +13,7 @@
 //!
 //! - [`calls`]: the traits that handlers implement, and [`handler!`].
 //! - [`pagination`], [`response_size`], [`codes`], [`rate_limit`], [`address`], [`gzip`]: tools for handlers.
+//! - [`routes`]: the HTTP routes that no .proto file declares.
 //! - [`auth`]: callers and their rights.
 //! - `audit`: the audit log.
 //! - [`gateway`]: the checks of a declared call. `old_clients` completes the requests of earlier releases.
@@ -37,5 +38,6 @@ mod old_clients;
 pub mod pagination;
 pub mod rate_limit;
 pub mod response_size;
+pub mod routes;
 
 pub use audit::{RequestAudit, StreamTotals, copy_pending as copy_pending_audit};

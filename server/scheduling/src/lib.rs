@@ -47,10 +47,8 @@ use proto::v1::scheduler_service_server::SchedulerServiceServer;
 use rpc::calls::{CallHandler, Handler};
 use rpc::grpc::stream_router;
 use rpc::http::Api;
-use rpc::with_gzip;
+use rpc::{routes, with_gzip};
 use tonic::service::RoutesBuilder;
-use utoipa::openapi::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
 
 use alerts::AlertHandler;
 use bulk::BulkHandler;
@@ -146,16 +144,15 @@ impl Scheduling {
 
     /// Returns the HTTP routes that are not declared.
     pub fn http(&self, api: &Api) -> Router {
-        let triggers: OpenApiRouter = trigger_routes().with_state(api.with(&self.triggers));
-        triggers.merge(executors::http::routes().with_state(api.with(&self.executors))).into()
+        let triggers = api.with(&self.triggers);
+        let executors = api.with(&self.executors);
+        routes::LIST_TRIGGERS
+            .serve(triggers::http_list::list, &triggers)
+            .merge(routes::WATCH_TRIGGERS.serve(triggers::http_watch::watch, &triggers))
+            .merge(routes::BATCH_SCHEDULE.serve(triggers::http_batch::schedule, &triggers))
+            .merge(routes::BATCH_CANCEL.serve(triggers::http_batch::cancel, &triggers))
+            .merge(routes::POLL_WORK.serve(executors::http::poll, &executors))
+            .merge(routes::EXTEND_WORK.serve(executors::http::extend, &executors))
+            .merge(routes::COMPLETE_WORK.serve(executors::http::complete, &executors))
     }
-
-    /// Describes the routes of [`http`](Self::http).
-    pub fn document() -> OpenApi {
-        trigger_routes().into_openapi().merge_from(executors::http::routes().into_openapi())
-    }
-}
-
-fn trigger_routes() -> OpenApiRouter<Api<TriggerHandler>> {
-    triggers::http_list::routes().merge(triggers::http_watch::routes()).merge(triggers::http_batch::routes())
 }

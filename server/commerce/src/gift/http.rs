@@ -8,55 +8,15 @@ use proto::gift::v1;
 use rpc::auth::caller::Caller;
 use rpc::http::json::{Path, Query};
 use rpc::http::{Api, Problem};
-use serde::Deserialize;
-use utoipa::IntoParams;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
+use rpc::routes::queries::WatchGiftQuery;
 
 use super::GiftHandler;
 
-pub(crate) fn routes() -> OpenApiRouter<Api<GiftHandler>> {
-    OpenApiRouter::new().routes(routes!(watch))
-}
-
-/// The query parameters of a watch.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
-struct WatchQuery {
-    /// If set, the gift of any other sender is NOT_FOUND.
-    #[param(example = "kim")]
-    sender_id: Option<String>,
-}
-
 /// Watches a gift.
-///
-/// Sends a `gift` event with the current state, and one after each change until the gift has ended. Several changes may
-/// be merged into one event. The data is a Gift, and the event id is its version. A browser that reconnects gets the
-/// gift again only if it has changed. If it has already seen the ended gift, it gets 204 and stops reconnecting. If the
-/// server ends the stream for another reason, it sends a `problem` event with a Problem as data. An idle stream gets a
-/// comment as a heartbeat (`limits.event_heartbeat`).
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/gifts/{id}/watch",
-    tag = "gifts",
-    operation_id = "watch_gift",
-    params(
-        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
-        ("id" = String, Path, description = "The id of the gift.", example = "gift-1"),
-        ("Last-Event-ID" = Option<String>, Header, description = "The last version that the client has seen."),
-        WatchQuery,
-    ),
-    responses(
-        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Gift"), content_type = "text/event-stream"),
-        (status = 204, description = "The client has already received the last event."),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn watch(
+pub(crate) async fn watch(
     State(api): State<Api<GiftHandler>>,
     Path((namespace, gift_id)): Path<(String, String)>,
-    Query(query): Query<WatchQuery>,
+    Query(query): Query<WatchGiftQuery>,
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {

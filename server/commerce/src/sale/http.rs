@@ -13,11 +13,8 @@ use rpc::authenticate::streams::end_with;
 use rpc::http::json::{Path, Query};
 use rpc::http::sse::StartedWatch;
 use rpc::http::{Api, Problem, WaitingLineToken, origins, socket, sse};
-use serde::Deserialize;
+use rpc::routes::queries::WatchPlaceQuery;
 use serde_json::json;
-use utoipa::IntoParams;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::SaleHandler;
 use crate::watch::WatchedRecord;
@@ -29,44 +26,8 @@ const INCOMING_BYTES_MAX: usize = 1_024;
 /// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
 const STREAMS_RESERVED: usize = 100;
 
-pub(crate) fn routes() -> OpenApiRouter<Api<SaleHandler>> {
-    OpenApiRouter::new().routes(routes!(watch_order)).routes(routes!(watch_place)).routes(routes!(place_socket))
-}
-
-/// The query parameters that identify a place.
-#[derive(Clone, Default, Deserialize, IntoParams)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
-struct PlaceQuery {
-    /// The token of the place. With it, no API key is needed.
-    token: Option<String>,
-    /// The id of the user, instead of a token.
-    user_id: Option<String>,
-    /// The last position that the client has seen. No higher position is reported.
-    seen: Option<u32>,
-}
-
 /// Watches an order.
-///
-/// Sends an `order` event with the current state, and one after each change until the order is FAILED, REFUNDED, or
-/// CANCELLED with nothing to refund. If the stream ends earlier, a `problem` event gives the reason.
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
-    tag = "sales",
-    operation_id = "watch_order",
-    params(
-        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
-        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
-        ("order" = String, Path, description = "The id of the order.", example = "order-1"),
-    ),
-    responses(
-        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Order"), content_type = "text/event-stream"),
-        (status = 204, description = "The client has already received the last event."),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn watch_order(
+pub(crate) async fn watch_order(
     State(api): State<Api<SaleHandler>>,
     Path((namespace, sale_id, order_id)): Path<(String, String, String)>,
     caller: Caller,
@@ -80,30 +41,10 @@ async fn watch_order(
 }
 
 /// Watches a place in a line.
-///
-/// Sends a `place` event with the current state, and one after each change until the place has ended. If the stream
-/// ends earlier, a `problem` event gives the reason. Status 429 means that this node has too many open streams: poll
-/// instead.
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/sales/{id}/line/watch",
-    tag = "sales",
-    operation_id = "watch_place",
-    params(
-        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
-        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
-        PlaceQuery,
-    ),
-    responses(
-        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Place"), content_type = "text/event-stream"),
-        (status = 204, description = "The client has already received the last event."),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn watch_place(
+pub(crate) async fn watch_place(
     State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
-    Query(query): Query<PlaceQuery>,
+    Query(query): Query<WatchPlaceQuery>,
     caller: Caller,
     uri: Uri,
     headers: HeaderMap,
@@ -113,28 +54,10 @@ async fn watch_place(
 }
 
 /// Watches a place in a line over WebSocket.
-///
-/// Each text message is `{"place": Place}` or, at the end, `{"problem": Problem}`, with the same data as the events of
-/// `…/line/watch`. A web page of another site must be listed in `api.allowed_origins`.
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/sales/{id}/line/socket",
-    tag = "sales",
-    operation_id = "place_socket",
-    params(
-        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
-        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
-        PlaceQuery,
-    ),
-    responses(
-        (status = 101, description = "The connection is now a WebSocket."),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn place_socket(
+pub(crate) async fn place_socket(
     State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
-    Query(query): Query<PlaceQuery>,
+    Query(query): Query<WatchPlaceQuery>,
     uri: Uri,
     headers: HeaderMap,
     caller: Caller,
@@ -168,7 +91,7 @@ async fn start_place_watch(
     api: &Api<SaleHandler>,
     caller: &Caller,
     (namespace, sale_id): (String, String),
-    query: PlaceQuery,
+    query: WatchPlaceQuery,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<StartedWatch<v1::Place>, Problem> {

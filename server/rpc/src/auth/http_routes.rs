@@ -3,6 +3,8 @@
 use axum::http::Method;
 use proto::calls::CALLS;
 
+use crate::routes::{ROUTES, WATCH_PLACE};
+
 /// The paths that need no API key: health checks, API documentation, gift pages, whose links are secrets, the
 /// waiting room, and the console, which has its own sign-in.
 const OPEN_PATHS: &[&str] = &[
@@ -23,28 +25,9 @@ const OPEN_PATHS: &[&str] = &[
     "/wait/{namespace}/{sale}/",
 ];
 
-const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
-
-/// The undeclared routes, as verb, path template and gRPC method. Declared calls have theirs in the .proto files.
-#[rustfmt::skip]
-pub const ROUTES: &[(&str, &str, &str)] = &[
-    ("GET", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List"),
-    ("GET", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch"),
-    ("POST", "/v1/namespaces/{namespace}/batch/schedule", "/bosingak.v1.SchedulerService/BatchSchedule"),
-    ("POST", "/v1/namespaces/{namespace}/batch/cancel", "/bosingak.v1.SchedulerService/BatchCancel"),
-    ("POST", "/v1/clock/advance", "/bosingak.admin.v1.ClusterService/AdvanceClock"),
-    ("POST", "/v1/namespaces/{namespace}/work/poll", "/bosingak.v1.ExecutorService/Poll"),
-    ("POST", "/v1/namespaces/{namespace}/work/complete", "/bosingak.v1.ExecutorService/Complete"),
-    ("POST", "/v1/namespaces/{namespace}/work/extend", "/bosingak.v1.ExecutorService/ExtendLeases"),
-    ("GET", "/v1/namespaces/{namespace}/gifts/{id}/watch", "/bosingak.gift.v1.GiftService/WatchGift"),
-    ("GET", "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch", "/bosingak.sale.v1.SaleService/WatchOrder"),
-    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/watch", WATCH_PLACE),
-    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/socket", WATCH_PLACE),
-];
-
 /// Returns whether this method accepts a line token instead of an API key.
 pub(crate) fn takes_line_token(method: &str) -> bool {
-    method == WATCH_PLACE || CALLS.iter().any(|call| call.line_token && call.path == method)
+    method == WATCH_PLACE.method || CALLS.iter().any(|call| call.line_token && call.path == method)
 }
 
 /// Returns whether a path needs no credentials.
@@ -87,7 +70,7 @@ pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
     // HEAD is a GET without its body (RFC 9110, section 9.3.2).
     let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
     let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));
-    let mut routes = ROUTES.iter().copied().chain(declared);
+    let mut routes = ROUTES.iter().map(|route| (route.verb(), route.path, route.method)).chain(declared);
     routes
         .find(|(route_verb, route, _)| *route_verb == verb && matches_pattern(route, path))
         .map(|(_, _, method)| method)

@@ -1,6 +1,5 @@
 //! Callers, and what each may do. `authenticate` applies these rules to every request.
 
-pub(crate) mod access;
 pub mod caller;
 pub mod customers;
 pub mod host;

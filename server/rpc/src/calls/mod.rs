@@ -117,3 +117,10 @@ fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     }
     Violations::check(|v| v.namespace("namespace", given))
 }
+
+/// Returns the descriptor of the method `/package.Service/Method`, which must exist.
+pub(crate) fn describe_method(path: &str) -> protojson::prost_reflect::MethodDescriptor {
+    let (service, name) = path[1..].split_once('/').expect("a method's path");
+    let service = protojson::POOL.get_service_by_name(service).expect("described");
+    service.methods().find(|method| method.name() == name).expect("described")
+}

@@ -7,9 +7,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
-use utoipa::IntoParams;
-use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::{ObjectBuilder, Required, Type};
 
 use super::problem::Problem;
 use crate::audit::FailureReason;
@@ -82,23 +79,6 @@ impl Deadline {
     /// Returns the timeout of the call, which is at most `cap`.
     pub(super) fn capped_at(self, cap: Duration) -> Duration {
         self.0.map_or(cap, |given| given.min(cap))
-    }
-
-    /// Describes the header for the OpenAPI document.
-    pub(super) fn parameter() -> Parameter {
-        ParameterBuilder::new()
-            .name("Request-Timeout")
-            .parameter_in(ParameterIn::Header)
-            .required(Required::False)
-            .description(Some("How long the caller waits, such as 5s or 250ms. `limits.call_timeout` caps it."))
-            .schema(Some(ObjectBuilder::new().schema_type(Type::String)))
-            .build()
-    }
-}
-
-impl IntoParams for Deadline {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        vec![Deadline::parameter()]
     }
 }
 

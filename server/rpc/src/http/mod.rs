@@ -1,7 +1,7 @@
 //! HTTP/JSON on the client port, beside gRPC. It has the same handlers and error reasons, and the same JSON as the CLI
 //! prints. `docs/reference/http.md` describes it for users.
 //!
-//! `declared` serves all calls that are declared in a .proto file. Other routes are written by hand, next to their
+//! `declared` serves all calls that are declared in a .proto file. Each of the other [`crate::routes`] has its own
 //! handler: such a function decodes the request with [`json`] and [`exchange::Deadline`], and passes the message to
 //! [`Api::call`]. Watches use [`sse`] or [`socket`]. Every error is a [`Problem`]. Schema names and operation ids are
 //! global in the OpenAPI document, so they must be unique.
@@ -15,14 +15,12 @@ mod line_token;
 pub mod origins;
 mod prefix;
 mod problem;
-mod security;
 pub mod socket;
 pub mod sse;
 
 use std::future::ready;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
-use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
@@ -32,9 +30,6 @@ use axum::{Json, Router};
 use node::error::Error;
 use tonic::Status;
 use utoipa::OpenApi;
-use utoipa::openapi::{RefOr, Required};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use utoipa_swagger_ui::SwaggerUi;
 
 pub use api::{Api, WATCHES_MAX};
@@ -43,7 +38,7 @@ pub use line_token::WaitingLineToken;
 pub use origins::allow_origins;
 pub use problem::{FieldError, Problem};
 
-/// The title, description and tags of the OpenAPI document.
+/// The title, description and tags of the OpenAPI document, and the schemas that no .proto file has.
 #[derive(OpenApi)]
 #[openapi(
     info(
@@ -54,6 +49,7 @@ pub use problem::{FieldError, Problem};
                        is `application/problem+json`, with a reason from a fixed list. A call that got no response, or \
                        OUTCOME_UNKNOWN, may have taken effect: retry it with the same id or Idempotency-Key."
     ),
+    components(schemas(Problem, problem::ProblemKinds)),
     tags(
         (name = "work", description = "For executors: poll for work, renew leases, and report outcomes."),
         (name = "problems", description = "The reasons of errors."),
@@ -61,35 +57,22 @@ pub use problem::{FieldError, Problem};
 )]
 struct DocumentHeader;
 
-fn problem_routes() -> OpenApiRouter {
-    OpenApiRouter::new().routes(routes!(list_problems)).routes(routes!(get_problem))
-}
-
-/// Returns the OpenAPI document of the declared calls and of `handwritten`, which describes the other routes.
-pub fn document(handwritten: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> utoipa::openapi::OpenApi {
-    let mut document = DocumentHeader::openapi().merge_from(declared::document());
-    handwritten.into_iter().chain([problem_routes().into_openapi()]).for_each(|part| document.merge(part));
-    // utoipa's macro cannot mark a body as required if its schema is a reference.
-    for operation in document.paths.paths.values_mut().filter_map(|item| item.post.as_mut()) {
-        if let Some(RefOr::T(body)) = &mut operation.request_body {
-            body.required = Some(Required::True);
-        }
-    }
-    security::describe(&mut document);
-    document
+fn document() -> utoipa::openapi::OpenApi {
+    DocumentHeader::openapi().merge_from(declared::document())
 }
 
 /// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `handwritten`, the
-/// `document`, and the `pages` for people, which have their own middleware.
-pub fn router(api: Api, handwritten: Router, document: fn() -> utoipa::openapi::OpenApi, pages: Router) -> Router {
+/// OpenAPI document, and the `pages` for people, which have their own middleware.
+pub fn router(api: Api, handwritten: Router, pages: Router) -> Router {
     // Most nodes are never asked for the document, and building it would take a quarter of their startup.
-    let document = Arc::new(LazyLock::new(move || Bytes::from(serde_json::to_vec(&document()).expect("plain data"))));
-    let serve_document = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&document)));
+    static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| serde_json::to_vec(&document()).expect("plain data"));
+    let serve_document = || ready(([(CONTENT_TYPE, "application/json")], DOCUMENT.as_slice()));
     // A relative address also works under a path prefix.
     let swagger_config = utoipa_swagger_ui::Config::from("../openapi.json");
     handwritten
         .merge(declared::routes(&api.gateway).with_state(api))
-        .merge(problem_routes())
+        .route("/problems", get(list_problems))
+        .route("/problems/{reason}", get(get_problem))
         .route("/openapi.json", get(serve_document))
         .merge(SwaggerUi::new("/docs").config(swagger_config))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
@@ -125,27 +108,11 @@ pub(crate) fn is_grpc_request(headers: &HeaderMap) -> bool {
 }
 
 /// Lists the kinds of problems.
-#[utoipa::path(
-    get,
-    path = "/problems",
-    tag = "problems",
-    responses((status = 200, description = "All reasons.", body = problem::ProblemKinds))
-)]
 async fn list_problems() -> Json<problem::ProblemKinds> {
     Json(problem::kinds())
 }
 
 /// Describes one kind of problem. The `type` of a problem links here.
-#[utoipa::path(
-    get,
-    path = "/problems/{reason}",
-    tag = "problems",
-    params(("reason" = String, Path, description = "The reason of an error.", example = "ALREADY_FIRED")),
-    responses(
-        (status = 200, description = "The meaning of the reason.", body = problem::ProblemKind),
-        (status = "default", description = "There is no such reason.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
 async fn get_problem(json::Path(reason): json::Path<String>) -> Result<Json<problem::ProblemKind>, Problem> {
     problem::kind_of(&reason).map(Json).ok_or_else(|| Error::NoSuchCall { what: format!("problem {reason}") }.into())
 }

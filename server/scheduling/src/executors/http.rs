@@ -13,32 +13,11 @@ use rpc::http::exchange::Deadline;
 use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
 use rpc::http::{Api, Problem};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::ExecutorHandler;
 
-pub(crate) fn routes() -> OpenApiRouter<Api<ExecutorHandler>> {
-    OpenApiRouter::new().routes(routes!(poll)).routes(routes!(extend)).routes(routes!(complete))
-}
-
 /// Polls for work.
-///
-/// Responds as soon as any partition has deliveries for the topics, or with an empty list after `wait`. Complete or
-/// extend each delivery before its lease expires.
-#[utoipa::path(
-    post,
-    path = "/v1/namespaces/{namespace}/work/poll",
-    tag = "work",
-    operation_id = "poll_work",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default")),
-    request_body(content = ref("#/components/schemas/PollRequest"), content_type = "application/json"),
-    responses(
-        (status = 200, description = "The deliveries. The list may be empty.", body = ref("#/components/schemas/PollResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn poll(
+pub(crate) async fn poll(
     State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     Path(namespace): Path<String>,
@@ -57,21 +36,7 @@ async fn poll(
 }
 
 /// Renews leases.
-///
-/// A new leader adopts the leases that the previous leader granted.
-#[utoipa::path(
-    post,
-    path = "/v1/namespaces/{namespace}/work/extend",
-    tag = "work",
-    operation_id = "extend_work",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
-    request_body(content = ref("#/components/schemas/ExtendLeasesRequest"), content_type = "application/json"),
-    responses(
-        (status = 200, description = "The leases that were renewed, and those that were lost.", body = ref("#/components/schemas/ExtendLeasesResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn extend(
+pub(crate) async fn extend(
     State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     deadline: Deadline,
@@ -85,21 +50,7 @@ async fn extend(
 }
 
 /// Reports the outcomes of deliveries.
-///
-/// Each outcome has its own result. The call is safe to retry.
-#[utoipa::path(
-    post,
-    path = "/v1/namespaces/{namespace}/work/complete",
-    tag = "work",
-    operation_id = "complete_work",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
-    request_body(content = ref("#/components/schemas/CompleteRequest"), content_type = "application/json"),
-    responses(
-        (status = 200, description = "A result for each outcome.", body = ref("#/components/schemas/CompleteResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn complete(
+pub(crate) async fn complete(
     State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     deadline: Deadline,

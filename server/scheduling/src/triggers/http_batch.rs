@@ -17,32 +17,11 @@ use rpc::http::exchange::{Deadline, REQUEST_ID};
 use rpc::http::json::{Json, JsonResponse, Path, take_from_path};
 use rpc::http::{Api, Problem};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::TriggerHandler;
 
-pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
-    OpenApiRouter::new().routes(routes!(schedule)).routes(routes!(cancel))
-}
-
 /// Schedules up to 1,000 triggers.
-///
-/// Each item is the body of a single call, and has its own result. The batch is not atomic. If an item has a link,
-/// the items of each tag are scheduled in their order.
-#[utoipa::path(
-    post,
-    path = "/v1/namespaces/{namespace}/batch/schedule",
-    tag = "triggers",
-    operation_id = "batch_schedule_triggers",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
-    request_body(content = ref("#/components/schemas/BatchScheduleRequest"), content_type = "application/json"),
-    responses(
-        (status = 200, description = "A result for each item.", body = ref("#/components/schemas/BatchScheduleResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn schedule(
+pub(crate) async fn schedule(
     State(api): State<Api<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
     deadline: Deadline,
@@ -74,21 +53,7 @@ async fn schedule(
 }
 
 /// Cancels up to 1,000 triggers.
-///
-/// Each item is the body of a single call with the trigger's `id`, and has its own result. The batch is not atomic.
-#[utoipa::path(
-    post,
-    path = "/v1/namespaces/{namespace}/batch/cancel",
-    tag = "triggers",
-    operation_id = "batch_cancel_triggers",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
-    request_body(content = ref("#/components/schemas/BatchCancelRequest"), content_type = "application/json"),
-    responses(
-        (status = 200, description = "A result for each item.", body = ref("#/components/schemas/BatchCancelResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn cancel(
+pub(crate) async fn cancel(
     State(api): State<Api<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
     deadline: Deadline,

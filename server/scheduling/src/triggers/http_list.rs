@@ -10,57 +10,10 @@ use rpc::calls::AnyNodeHandler;
 use rpc::http::exchange::Deadline;
 use rpc::http::json::{JsonResponse, Path, Query};
 use rpc::http::{Api, Problem};
-use serde::Deserialize;
+use rpc::routes::queries::ListTriggersQuery;
 use serde_json::{Map, Value, json};
-use utoipa::IntoParams;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::TriggerHandler;
-
-pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
-    OpenApiRouter::new().routes(routes!(list))
-}
-
-/// The filter and the page. A trigger must match all conditions.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
-struct ListParams {
-    /// Only triggers of this topic.
-    topic: Option<String>,
-    /// Only triggers in this state, such as `scheduled`. May be repeated.
-    state: Vec<String>,
-    /// Only triggers that are due at or after this time.
-    #[param(format = DateTime)]
-    due_from: Option<String>,
-    /// Only triggers that are due before this time.
-    #[param(format = DateTime)]
-    due_to: Option<String>,
-    /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
-    label: Vec<String>,
-    /// Only triggers that wait for dependencies, children or a slot of their concurrency key.
-    blocked: Option<bool>,
-    /// Only dead letters whose error contains this text, in upper or lower case.
-    error_contains: Option<String>,
-    /// Only dead letters whose error is in this group of the dead letter summary.
-    error_group: Option<String>,
-    /// Only dead letters that were dead-lettered at or after this time.
-    #[param(format = DateTime)]
-    died_from: Option<String>,
-    /// Only dead letters that were dead-lettered before this time.
-    #[param(format = DateTime)]
-    died_to: Option<String>,
-    /// `time` orders the triggers of all partitions by their due time, their next retry, or the time at which they were
-    /// dead-lettered.
-    order: Option<String>,
-    /// Also count the triggers of the whole list.
-    with_total: Option<bool>,
-    /// The page size, from 1 to 1,000. Default: 100.
-    page_size: Option<u32>,
-    /// The `nextPageToken` of the previous page.
-    page_token: Option<String>,
-}
 
 /// Builds the protocol's filter from query parameters.
 pub(super) fn parse_filter(
@@ -121,25 +74,11 @@ pub(super) fn parameter_name(field: &str) -> String {
 }
 
 /// Lists triggers.
-///
-/// By default, triggers are ordered by partition, topic, priority and due time. Within a page, the triggers of one
-/// partition are then a consistent snapshot. The next page may show a later state.
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/triggers",
-    tag = "triggers",
-    operation_id = "list_triggers",
-    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), ListParams, Deadline),
-    responses(
-        (status = 200, description = "A page of triggers.", body = ref("#/components/schemas/ListResponse")),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn list(
+pub(crate) async fn list(
     State(api): State<Api<TriggerHandler>>,
     deadline: Deadline,
     Path(namespace): Path<String>,
-    Query(query): Query<ListParams>,
+    Query(query): Query<ListTriggersQuery>,
 ) -> Result<JsonResponse, Problem> {
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;

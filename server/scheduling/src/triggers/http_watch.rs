@@ -7,78 +7,16 @@ use axum::response::sse::Event;
 use proto::v1;
 use rpc::http::json::{Path, Query};
 use rpc::http::{Api, Problem, sse};
-use serde::Deserialize;
-use utoipa::IntoParams;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
+use rpc::routes::queries::WatchTriggersQuery;
 
 use super::TriggerHandler;
 use super::http_list::{parameter_name, parse_dead_letter_filter, parse_filter};
 
-pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
-    OpenApiRouter::new().routes(routes!(watch))
-}
-
-/// The filter and the cursor. A trigger must match all conditions.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
-struct WatchParams {
-    /// Only the trigger with this id.
-    id: Option<String>,
-    /// Only triggers of this topic.
-    topic: Option<String>,
-    /// Only triggers in this state, such as `scheduled`. May be repeated.
-    state: Vec<String>,
-    /// Only triggers that are due at or after this time.
-    #[param(format = DateTime)]
-    due_from: Option<String>,
-    /// Only triggers that are due before this time.
-    #[param(format = DateTime)]
-    due_to: Option<String>,
-    /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
-    label: Vec<String>,
-    /// Only triggers that wait for dependencies, children or a slot of their concurrency key.
-    blocked: Option<bool>,
-    /// Only dead letters whose error contains this text, in upper or lower case.
-    error_contains: Option<String>,
-    /// Only dead letters whose error is in this group of the dead letter summary.
-    error_group: Option<String>,
-    /// Only dead letters that were dead-lettered at or after this time.
-    #[param(format = DateTime)]
-    died_from: Option<String>,
-    /// Only dead letters that were dead-lettered before this time.
-    #[param(format = DateTime)]
-    died_to: Option<String>,
-    /// Resume after the event with this id. For clients that cannot send Last-Event-ID.
-    cursor: Option<String>,
-}
-
 /// Watches triggers.
-///
-/// Sends the events `listed`, `synced` and `changed`. The data is a WatchResponse, and the event id is the cursor, so a
-/// browser that reconnects resumes where it stopped. If the cursor is too old, the stream starts again with `listed`
-/// and `synced`. If the server ends the stream, it sends a `problem` event with a Problem as data. An idle stream gets
-/// a comment as a heartbeat (`limits.event_heartbeat`).
-#[utoipa::path(
-    get,
-    path = "/v1/namespaces/{namespace}/watch",
-    tag = "triggers",
-    operation_id = "watch_triggers",
-    params(
-        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
-        ("Last-Event-ID" = Option<String>, Header, description = "Resume after the event with this id."),
-        WatchParams,
-    ),
-    responses(
-        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/WatchResponse"), content_type = "text/event-stream"),
-        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
-    )
-)]
-async fn watch(
+pub(crate) async fn watch(
     State(api): State<Api<TriggerHandler>>,
     Path(namespace): Path<String>,
-    Query(query): Query<WatchParams>,
+    Query(query): Query<WatchTriggersQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let last_event_id =

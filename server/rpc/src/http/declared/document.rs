@@ -1,6 +1,6 @@
-//! Builds the OpenAPI description of declared calls from the descriptors and comments of the .proto files.
+//! Builds the OpenAPI description of all routes from the descriptors and comments of the .proto files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use prost_types::FileDescriptorProto;
@@ -11,116 +11,165 @@ use serde_json::{Map, Value, json};
 use utoipa::openapi::OpenApi;
 
 use super::required::RequiredFields;
-use super::{fields_in_path, http_calls, name_in_path, route};
-use crate::http::exchange::Deadline;
+use super::{fields_in_path, http_calls, name_in_path, route, security};
+use crate::calls::describe_method;
+use crate::routes::{ROUTES, Route, RouteStyle};
 
-/// The messages that undeclared routes refer to.
-const HANDWRITTEN_ROUTE_MESSAGES: &[&str] = &[
-    "bosingak.v1.Receipt",
-    "bosingak.v1.ListResponse",
-    "bosingak.v1.WatchResponse",
-    "bosingak.v1.PollRequest",
-    "bosingak.v1.PollResponse",
-    "bosingak.v1.CompleteRequest",
-    "bosingak.v1.CompleteResponse",
-    "bosingak.v1.ExtendLeasesRequest",
-    "bosingak.v1.ExtendLeasesResponse",
-    "bosingak.v1.BatchScheduleRequest",
-    "bosingak.v1.BatchCancelRequest",
-    "bosingak.admin.v1.AdvanceClockRequest",
-    "bosingak.admin.v1.AdvanceClockResponse",
-];
+const JSON: &str = "application/json";
+const NAMESPACE_DESCRIPTION: &str = "The namespace (tenant). Use `default` if you have only one.";
 
-/// Returns the description of all declared calls.
+/// Returns the description of the declared calls, the handwritten routes and `/problems`.
 pub(in crate::http) fn document() -> OpenApi {
-    let describe = |name: &str| POOL.get_message_by_name(name).expect("described");
-    let handwritten = HANDWRITTEN_ROUTE_MESSAGES.iter().copied().filter(|name| name.ends_with("Request"));
-    let requests = http_calls().map(|call| call.request).chain(handwritten).map(describe).collect();
-    let mut schemas = Schemas { written: Map::new(), seen: BTreeSet::new(), required: RequiredFields::new(requests) };
-    for message in HANDWRITTEN_ROUTE_MESSAGES {
-        schemas.message_ref(&describe(message));
-    }
-    for call_name in ["Schedule", "Cancel"] {
-        schemas.add_batch_response(call_name, &describe(&format!("bosingak.v1.{call_name}Response")));
-    }
-    let mut paths = Map::new();
+    let methods_with_body = ROUTES.iter().filter(|route| route.has_body()).map(|route| route.method);
+    let methods = http_calls().map(|call| call.path).chain(methods_with_body);
+    let requests = methods.map(|path| describe_method(path).input()).collect();
+    let mut schemas = Schemas { written: Map::new(), required: RequiredFields::new(requests) };
+    schemas.add_batch_response("Schedule");
+    schemas.add_batch_response("Cancel");
+    let mut paths = problem_paths();
     let mut tags = Vec::new();
     for call in http_calls() {
-        let service = POOL.get_service_by_name(call.service).expect("described");
-        let method = service.methods().find(|method| method.name() == call.name).expect("described");
-        let tag = tag(call.service);
+        let method = describe_method(call.path);
+        let service = method.parent_service();
+        let tag = tag(&method);
         if !tags.iter().any(|known: &Value| known["name"] == tag) {
             let description = comment(service.parent_file().file_descriptor_proto(), service.path());
             tags.push(json!({ "name": tag, "description": first_sentence(&description) }));
         }
-        let path = paths.entry(route(call)).or_insert_with(|| json!({}));
-        path[call.verb.to_lowercase()] = operation(call, &method, tag, &mut schemas);
+        paths[route(call)][call.verb.to_lowercase()] = declared_operation(call, &method, &mut schemas);
+    }
+    for route in ROUTES {
+        paths[route.path][route.verb().to_lowercase()] = handwritten_operation(route, &mut schemas);
     }
     let document = json!({
         "openapi": "3.1.0",
         "info": { "title": "", "version": "" },
         "tags": tags,
         "paths": paths,
-        "components": { "schemas": schemas.written },
+        "components": { "schemas": schemas.written, "securitySchemes": security::schemes() },
     });
     serde_json::from_value(document).expect("made to be one")
 }
 
-/// Returns the tag of a service: `sales` for `bosingak.sale.v1.SaleService`.
-fn tag(service: &str) -> String {
-    let name = service.rsplit('.').next().unwrap_or_default().trim_end_matches("Service");
+/// Returns the tag of a method: `sales` for those of `SaleService`.
+fn tag(method: &MethodDescriptor) -> String {
+    let name = method.parent_service().name().trim_end_matches("Service");
     match name {
+        "Executor" => "work".to_owned(),
         "Scheduler" => "triggers".to_owned(),
         "Cluster" | "Audit" | "Series" | "Bulk" => name.to_lowercase(),
         name => format!("{}s", snake_case(name).replace('_', " ")),
     }
 }
 
-fn operation(call: &Call, method: &MethodDescriptor, tag: String, schemas: &mut Schemas) -> Value {
+/// Returns the parts that every operation has. The caller adds the responses for a success.
+fn new_operation(id: &str, tag: &str, description: &str, parameters: &[Value]) -> Value {
+    json!({
+        "tags": [tag], "operationId": id, "summary": first_sentence(description), "description": description,
+        "parameters": parameters, "security": [],
+        "responses": { "default": response_with("An error.", "application/problem+json", &schema_ref("Problem")) },
+    })
+}
+
+/// Returns a [`new_operation`] with the tag, the comment and the credentials of a gRPC method.
+fn method_operation(id: &str, method_path: &str, parameters: &[Value]) -> Value {
+    let method = describe_method(method_path);
+    let description = comment(method.parent_file().file_descriptor_proto(), method.path());
+    let mut operation = new_operation(id, &tag(&method), &description, parameters);
+    operation["security"] = security::alternatives(method_path);
+    operation
+}
+
+fn problem_paths() -> Value {
+    let path_item = |id, description, parameters: &[Value], schema| {
+        let mut operation = new_operation(id, "problems", description, parameters);
+        operation["responses"]["200"] = response_with("Success.", JSON, &schema_ref(schema));
+        json!({ "get": operation })
+    };
+    let reason = string_parameter("reason", "path", "The reason of an error, such as ALREADY_FIRED.");
+    json!({
+        "/problems": path_item("list_problems", "Lists the kinds of problems.", &[], "ProblemKinds"),
+        "/problems/{reason}": path_item("get_problem", "Describes one kind of problem.", &[reason], "ProblemKind"),
+    })
+}
+
+fn handwritten_operation(route: &Route, schemas: &mut Schemas) -> Value {
+    let method = describe_method(route.method);
+    let mut operation = method_operation(route.operation_id, route.method, &handwritten_parameters(route));
+    if route.has_body() {
+        operation["requestBody"] = request_body(&schemas.message_ref(&method.input()));
+    }
+    let events = |schema| response_with("A stream of events.", "text/event-stream", &schema);
+    let responses = &mut operation["responses"];
+    match route.style {
+        RouteStyle::WebSocket => responses["101"] = json!({ "description": "The connection is now a WebSocket." }),
+        RouteStyle::Events => responses["200"] = events(schemas.message_ref(&method.output())),
+        RouteStyle::RecordEvents => {
+            responses["200"] = events(schemas.field_schema(&method.output().get_field(1).expect("a record")));
+            responses["204"] = json!({ "description": "The client has already received the last event." });
+        }
+        _ => responses["200"] = response_with("Success.", JSON, &schemas.message_ref(&method.output())),
+    }
+    operation
+}
+
+/// Returns the parameters of a route. Their order must stay, because generated clients pass them by position.
+fn handwritten_parameters(route: &Route) -> Vec<Value> {
+    let mut parameters = Vec::new();
+    for name in fields_in_path(route.path) {
+        let description = if name == "namespace" { NAMESPACE_DESCRIPTION } else { "" };
+        parameters.push(string_parameter(name, "path", description));
+    }
+    if route.is_resumable {
+        let mut header = string_parameter("Last-Event-ID", "header", "Resume after the event with this id.");
+        // Clients that were generated from a released document may pass null.
+        header["schema"]["type"] = json!(["string", "null"]);
+        parameters.push(header);
+    }
+    parameters.extend((route.query_parameters)().iter().map(|parameter| json!(parameter)));
+    if matches!(route.style, RouteStyle::Query | RouteStyle::Body) {
+        parameters.push(timeout_header());
+    }
+    parameters
+}
+
+fn declared_operation(call: &Call, method: &MethodDescriptor, schemas: &mut Schemas) -> Value {
     let request = method.input();
     let response = method.output();
-    let description = comment(method.parent_file().file_descriptor_proto(), method.path());
     let in_path = |field: &FieldDescriptor| fields_in_path(call.route).any(|path| path == field.name());
     let other_fields: Vec<FieldDescriptor> =
         request.fields().filter(|field| call.body != field.name() && !in_path(field)).collect();
-    let parameters = parameters(call, &request, &other_fields, schemas);
+    let parameters = declared_parameters(call, &request, &other_fields, schemas);
     let body_message = |message: &MessageDescriptor, field: &str| match field {
         "" | "*" => message.clone(),
         field => {
             find_field(message, field).and_then(|field| field.kind().as_message().cloned()).unwrap_or(message.clone())
         }
     };
-    let success =
-        json!({ "application/json": { "schema": schemas.message_ref(&body_message(&response, call.response_body)) } });
-    let problem = json!({ "application/problem+json": { "schema": { "$ref": "#/components/schemas/Problem" } } });
-    let mut responses = json!({
-        "200": { "description": "Success, or the replayed response to a retry.", "content": success },
-        "default": { "description": "An error.", "content": problem },
-    });
+    let id = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
+    let mut operation = method_operation(&id, call.path, &parameters);
+    let success = schemas.message_ref(&body_message(&response, call.response_body));
+    let responses = &mut operation["responses"];
+    responses["200"] = response_with("Success, or the replayed response to a retry.", JSON, &success);
     if !call.creates.is_empty() {
-        responses["201"] = json!({ "description": "Created.", "content": success });
+        responses["201"] = response_with("Created.", JSON, &success);
     }
     if response.get_field_by_name("etag").is_some() {
         responses["304"] = json!({ "description": "Not modified: the ETag matches If-None-Match." });
     }
-    let name = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
-    let mut operation = json!({
-        "tags": [tag], "operationId": name, "summary": first_sentence(&description), "description": description,
-        "parameters": parameters, "responses": responses,
-    });
     if !call.body.is_empty() {
         let mut body = schemas.message_ref(&body_message(&request, call.body));
         if call.body != "*" && !other_fields.is_empty() {
             body = json!({ "allOf": [body, schemas.object_schema(other_fields.into_iter())] });
         }
-        operation["requestBody"] = json!({ "required": true, "content": { "application/json": { "schema": body } } });
+        operation["requestBody"] = request_body(&body);
     }
     operation
 }
 
 /// Returns the parameters in the path, the query and the headers. `other_fields` are the fields that are neither in the
 /// path nor the body's record.
-fn parameters(
+fn declared_parameters(
     call: &Call,
     request: &MessageDescriptor,
     other_fields: &[FieldDescriptor],
@@ -128,11 +177,8 @@ fn parameters(
 ) -> Vec<Value> {
     let mut parameters = Vec::new();
     for path in fields_in_path(call.route) {
-        let field = find_field(request, path);
-        parameters.push(json!({
-            "name": name_in_path(call, path), "in": "path", "required": true,
-            "description": field.as_ref().map(field_description).unwrap_or_default(), "schema": { "type": "string" },
-        }));
+        let description = find_field(request, path).as_ref().map(field_description).unwrap_or_default();
+        parameters.push(string_parameter(&name_in_path(call, path), "path", &description));
     }
 
     if call.body.is_empty() {
@@ -144,25 +190,45 @@ fn parameters(
         }
     }
     if call.line_token {
-        parameters.push(json!({
-            "name": "Line-Token", "in": "header", "required": false, "schema": { "type": "string" },
-            "description": "The token of a place in a waiting line, instead of an API key.",
-        }));
+        let description = "The token of a place in a waiting line, instead of an API key.";
+        parameters.push(string_parameter("Line-Token", "header", description));
     }
     if !matches!(call.creates, "" | "*") || request.get_field_by_name("request_id").is_some() {
-        parameters.push(json!({
-            "name": "Idempotency-Key", "in": "header", "required": false, "schema": { "type": "string" },
-            "description": "A unique value, such as a UUID. A retry with the same key gets the first response.",
-        }));
+        let description = "A unique value, such as a UUID. A retry with the same key gets the first response.";
+        parameters.push(string_parameter("Idempotency-Key", "header", description));
     }
-    parameters.push(json!(Deadline::parameter()));
+    parameters.push(timeout_header());
     parameters
+}
+
+/// Describes a parameter in the `path`, which is required, or in a `header`, which is optional.
+fn string_parameter(name: &str, location: &str, description: &str) -> Value {
+    json!({
+        "name": name, "in": location, "required": location == "path", "description": description,
+        "schema": { "type": "string" },
+    })
+}
+
+fn timeout_header() -> Value {
+    let description = "How long the caller waits, such as 5s or 250ms. `limits.call_timeout` caps it.";
+    string_parameter("Request-Timeout", "header", description)
+}
+
+fn request_body(schema: &Value) -> Value {
+    json!({ "required": true, "content": { JSON: { "schema": schema } } })
+}
+
+fn response_with(description: &str, media_type: &str, schema: &Value) -> Value {
+    json!({ "description": description, "content": { media_type: { "schema": schema } } })
+}
+
+fn schema_ref(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
 /// The schemas of messages and enums, each written once.
 struct Schemas {
     written: Map<String, Value>,
-    seen: BTreeSet<String>,
     required: RequiredFields,
 }
 
@@ -170,25 +236,28 @@ impl Schemas {
     /// Returns a reference to the schema of a message, and writes that schema on first use.
     fn message_ref(&mut self, message: &MessageDescriptor) -> Value {
         let name = schema_name(message.full_name());
-        if self.seen.insert(name.clone()) {
+        if !self.written.contains_key(&name) {
+            // The placeholder ends the recursion of a message that contains itself.
+            self.written.insert(name.clone(), Value::Null);
             let mut schema = self.object_schema(message.fields());
             schema["description"] = comment(message.parent_file().file_descriptor_proto(), message.path()).into();
             self.written.insert(name.clone(), schema);
         }
-        json!({ "$ref": format!("#/components/schemas/{name}") })
+        schema_ref(&name)
     }
 
     /// Adds the response of a batch of the call `call_name`. Over HTTP its results are not those of the protocol.
-    fn add_batch_response(&mut self, call_name: &str, response: &MessageDescriptor) {
+    fn add_batch_response(&mut self, call_name: &str) {
+        let response = POOL.get_message_by_name(&format!("bosingak.v1.{call_name}Response")).expect("described");
         let result = json!({
             "type": "object", "description": "Either the response of the single call, or its problem.",
             "properties": {
-                "response": self.message_ref(response),
-                "problem": { "$ref": "#/components/schemas/Problem" },
+                "response": self.message_ref(&response),
+                "problem": schema_ref("Problem"),
             },
         });
         self.written.insert(format!("Batch{call_name}Result"), result);
-        let items = json!({ "$ref": format!("#/components/schemas/Batch{call_name}Result") });
+        let items = schema_ref(&format!("Batch{call_name}Result"));
         let results = json!({ "type": "array", "description": "In the order of the items.", "items": items });
         let batch = json!({ "type": "object", "properties": { "results": results }, "required": ["results"] });
         self.written.insert(format!("Batch{call_name}Response"), batch);
@@ -222,11 +291,11 @@ impl Schemas {
 
     fn enum_ref(&mut self, enumeration: &EnumDescriptor) -> Value {
         let name = schema_name(enumeration.full_name());
-        if self.seen.insert(name.clone()) {
+        if !self.written.contains_key(&name) {
             let values: Vec<String> = enumeration.values().map(|value| value.name().to_owned()).collect();
             self.written.insert(name.clone(), json!({ "type": "string", "enum": values }));
         }
-        json!({ "$ref": format!("#/components/schemas/{name}") })
+        schema_ref(&name)
     }
 
     fn field_schema(&mut self, field: &FieldDescriptor) -> Value {
@@ -247,7 +316,7 @@ impl Schemas {
             Kind::Enum(enumeration) => self.enum_ref(&enumeration),
             Kind::Message(message) => match message.full_name() {
                 "google.protobuf.Timestamp" => json!({ "type": "string", "format": "date-time" }),
-                "google.rpc.Status" => json!({ "$ref": "#/components/schemas/Problem" }),
+                "google.rpc.Status" => schema_ref("Problem"),
                 "google.protobuf.Duration" => json!({ "type": "string" }),
                 _ if form(field).day => {
                     json!({ "allOf": [self.message_ref(&message), { "type": "object", "properties": {
@@ -273,7 +342,7 @@ fn find_field(message: &MessageDescriptor, path: &str) -> Option<FieldDescriptor
 fn field_description(field: &FieldDescriptor) -> String {
     let description = comment(field.parent_file().file_descriptor_proto(), field.path());
     let is_namespace = description.is_empty() && field.name() == "namespace";
-    if is_namespace { "The namespace (tenant). Use `default` if you have only one.".to_owned() } else { description }
+    if is_namespace { NAMESPACE_DESCRIPTION.to_owned() } else { description }
 }
 
 /// Returns the leading comment of an element in a .proto file.

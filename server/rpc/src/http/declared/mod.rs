@@ -3,6 +3,7 @@
 pub(crate) mod document;
 mod request;
 mod required;
+mod security;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

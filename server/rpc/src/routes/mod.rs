@@ -1,0 +1,145 @@
+//! The HTTP routes whose handlers are written by hand: streams, batches, the calls of executors, and a few others.
+//!
+//! Each route stands for a gRPC method. The method decides who may use the route, and its messages and its comment
+//! describe the route in the OpenAPI document. Declared calls have their routes in the .proto files.
+
+pub mod queries;
+
+use axum::Router;
+use axum::handler::Handler;
+use axum::routing::{get, post};
+use utoipa::IntoParams;
+use utoipa::openapi::path::Parameter;
+
+use RouteStyle::{Body, Events, LongRunning, Query, RecordEvents, WebSocket};
+use queries::{ListTriggersQuery, WatchGiftQuery, WatchPlaceQuery, WatchTriggersQuery};
+
+/// An HTTP route with a handwritten handler.
+pub struct Route {
+    pub style: RouteStyle,
+    pub operation_id: &'static str,
+    /// The path, with its parameters in braces.
+    pub path: &'static str,
+    /// The gRPC method, as `/package.Service/Method`.
+    pub method: &'static str,
+    /// Whether the OpenAPI document offers the header `Last-Event-ID`, with which a client resumes a stream.
+    pub is_resumable: bool,
+    pub query_parameters: fn() -> Vec<Parameter>,
+}
+
+/// The way in which a route carries the messages of its gRPC method.
+pub enum RouteStyle {
+    /// The request is in the query, and the response is JSON.
+    Query,
+    /// The request and the response are JSON bodies.
+    Body,
+    /// Like `Body`, but the call timeout does not apply.
+    LongRunning,
+    /// Each response is a server-sent event.
+    Events,
+    /// The record in the first field of each response is a server-sent event. After the last one, the status is 204.
+    RecordEvents,
+    WebSocket,
+}
+
+pub const LIST_TRIGGERS: Route =
+    route(Query, "list_triggers", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List")
+        .with_query::<ListTriggersQuery>();
+pub const WATCH_TRIGGERS: Route =
+    route(Events, "watch_triggers", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch")
+        .with_query::<WatchTriggersQuery>()
+        .resumable();
+pub const BATCH_SCHEDULE: Route = route(
+    Body,
+    "batch_schedule_triggers",
+    "/v1/namespaces/{namespace}/batch/schedule",
+    "/bosingak.v1.SchedulerService/BatchSchedule",
+);
+pub const BATCH_CANCEL: Route = route(
+    Body,
+    "batch_cancel_triggers",
+    "/v1/namespaces/{namespace}/batch/cancel",
+    "/bosingak.v1.SchedulerService/BatchCancel",
+);
+pub const ADVANCE_CLOCK: Route =
+    route(LongRunning, "advance_clock", "/v1/clock/advance", "/bosingak.admin.v1.ClusterService/AdvanceClock");
+pub const POLL_WORK: Route =
+    route(LongRunning, "poll_work", "/v1/namespaces/{namespace}/work/poll", "/bosingak.v1.ExecutorService/Poll");
+pub const COMPLETE_WORK: Route =
+    route(Body, "complete_work", "/v1/namespaces/{namespace}/work/complete", "/bosingak.v1.ExecutorService/Complete");
+pub const EXTEND_WORK: Route =
+    route(Body, "extend_work", "/v1/namespaces/{namespace}/work/extend", "/bosingak.v1.ExecutorService/ExtendLeases");
+pub const WATCH_GIFT: Route = route(
+    RecordEvents,
+    "watch_gift",
+    "/v1/namespaces/{namespace}/gifts/{id}/watch",
+    "/bosingak.gift.v1.GiftService/WatchGift",
+)
+.with_query::<WatchGiftQuery>()
+.resumable();
+pub const WATCH_ORDER: Route = route(
+    RecordEvents,
+    "watch_order",
+    "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
+    "/bosingak.sale.v1.SaleService/WatchOrder",
+);
+pub const WATCH_PLACE: Route = route(
+    RecordEvents,
+    "watch_place",
+    "/v1/namespaces/{namespace}/sales/{id}/line/watch",
+    "/bosingak.sale.v1.SaleService/WatchPlace",
+)
+.with_query::<WatchPlaceQuery>();
+pub const PLACE_SOCKET: Route = Route {
+    style: WebSocket,
+    operation_id: "place_socket",
+    path: "/v1/namespaces/{namespace}/sales/{id}/line/socket",
+    ..WATCH_PLACE
+};
+
+pub(crate) const ROUTES: &[Route] = &[
+    LIST_TRIGGERS,
+    WATCH_TRIGGERS,
+    BATCH_SCHEDULE,
+    BATCH_CANCEL,
+    ADVANCE_CLOCK,
+    POLL_WORK,
+    COMPLETE_WORK,
+    EXTEND_WORK,
+    WATCH_GIFT,
+    WATCH_ORDER,
+    WATCH_PLACE,
+    PLACE_SOCKET,
+];
+
+const fn route(style: RouteStyle, operation_id: &'static str, path: &'static str, method: &'static str) -> Route {
+    Route { style, operation_id, path, method, is_resumable: false, query_parameters: Vec::new }
+}
+
+impl Route {
+    const fn with_query<Q: IntoParams>(self) -> Route {
+        Route { query_parameters: || Q::into_params(|| None), ..self }
+    }
+
+    const fn resumable(self) -> Route {
+        Route { is_resumable: true, ..self }
+    }
+
+    pub fn has_body(&self) -> bool {
+        matches!(self.style, Body | LongRunning)
+    }
+
+    pub fn verb(&self) -> &'static str {
+        if self.has_body() { "POST" } else { "GET" }
+    }
+
+    /// Returns a router that answers this route with `handler`.
+    pub fn serve<T: 'static, S: Clone + Send + Sync + 'static>(
+        &self,
+        handler: impl Handler<T, S>,
+        state: &S,
+    ) -> Router {
+        let handler = if self.has_body() { post(handler) } else { get(handler) };
+        Router::new().route(self.path, handler).with_state(state.clone())
+    }
+}
