@@ -15,7 +15,7 @@ use crate::spreadsheet::{LunarColumns, cell};
 
 /// The due time of a row.
 #[derive(Clone, Debug)]
-pub struct Due {
+pub struct DueTime {
     /// Resolved with this program's time zone data. The server resolves a local time again.
     pub moment: Zoned,
     /// `None` if the row has a timestamp with an offset.
@@ -36,9 +36,9 @@ enum Ambiguity {
     Offset,
 }
 
-impl Due {
+impl DueTime {
     /// Reads the due time of a row. Errors are recorded in `cells`.
-    pub(super) fn read(cells: &mut Cells<'_>, markers: &LunarColumns, settings: &Settings) -> Option<Due> {
+    pub(super) fn read(cells: &mut Cells<'_>, markers: &LunarColumns, settings: &Settings) -> Option<DueTime> {
         let zone = zone(cells.text(Field::Zone));
         let expected = message!("a time zone such as Asia/Seoul", "Asia/Seoul 같은 시간대 이름을 입력하세요.");
         cells.require(zone.is_some(), Field::Zone, expected);
@@ -54,7 +54,7 @@ impl Due {
             cells.require(has_single_time, Field::Time, expected_single_time());
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
             let ambiguity = range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::Offset);
-            return Some(Due { moment: moment.to_zoned(zone?), local: None, ambiguity });
+            return Some(DueTime { moment: moment.to_zoned(zone?), local: None, ambiguity });
         }
         let (text, zone) = split_zone(&text).map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
         let (day, time) = read_day_and_time(cells, field, text, settings.date_order, settings.time)?;
@@ -74,7 +74,7 @@ impl Due {
             message!("a day within the next ten years", "10년 이내의 날짜를 입력하세요."),
         );
         let time_zone = zone.iana_name().unwrap_or_default().to_owned();
-        Some(Due {
+        Some(DueTime {
             moment: moment?,
             local: Some(LocalTime { date_time: local.to_string(), time_zone, ..LocalTime::default() }),
             ambiguity,
@@ -103,7 +103,7 @@ impl Due {
     }
 }
 
-impl std::fmt::Display for Due {
+impl std::fmt::Display for DueTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let format = if self.moment.second() == 0 { "%Y-%m-%d %H:%M %Q" } else { "%Y-%m-%d %H:%M:%S %Q" };
         write!(f, "{}", self.moment.strftime(format))
@@ -111,7 +111,7 @@ impl std::fmt::Display for Due {
 }
 
 /// Returns the warnings about due times that the file does not determine. Each due time comes with its row number.
-pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a Due)> + Clone) -> Vec<Message> {
+pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<Message> {
     let warning = |ambiguity| {
         let text = match ambiguity {
             Ambiguity::Midnight => message!(
@@ -132,7 +132,7 @@ pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a Due)> + Clone) -> Vec<M
                 "시간 범위처럼 보이는 값은 UTC 오프셋이 붙은 시각으로 읽습니다. 해당하는 행",
             ),
         };
-        let describe_row = |(row, due): (u32, &Due)| match ambiguity {
+        let describe_row = |(row, due): (u32, &DueTime)| match ambiguity {
             Ambiguity::Midnight => row.to_string(),
             _ => format!("{row} ({})", due.moment.strftime("%F %R %Z")),
         };

@@ -1,6 +1,6 @@
-//! The state of one row during an import.
+//! The report of an import, which has an entry for each row of the file.
 
-use super::due::{self, Due};
+use super::due::{self, DueTime};
 use crate::csv_file::{self, text};
 use crate::message::Message;
 
@@ -50,45 +50,55 @@ impl Outcome {
 }
 
 /// An outcome, with its reason or the state of the existing item.
-pub type Verdict = (Outcome, String);
+pub type RowResult = (Outcome, String);
 
 /// A row of the file, with its outcome so far.
 #[derive(Clone)]
-pub struct Entry {
+pub struct ReportEntry {
     pub row: u32,
     pub id: String,
-    pub due: Option<Due>,
+    pub due: Option<DueTime>,
     pub outcome: Outcome,
     /// The reason for the outcome, or the state of the existing item.
     pub detail: String,
 }
 
-impl Entry {
-    pub fn set(&mut self, (outcome, detail): Verdict) {
+impl ReportEntry {
+    pub fn set(&mut self, (outcome, detail): RowResult) {
         self.outcome = outcome;
         self.detail = detail;
     }
 }
 
+/// Returns the indexes of the rows that are ready to be sent.
+pub fn ready_indexes(entries: &[ReportEntry]) -> Vec<usize> {
+    (0..entries.len()).filter(|index| entries[*index].outcome == Outcome::Ready).collect()
+}
+
+/// Gives the rows at these indexes the same result.
+pub fn set_all(entries: &mut [ReportEntry], indexes: &[usize], outcome: Outcome, detail: &str) {
+    indexes.iter().for_each(|index| entries[*index].set((outcome, detail.to_owned())));
+}
+
 /// Returns the warnings about the due times of the rows that are ready.
-pub fn time_warnings(entries: &[Entry]) -> Vec<Message> {
+pub fn time_warnings(entries: &[ReportEntry]) -> Vec<Message> {
     let ready = entries.iter().filter(|entry| entry.outcome == Outcome::Ready);
     due::warnings(ready.filter_map(|entry| Some((entry.row, entry.due.as_ref()?))))
 }
 
 /// Returns the result of each row as a CSV file.
-pub fn result_file(entries: &[Entry]) -> std::io::Result<Vec<u8>> {
+pub fn result_file(entries: &[ReportEntry]) -> std::io::Result<Vec<u8>> {
     translated_result_file(entries, ["row", "id", "result", "due", "detail"], Outcome::word)
 }
 
 /// Works like [`result_file`], with other names for the columns and the outcomes.
 pub fn translated_result_file(
-    entries: &[Entry],
+    entries: &[ReportEntry],
     header: [&str; 5],
     outcome_name: impl Fn(Outcome) -> &'static str,
 ) -> std::io::Result<Vec<u8>> {
     let header = header.map(str::to_owned);
-    let cells = |entry: &Entry| {
+    let cells = |entry: &ReportEntry| {
         let due = entry.due.as_ref().map(ToString::to_string).unwrap_or_default();
         [entry.row.to_string(), text(&entry.id), outcome_name(entry.outcome).to_owned(), due, text(&entry.detail)]
     };

@@ -1,17 +1,22 @@
-//! Turns the rows of a table into requests. The caller compares them with the cluster's data, and sends them.
+//! The import of a spreadsheet, for the CLI and the console. It has three steps:
 //!
-//! [`List`] reads the file with the user's [`Settings`], and returns an [`entry::Entry`] and a request for each row.
+//! 1. [`ImportTable`] reads the file with the user's [`Settings`], and returns an [`entry::ReportEntry`] and a request
+//!    for each row.
+//! 2. The caller compares the requests with the cluster's data. The rules for that are its own: only the console
+//!    restarts cancelled triggers, and only the CLI imports gifts.
+//! 3. [`sending`] sends the rows that are still ready.
 
 pub mod cells;
 pub mod columns;
 mod date_parts;
 pub mod due;
 pub mod entry;
-mod list;
 mod lunar;
+pub mod sending;
 mod settings;
+mod table;
 mod time_column;
 pub mod triggers;
 
-pub use list::{List, Rows};
 pub use settings::{Settings, date_order};
+pub use table::{ImportTable, RowKind};

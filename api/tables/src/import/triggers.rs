@@ -8,8 +8,8 @@ use proto::v1::{ScheduleRequest, Trigger, TriggerState, When, when};
 
 use super::cells::Cells;
 use super::columns::{Column, Columns, Field};
-use super::due::Due;
-use super::list::{List, Rows};
+use super::due::DueTime;
+use super::table::{ImportTable, RowKind};
 use crate::message::Message;
 use crate::spreadsheet::{Field as _, normalize_header};
 
@@ -27,7 +27,7 @@ pub struct Triggers {
     pub allow_past: bool,
 }
 
-impl Rows for Triggers {
+impl RowKind for Triggers {
     type Request = ScheduleRequest;
     const REQUIRED: &'static [Field] = &[Field::Topic];
 
@@ -40,7 +40,7 @@ impl Rows for Triggers {
     }
 
     /// Each new name creates a topic, so a wrong column could use up all topics of the namespace.
-    fn check_table(List { table, .. }: &List) -> Result<Option<Message>, Message> {
+    fn check_table(ImportTable { table, .. }: &ImportTable) -> Result<Option<Message>, Message> {
         let Some(column) = table.columns.for_field(Field::Topic) else { return Ok(None) };
         let mut rows_by_topic = BTreeMap::<&str, usize>::new();
         for topic in table.rows.iter().map(|row| row.cell(column.index)).filter(|topic| !topic.is_empty()) {
@@ -84,7 +84,7 @@ impl Rows for Triggers {
         }
     }
 
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> ScheduleRequest {
+    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> ScheduleRequest {
         cells.require(
             id.len() <= 128 && !id.starts_with("bosingak."),
             Field::Id,
@@ -117,7 +117,7 @@ impl Rows for Triggers {
 
 impl Triggers {
     /// Names the first difference between a request and the trigger that has its id.
-    pub fn difference(stored: &Trigger, request: &ScheduleRequest, due: &Due) -> Option<Message> {
+    pub fn difference(stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> Option<Message> {
         // A trigger that has ended keeps neither its payload nor its requested due time.
         let has_ended =
             matches!(stored.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);

@@ -9,16 +9,16 @@ use proto::gift::v1::{
 };
 use proto::product::v1::{GetProductRequest, Product};
 use proto::v1::LocalTime;
-use tables::import::Rows;
+use tables::import::RowKind;
 use tables::import::cells::Cells;
 use tables::import::columns::{Column, Field};
-use tables::import::due::Due;
-use tables::import::entry::{Outcome, Verdict};
+use tables::import::due::DueTime;
+use tables::import::entry::{Outcome, RowResult};
 use tables::message::Message;
 use tables::spreadsheet::cell::expand_scientific;
 
 use super::ImportTarget;
-use super::verdicts::{cancelled, id_conflict};
+use super::used_ids::{cancelled, id_conflict};
 use crate::common::failure::none_if_not_found;
 use crate::common::money;
 
@@ -30,7 +30,7 @@ pub struct Gifts {
     payment_keys: BTreeSet<String>,
 }
 
-impl Rows for Gifts {
+impl RowKind for Gifts {
     type Request = ReserveRequest;
     const REQUIRED: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
 
@@ -38,7 +38,7 @@ impl Rows for Gifts {
         !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::Other))
     }
 
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> ReserveRequest {
+    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
         let is_valid_id =
             id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         cells.require(is_valid_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
@@ -93,7 +93,11 @@ impl ImportTarget for Gifts {
     const NAME: &'static str = "gifts";
     const BATCH_ROWS: usize = 32;
 
-    async fn compare_with_existing(client: &Client, request: &ReserveRequest, due: &Due) -> Result<Verdict, Error> {
+    async fn compare_with_existing(
+        client: &Client,
+        request: &ReserveRequest,
+        due: &DueTime,
+    ) -> Result<RowResult, Error> {
         let gift =
             client.get_gift(GetGiftRequest { gift_id: request.gift_id.clone(), ..GetGiftRequest::default() }).await?;
         let id = |party: &Option<Party>| party.as_ref().map(|party| party.id.clone());
@@ -106,7 +110,7 @@ impl ImportTarget for Gifts {
             (gift.message == request.message, "message"),
         ];
         let difference = comparisons.iter().find(|(is_same, _)| !is_same);
-        Ok(difference.map_or_else(|| verdict(&gift, Outcome::Exists), |(_, field)| id_conflict(field, "gift")))
+        Ok(difference.map_or_else(|| row_result(&gift, Outcome::Exists), |(_, field)| id_conflict(field, "gift")))
     }
 
     async fn check_new(
@@ -139,19 +143,19 @@ impl ImportTarget for Gifts {
         })
     }
 
-    async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<Verdict, Error>> {
+    async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<RowResult, Error>> {
         let responses =
             futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
-        let to_verdict = |response: ReserveResponse| {
-            let (outcome, note) = verdict(&response.gift.unwrap_or_default(), Outcome::Reserved);
+        let to_result = |response: ReserveResponse| {
+            let (outcome, note) = row_result(&response.gift.unwrap_or_default(), Outcome::Reserved);
             (outcome, response.warnings.into_iter().next().unwrap_or(note))
         };
-        responses.into_iter().map(|response| response.map(to_verdict)).collect()
+        responses.into_iter().map(|response| response.map(to_result)).collect()
     }
 }
 
 /// Returns the result of a row whose gift exists. `if_paid` applies unless it is pending, cancelled or failed.
-fn verdict(gift: &Gift, if_paid: Outcome) -> Verdict {
+fn row_result(gift: &Gift, if_paid: Outcome) -> RowResult {
     // After the refund, only the gift's events show why it ended.
     let has_been = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {

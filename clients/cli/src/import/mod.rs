@@ -8,7 +8,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 mod triggers;
-mod verdicts;
+mod used_ids;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -18,10 +18,11 @@ use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
 use proto::v1::{BulkAction, BulkChange, PreviewBulkRequest, TriggerFilter};
 use tables::import::columns::Field;
-use tables::import::due::Due;
-use tables::import::entry::{Entry, Outcome, Verdict, time_warnings};
+use tables::import::due::DueTime;
+use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_all, time_warnings};
+use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::Triggers;
-use tables::import::{List, Rows};
+use tables::import::{ImportTable, RowKind};
 use tables::message::{Audience, Message};
 
 pub use options::ImportOptions;
@@ -34,14 +35,15 @@ use crate::common::table::sanitize;
 const CONCURRENT_LOOKUPS: usize = 128;
 
 /// The calls that import one kind of item: triggers or gifts.
-trait ImportTarget: Rows {
+trait ImportTarget: RowKind {
     /// The name of the kind, in the plural.
     const NAME: &'static str;
     /// The number of rows that are sent together.
     const BATCH_ROWS: usize;
 
     /// Compares a request with the existing item that has its id. Fails with NOT_FOUND if there is none.
-    async fn compare_with_existing(client: &Client, request: &Self::Request, due: &Due) -> Result<Verdict, Error>;
+    async fn compare_with_existing(client: &Client, request: &Self::Request, due: &DueTime)
+    -> Result<RowResult, Error>;
 
     /// Completes a request whose id is unused, or returns the reason why it cannot be sent.
     async fn check_new(
@@ -57,12 +59,12 @@ trait ImportTarget: Rows {
     }
 
     /// Returns a warning about the results, if one is needed.
-    fn warning(_: &[Entry]) -> Option<String> {
+    fn warning(_: &[ReportEntry]) -> Option<String> {
         None
     }
 
     /// Sends the requests, and returns their results in the same order.
-    async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<Verdict, Error>>;
+    async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<RowResult, Error>>;
 }
 
 pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Failure> {
@@ -88,7 +90,7 @@ fn file_error(options: &ImportOptions, error: String) -> Failure {
 async fn import<K: ImportTarget>(
     context: &mut Context,
     options: &ImportOptions,
-    list: &List,
+    list: &ImportTable,
     mut kind: K,
 ) -> Result<u8, Failure> {
     let result_file = options.result_file()?;
@@ -99,19 +101,21 @@ async fn import<K: ImportTarget>(
     check_against_cluster(&context.client, &mut kind, &mut entries, &mut requests).await?;
     time_warnings(&entries).iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
 
-    let save = |entries: &[Entry]| result_file.as_deref().map_or(Ok(()), |path| report::write(path, entries));
+    let save = |entries: &[ReportEntry]| result_file.as_deref().map_or(Ok(()), |path| report::write(path, entries));
     let is_blocked_by_errors = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == Outcome::Wrong);
-    let ready: Vec<usize> = (0..entries.len()).filter(|index| entries[*index].outcome == Outcome::Ready).collect();
-    let mut fatal_failure = None;
+    let ready = ready_indexes(&entries);
+    let mut sent = Ok(());
     if !options.dry_run {
         if !is_blocked_by_errors {
             // Save the rows as unknown first, so that the result file is correct if this process is killed.
-            ready.iter().for_each(|index| entries[*index].set((Outcome::Unknown, "import the file again".to_owned())));
+            set_all(&mut entries, &ready, Outcome::Unknown, "import the file again");
             save(&entries)?;
         }
-        ready.iter().for_each(|index| entries[*index].set((Outcome::NotSent, String::new())));
+        set_all(&mut entries, &ready, Outcome::NotSent, "");
         if !is_blocked_by_errors {
-            fatal_failure = send::<K>(&context.client, &ready, &mut entries, &requests).await;
+            let mut sender =
+                ClientSender::<K> { client: &context.client, requests, sent_count: 0, ready_count: ready.len() };
+            sent = send_rows(&mut sender, &mut entries, &ready).await;
         }
     }
     let saved = save(&entries);
@@ -121,9 +125,7 @@ async fn import<K: ImportTarget>(
         print_note(format, &warning);
     }
     saved?;
-    if let Some(failure) = fatal_failure {
-        return Err(failure.with_subject("the import stopped, and can be repeated"));
-    }
+    sent.map_err(|error| Failure::from(error).with_subject("the import stopped, and can be repeated"))?;
     if is_blocked_by_errors && !options.dry_run {
         print_note(format, "nothing was imported: correct the wrong rows, or skip them with --skip-wrong");
     }
@@ -135,7 +137,7 @@ async fn import<K: ImportTarget>(
 }
 
 /// Prints the warnings about the file, and how its columns are used.
-fn print_column_notes<K: ImportTarget>(list: &List, format: Format) {
+fn print_column_notes<K: ImportTarget>(list: &ImportTable, format: Format) {
     list.warnings::<K>().iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
     if let Some(header) = &list.detected_time_header {
         print_note(format, &format!("the time of day is read from {header:?}"));
@@ -153,7 +155,7 @@ fn print_column_notes<K: ImportTarget>(list: &List, format: Format) {
 async fn check_against_cluster<K: ImportTarget>(
     client: &Client,
     kind: &mut K,
-    entries: &mut [Entry],
+    entries: &mut [ReportEntry],
     requests: &mut [K::Request],
 ) -> Result<(), Failure> {
     let now = now(client).await?;
@@ -166,7 +168,7 @@ async fn check_against_cluster<K: ImportTarget>(
     let mut new_rows = Vec::new();
     while let Some((lookup, due, entry, request)) = lookups.next().await {
         match none_if_not_found(lookup)? {
-            Some(verdict) => entry.set(verdict),
+            Some(row_result) => entry.set(row_result),
             None => new_rows.push((due, entry, request)),
         }
     }
@@ -217,45 +219,41 @@ async fn now(client: &Client) -> Result<Timestamp, Error> {
     Ok(watermarks.fold(Timestamp::now(), Timestamp::max))
 }
 
-/// Sends the rows at these indexes. Stops and returns the failure if the cluster is unavailable or denies access.
-async fn send<K: ImportTarget>(
-    client: &Client,
-    indexes: &[usize],
-    entries: &mut [Entry],
-    requests: &[K::Request],
-) -> Option<Failure> {
-    let shows_progress = std::io::stderr().is_terminal();
-    for (number, chunk) in indexes.chunks(K::BATCH_ROWS).enumerate() {
+/// Sends rows through the client, and shows the progress on a terminal.
+struct ClientSender<'a, K: ImportTarget> {
+    client: &'a Client,
+    requests: Vec<K::Request>,
+    sent_count: usize,
+    ready_count: usize,
+}
+
+impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
+    type Error = Error;
+    const BATCH_ROWS: usize = K::BATCH_ROWS;
+
+    async fn send(&mut self, _: &[ReportEntry], batch: &[usize]) -> BatchResults<Error> {
+        let shows_progress = std::io::stderr().is_terminal();
         if shows_progress {
-            eprint!("{} of {} sent\r", number * K::BATCH_ROWS, indexes.len());
+            eprint!("{} of {} sent\r", self.sent_count, self.ready_count);
         }
-        let responses = K::send(client, chunk.iter().map(|index| requests[*index].clone()).collect()).await;
+        let results = K::send(self.client, batch.iter().map(|index| self.requests[*index].clone()).collect()).await;
+        self.sent_count += batch.len();
         if shows_progress {
             eprint!("\x1b[K");
         }
-        let mut fatal_failure = None;
-        for (index, response) in chunk.iter().zip(responses) {
-            entries[*index].set(response.unwrap_or_else(|error| {
-                let verdict = verdict_for_error(&error);
-                fatal_failure = fatal_failure
-                    .take()
-                    .or(Some(Failure::from(error)).filter(|failure| [UNAVAILABLE, DENIED].contains(&failure.code())));
-                verdict
-            }));
-        }
-        if fatal_failure.is_some() {
-            return fatal_failure;
-        }
+        Ok(results)
     }
-    None
-}
 
-/// Returns the verdict for a row whose call failed.
-fn verdict_for_error(error: &Error) -> Verdict {
-    let outcome = match error.repeat() {
-        Repeat::Never => Outcome::Refused,
-        Repeat::NotExecuted => Outcome::NotSent,
-        _ => Outcome::Unknown,
-    };
-    (outcome, error.to_string())
+    fn handle_error(&mut self, error: &Error) -> RowResult {
+        let outcome = match error.repeat() {
+            Repeat::Never => Outcome::Refused,
+            Repeat::NotExecuted => Outcome::NotSent,
+            _ => Outcome::Unknown,
+        };
+        (outcome, error.to_string())
+    }
+
+    fn is_fatal(error: &Error) -> bool {
+        matches!(Failure::from(error.clone()).code(), UNAVAILABLE | DENIED)
+    }
 }

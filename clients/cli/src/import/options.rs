@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use input::date_formats::Order;
 use jiff::SignedDuration;
 use tables::import::columns::{self, Field};
-use tables::import::{List, Settings, date_order, due};
+use tables::import::{ImportTable, Settings, date_order, due};
 use tables::message::Audience;
 use tables::spreadsheet::{Choices, FILE_MIB_MAX, cell};
 
@@ -80,8 +80,8 @@ pub struct ImportOptions {
 }
 
 impl ImportOptions {
-    pub fn read(&self) -> Result<List, String> {
-        Ok(List::read(&text_file::read_bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
+    pub fn read(&self) -> Result<ImportTable, String> {
+        Ok(ImportTable::read(&text_file::read_bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
     }
 
     pub fn settings(&self) -> Settings {

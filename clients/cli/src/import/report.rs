@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tables::import::entry::{Entry, Outcome, result_file};
+use tables::import::entry::{Outcome, ReportEntry, result_file};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
@@ -13,19 +13,19 @@ use crate::common::table::sanitize;
 /// The maximum number of problem rows that are printed.
 const SHOWN_MAX: usize = 20;
 
-pub fn write(path: &Path, entries: &[Entry]) -> Result<(), Failure> {
+pub fn write(path: &Path, entries: &[ReportEntry]) -> Result<(), Failure> {
     std::fs::write(path, result_file(entries)?).map_err(|error| {
         let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
         Failure::error(format!("cannot write {}: {error}", path.display())).or_hint(hint)
     })
 }
 
-pub fn print(out: &mut Output, kind: &str, entries: &[Entry], file: Option<&Path>) -> Result<(), Failure> {
+pub fn print(out: &mut Output, kind: &str, entries: &[ReportEntry], file: Option<&Path>) -> Result<(), Failure> {
     let mut counts = BTreeMap::<Outcome, usize>::new();
     entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
     if out.is_json() {
         let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.word(), count)).collect();
-        let row = |entry: &Entry| {
+        let row = |entry: &ReportEntry| {
             let result = entry.outcome.word();
             let due = entry.due.as_ref().map(|due| due.timestamp().to_string());
             json!({ "row": entry.row, "id": entry.id, "result": result, "due": due, "detail": entry.detail })

@@ -251,7 +251,7 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
     let warnings = |options: &[&str]| {
         let words = ["import", "-", "--topic", "t", "--zone", "America/New_York"];
         let settings = crate::common::options::parse::<ImportOptions>(words.iter().chain(options)).settings();
-        let list = tables::import::List::read(file.as_bytes(), &settings).expect("a table");
+        let list = tables::import::ImportTable::read(file.as_bytes(), &settings).expect("a table");
         let entries = list.check(&mut Triggers { labels: BTreeMap::new(), allow_past: false }, &settings);
         let rows = |warning: String| warning.split_once(": ").expect("rows").1.to_owned();
         Vec::from_iter(time_warnings(&entries.expect("rows")).into_iter().map(String::from).map(rows))

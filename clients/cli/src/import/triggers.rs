@@ -3,12 +3,12 @@
 use client::{Client, Error, Reason};
 use jiff::SignedDuration;
 use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
-use tables::import::due::Due;
-use tables::import::entry::{Entry, Outcome, Verdict};
+use tables::import::due::DueTime;
+use tables::import::entry::{Outcome, ReportEntry, RowResult};
 use tables::import::triggers::Triggers;
 use tables::message::Audience;
 
-use super::verdicts::{cancelled, id_conflict};
+use super::used_ids::{cancelled, id_conflict};
 use super::{ImportTarget, topic_denial};
 use crate::scheduling::trigger::state_name;
 
@@ -16,7 +16,11 @@ impl ImportTarget for Triggers {
     const NAME: &'static str = "triggers";
     const BATCH_ROWS: usize = 1_000;
 
-    async fn compare_with_existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
+    async fn compare_with_existing(
+        client: &Client,
+        request: &ScheduleRequest,
+        due: &DueTime,
+    ) -> Result<RowResult, Error> {
         let stored = match client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await {
             // The API key may use the row's topic, so the denial concerns only this id, and the import can go on.
             Err(error)
@@ -50,13 +54,13 @@ impl ImportTarget for Triggers {
         Some(&request.topic)
     }
 
-    async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<Verdict, Error>> {
+    async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowResult, Error>> {
         let count = requests.len();
         let responses = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
         responses.into_iter().map(|response| response.map(|response| scheduled(response.state()))).collect()
     }
 
-    fn warning(entries: &[Entry]) -> Option<String> {
+    fn warning(entries: &[ReportEntry]) -> Option<String> {
         let ended =
             [TriggerState::Completed, TriggerState::DeadLettered, TriggerState::Cancelled, TriggerState::Aborted];
         let counts = ended.into_iter().filter_map(|state| {
@@ -76,7 +80,7 @@ impl ImportTarget for Triggers {
 }
 
 /// Returns the result of a row that was scheduled, and whose trigger now has this state.
-fn scheduled(state: TriggerState) -> Verdict {
+fn scheduled(state: TriggerState) -> RowResult {
     match state {
         TriggerState::Cancelled | TriggerState::Aborted => imported_before(state),
         _ => (Outcome::Scheduled, String::new()),
@@ -84,7 +88,7 @@ fn scheduled(state: TriggerState) -> Verdict {
 }
 
 /// Returns the result of a row whose trigger exists in this state.
-fn imported_before(state: TriggerState) -> Verdict {
+fn imported_before(state: TriggerState) -> RowResult {
     match state {
         TriggerState::Cancelled => cancelled(),
         TriggerState::Aborted => {
@@ -102,7 +106,7 @@ mod tests {
     fn rows_whose_trigger_has_ended_cause_a_warning() {
         let entry = |state| {
             let (outcome, detail) = imported_before(state);
-            Entry { row: 1, id: "x".into(), due: None, outcome, detail }
+            ReportEntry { row: 1, id: "x".into(), due: None, outcome, detail }
         };
         assert!(!entry(TriggerState::Aborted).outcome.is_good());
         assert_eq!(Triggers::warning(&[TriggerState::Scheduled, TriggerState::Fired].map(entry)), None);

@@ -2,20 +2,22 @@
 //!
 //! A row keeps its id when it is corrected. So a cancelled trigger is restarted, and one that an executor may have
 //! received keeps its row from being sent again.
-//!
-//! The **verdict** on a row is its outcome, with a text that explains it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::join_all;
 use node::error::Error;
 use node::wire::Retry;
 use prost::Message as _;
 use proto::v1::{Execution, GetRequest, IfExists, ScheduleRequest, Trigger, TriggerState};
-use tables::import::due::Due;
-use tables::import::entry::{Entry, Outcome, Verdict, time_warnings};
+use tables::import::due::DueTime;
+use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_all, time_warnings};
+use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::Triggers;
 
 use super::form::{allowed_topics, audience, sentence};
-use super::rows::ImportRows;
+use super::rows::{ImportFile, ImportRows};
 use crate::calls::{error_reason, if_found, retry};
 use crate::context::Cx;
 use crate::memo;
@@ -27,8 +29,8 @@ const CALLS_AT_ONCE: usize = 128;
 pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
     cx.caller()?.check_namespace(&cx.namespace)?;
     let builder = rows.source.row_builder();
-    for chunk in rows.ready_indexes().chunks(CALLS_AT_ONCE) {
-        let requests = rows.requests(chunk, worker).await?;
+    for chunk in ready_indexes(&rows.entries).chunks(CALLS_AT_ONCE) {
+        let requests = rows.source.requests(&rows.entries, chunk, worker).await?;
         let lookups: Vec<_> = chunk
             .iter()
             .zip(&requests)
@@ -36,8 +38,8 @@ pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) 
             .collect();
         let answers = join_all(lookups).await;
         for ((index, request), answer) in chunk.iter().zip(requests).zip(answers) {
-            let (verdict, stored) = answer?;
-            match (verdict.0, stored) {
+            let ((outcome, detail), stored) = answer?;
+            match (outcome, stored) {
                 (Outcome::Ready, Some(stored)) => _ = rows.restarts.insert(*index, stored.generation),
                 (Outcome::Exists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
                     rows.dead_letter_count += 1
@@ -48,25 +50,25 @@ pub async fn compare(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) 
                 }
                 _ => {}
             }
-            if verdict.0.is_good() {
+            if outcome.is_good() {
                 let payload = || input::text::truncate(&String::from_utf8_lossy(&request.payload), 300).to_owned();
                 rows.first_payload.get_or_insert_with(payload);
                 rows.topics.insert(request.topic);
             }
-            rows.entries[*index].set(verdict);
+            rows.entries[*index].set((outcome, detail));
         }
     }
     rows.warnings.extend(time_warnings(&rows.entries));
     Ok(())
 }
 
-/// Returns the verdict on a row, and the trigger that has its id.
+/// Returns the result of a row, and the trigger that has its id.
 async fn look_up(
     cx: &Cx,
     builder: &Triggers,
-    entry: &Entry,
+    entry: &ReportEntry,
     request: &ScheduleRequest,
-) -> Result<(Verdict, Option<Trigger>), Error> {
+) -> Result<(RowResult, Option<Trigger>), Error> {
     let Some(due) = &entry.due else { return Ok(((entry.outcome, entry.detail.clone()), None)) };
     if cx.caller()?.check_schedule(request).is_err() {
         return Ok(((Outcome::Wrong, forbidden_topic_text(cx, &request.topic)), None));
@@ -81,8 +83,8 @@ async fn look_up(
         }
         stored => stored?,
     };
-    let verdict = match (&stored, builder.check_due(due.timestamp().duration_since(cx.now()))) {
-        (Some(stored), _) if !can_restart(stored) => verdict_on_existing(cx, stored, request, due),
+    let row_result = match (&stored, builder.check_due(due.timestamp().duration_since(cx.now()))) {
+        (Some(stored), _) if !can_restart(stored) => result_for_existing(cx, stored, request, due),
         (_, Some(why)) => (Outcome::Wrong, sentence(cx, &why)),
         (Some(Trigger { topic, due, .. }), None) => {
             let time = cx.format_time(*due);
@@ -95,7 +97,7 @@ async fn look_up(
         }
         (None, None) => (Outcome::Ready, String::new()),
     };
-    Ok((verdict, stored))
+    Ok((row_result, stored))
 }
 
 async fn find_trigger(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
@@ -127,8 +129,8 @@ fn forbidden_topic_text(cx: &Cx, topic: &str) -> String {
     }
 }
 
-/// Returns the verdict on a row whose trigger is waiting, or may have been delivered.
-fn verdict_on_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due: &Due) -> Verdict {
+/// Returns the result of a row whose trigger is waiting, or may have been delivered.
+fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> RowResult {
     let difference = Triggers::difference(stored, request, due);
     let state = stored.state();
     let campaign = stored.labels.get("campaign");
@@ -183,10 +185,10 @@ fn verdict_on_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
 
 /// Takes the cancelled rows out of the import.
 pub fn skip_cancelled_rows(cx: &Cx, rows: &mut ImportRows) {
-    std::mem::take(&mut rows.restarts).into_keys().for_each(|index| rows.entries[index].set(cancelled_verdict(cx)));
+    std::mem::take(&mut rows.restarts).into_keys().for_each(|index| rows.entries[index].set(cancelled_result(cx)));
 }
 
-fn cancelled_verdict(cx: &Cx) -> Verdict {
+fn cancelled_result(cx: &Cx) -> RowResult {
     let why = cx.t(
         "이전에 취소되어 예약하지 않았습니다. 다시 예약하려면 파일을 다시 검사하세요.",
         "It was cancelled, and is not scheduled. To schedule it again, check the file again.",
@@ -196,33 +198,52 @@ fn cancelled_verdict(cx: &Cx) -> Verdict {
 
 /// Schedules the rows that are ready. Stops if the cluster does not answer, and returns the first error.
 pub async fn send(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
-    let ready = rows.ready_indexes();
-    let mut first_error = None;
+    let ready = ready_indexes(&rows.entries);
     let advice = cx.t("같은 파일을 다시 가져오세요.", "Import the same file again.");
-    ready.iter().for_each(|index| rows.entries[*index].set((Outcome::NotSent, advice.into())));
-    for chunk in ready.chunks(CALLS_AT_ONCE) {
-        let requests = rows.requests(chunk, worker).await?;
-        let call = |(index, request): (&usize, _)| schedule(cx, request, rows.restarts.get(index).copied());
-        let calls: Vec<_> = chunk.iter().zip(requests).map(call).collect();
-        let mut is_down = false;
-        for (index, answer) in chunk.iter().zip(join_all(calls).await) {
-            rows.entries[*index].set(answer.unwrap_or_else(|error| {
-                is_down |= error.may_retry(Retry::Soon);
-                let outcome = if error.may_retry(Retry::Soon) { Outcome::Unknown } else { Outcome::Refused };
-                let verdict = (outcome, cx.error_text(&error));
-                first_error.get_or_insert(error);
-                verdict
-            }));
-        }
-        if is_down {
-            break;
-        }
+    set_all(&mut rows.entries, &ready, Outcome::NotSent, advice);
+    let mut sender = GatewaySender { cx, file: &rows.source, restarts: &rows.restarts, worker, first_error: None };
+    let sent = send_rows(&mut sender, &mut rows.entries, &ready).await;
+    sender.first_error.map_or(sent, Err)
+}
+
+/// Schedules each row with its own call, in the name of the signed-in person.
+struct GatewaySender<'a> {
+    cx: &'a Cx,
+    file: &'a Arc<ImportFile>,
+    /// See [`ImportRows::restarts`].
+    restarts: &'a BTreeMap<usize, u64>,
+    worker: &'a mut ImportWorker,
+    first_error: Option<Error>,
+}
+
+impl BatchSender for GatewaySender<'_> {
+    type Error = Error;
+    const BATCH_ROWS: usize = CALLS_AT_ONCE;
+
+    async fn send(&mut self, entries: &[ReportEntry], batch: &[usize]) -> BatchResults<Error> {
+        let requests = self.file.requests(entries, batch, self.worker).await?;
+        let call = |(index, request): (&usize, _)| schedule(self.cx, request, self.restarts.get(index).copied());
+        let calls: Vec<_> = batch.iter().zip(requests).map(call).collect();
+        Ok(join_all(calls).await)
     }
-    first_error.map_or(Ok(()), Err)
+
+    fn handle_error(&mut self, error: &Error) -> RowResult {
+        self.first_error.get_or_insert_with(|| error.clone());
+        let outcome = if Self::is_fatal(error) { Outcome::Unknown } else { Outcome::Refused };
+        (outcome, self.cx.error_text(error))
+    }
+
+    fn is_fatal(error: &Error) -> bool {
+        error.may_retry(Retry::Soon)
+    }
 }
 
 /// `cancelled_generation` is the generation of the cancelled trigger that the row may replace.
-async fn schedule(cx: &Cx, mut request: ScheduleRequest, cancelled_generation: Option<u64>) -> Result<Verdict, Error> {
+async fn schedule(
+    cx: &Cx,
+    mut request: ScheduleRequest,
+    cancelled_generation: Option<u64>,
+) -> Result<RowResult, Error> {
     // RESTART is not conditional, and the check of a large file is minutes old by now. If the trigger has changed, a
     // plain request is either a retry or rejected.
     if let Some(checked_generation) = cancelled_generation
@@ -237,7 +258,7 @@ async fn schedule(cx: &Cx, mut request: ScheduleRequest, cancelled_generation: O
         request.set_if_exists(IfExists::Restart);
     }
     Ok(match retry(|| cx.call_unaudited(request.clone())).await?.state() {
-        TriggerState::Cancelled | TriggerState::Aborted => cancelled_verdict(cx),
+        TriggerState::Cancelled | TriggerState::Aborted => cancelled_result(cx),
         _ => (Outcome::Scheduled, String::new()),
     })
 }

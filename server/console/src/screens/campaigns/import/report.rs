@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use input::number::grouped;
-use tables::import::entry::{Entry, Outcome, result_file, translated_result_file};
+use tables::import::entry::{Outcome, ReportEntry, result_file, translated_result_file};
 use tables::import::triggers::Triggers;
 use tables::message::Audience;
 
@@ -40,9 +40,9 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
             .push(Notice::new(Tone::Warning, title, rows.warnings.iter().map(|warning| sentence(cx, warning))).into());
     }
     blocks.extend([figures(cx, rows, stage), facts(cx, rows)]);
-    let problem_rows: Vec<&Entry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
+    let problem_rows: Vec<&ReportEntry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
     if !problem_rows.is_empty() {
-        let row = |entry: &&Entry| {
+        let row = |entry: &&ReportEntry| {
             let cells = [
                 Cell::text(entry.row.to_string()),
                 Cell::Id(input::text::truncate(&entry.id, 60).into()),
@@ -116,7 +116,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
 
 /// Returns the warning about rows that were cancelled, with the history of the first.
 fn restarts_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
-    let Entry { row, detail, .. } = &rows.entries[*rows.restarts.keys().next()?];
+    let ReportEntry { row, detail, .. } = &rows.entries[*rows.restarts.keys().next()?];
     let count = cx.format_count(rows.restarts.len() as u64, "개", "row");
     let title = tr!(cx, "이전에 취소된 행: {count}", "Cancelled before: {count}");
     let advice = tr!(
@@ -222,7 +222,7 @@ pub fn file_url(rows: ImportRows) -> std::io::Result<String> {
 }
 
 /// Removes the ids and the causes of the wrong rows that follow the first `bytes_max` of them.
-fn drop_causes_beyond(entries: &mut [Entry], bytes_max: usize) {
+fn drop_causes_beyond(entries: &mut [ReportEntry], bytes_max: usize) {
     let mut bytes = 0;
     for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_good()) {
         bytes += entry.id.len() + entry.detail.len();
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn only_late_causes_of_wrong_rows_are_left_out_of_the_result() {
-        let entry = |outcome| Entry { row: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
+        let entry = |outcome| ReportEntry { row: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
         let mut entries = [Outcome::Wrong, Outcome::Exists, Outcome::Wrong, Outcome::Wrong, Outcome::Ready].map(entry);
         drop_causes_beyond(&mut entries, 14);
         assert_eq!(entries.map(|entry| entry.id.len() + entry.detail.len()), [7, 7, 7, 0, 7]);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use node::error::Error;
 use proto::v1::ScheduleRequest;
-use tables::import::entry::{Entry, Outcome};
+use tables::import::entry::{Outcome, ReportEntry};
 use tables::import::triggers::Triggers;
-use tables::import::{List, Settings};
+use tables::import::{ImportTable, Settings};
 use tables::message::Message;
 
 use crate::memo;
@@ -15,7 +15,7 @@ use crate::worker::ImportWorker;
 
 /// A file that has been read. Its requests are built when they are needed, because all payloads may be far larger.
 pub struct ImportFile {
-    pub list: List,
+    pub list: ImportTable,
     pub settings: Settings,
     campaign: String,
     allow_past: bool,
@@ -24,7 +24,7 @@ pub struct ImportFile {
 /// The rows of a file, and what the person should know about them.
 pub struct ImportRows {
     pub source: Arc<ImportFile>,
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ReportEntry>,
     pub warnings: Vec<Message>,
     /// The indexes of the ready rows whose trigger was cancelled before any executor received it, with its generation.
     pub restarts: BTreeMap<usize, u64>,
@@ -43,11 +43,30 @@ impl ImportFile {
         let labels = BTreeMap::from([("campaign".to_owned(), self.campaign.clone())]);
         Triggers { labels, allow_past: self.allow_past }
     }
+
+    /// Builds the requests of the rows with these indexes.
+    pub async fn requests(
+        self: &Arc<Self>,
+        entries: &[ReportEntry],
+        indexes: &[usize],
+        worker: &mut ImportWorker,
+    ) -> Result<Vec<ScheduleRequest>, Error> {
+        let entries = Vec::from_iter(indexes.iter().map(|index| (*index, entries[*index].clone())));
+        let source = self.clone();
+        let build = move || {
+            let mut builder = source.row_builder();
+            entries
+                .iter()
+                .map(|(index, entry)| source.list.request(&mut builder, &source.settings, *index, entry))
+                .collect()
+        };
+        worker.run(build).await
+    }
 }
 
 impl ImportRows {
     pub fn read(file: &[u8], settings: Settings, campaign: String, allow_past: bool) -> Result<ImportRows, Message> {
-        let source = Arc::new(ImportFile { list: List::read(file, &settings)?, settings, campaign, allow_past });
+        let source = Arc::new(ImportFile { list: ImportTable::read(file, &settings)?, settings, campaign, allow_past });
         Ok(ImportRows {
             entries: source.list.check(&mut source.row_builder(), &source.settings)?,
             warnings: source.list.warnings::<Triggers>(),
@@ -68,23 +87,5 @@ impl ImportRows {
     pub fn restarts_fingerprint(&self) -> String {
         let numbers = self.restarts.iter().flat_map(|(index, generation)| [*index as u64, *generation]);
         hex::encode(memo::hash_parts([&Vec::from_iter(numbers.flat_map(u64::to_be_bytes))[..]]))
-    }
-
-    pub fn ready_indexes(&self) -> Vec<usize> {
-        (0..self.entries.len()).filter(|index| self.entries[*index].outcome == Outcome::Ready).collect()
-    }
-
-    /// Builds the requests of the rows with these indexes.
-    pub async fn requests(&self, indexes: &[usize], worker: &mut ImportWorker) -> Result<Vec<ScheduleRequest>, Error> {
-        let entries = Vec::from_iter(indexes.iter().map(|index| (*index, self.entries[*index].clone())));
-        let source = self.source.clone();
-        let build = move || {
-            let mut builder = source.row_builder();
-            entries
-                .iter()
-                .map(|(index, entry)| source.list.request(&mut builder, &source.settings, *index, entry))
-                .collect()
-        };
-        worker.run(build).await
     }
 }

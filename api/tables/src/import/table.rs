@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use super::cells::Cells;
 use super::columns::{Column, Columns, DECLARABLE_FIELDS, Field, Table, unmapped_columns};
-use super::due::Due;
-use super::entry::{Entry, Outcome};
+use super::due::DueTime;
+use super::entry::{Outcome, ReportEntry};
 use super::settings::Settings;
 use super::{date_parts, lunar, time_column};
 use crate::message::{Message, warning_with_list};
 use crate::spreadsheet::{Choices, Field as _, LunarColumns, Row, normalize_header};
 
 /// The kind of item that the rows describe: triggers or gifts.
-pub trait Rows {
+pub trait RowKind {
     type Request: Clone;
     /// The fields that need a column or a default, besides the id and the time.
     const REQUIRED: &'static [Field];
@@ -26,16 +26,16 @@ pub trait Rows {
     }
 
     /// Checks the table as a whole. Returns a warning if one is needed.
-    fn check_table(_: &List) -> Result<Option<Message>, Message> {
+    fn check_table(_: &ImportTable) -> Result<Option<Message>, Message> {
         Ok(None)
     }
 
     /// Builds the request of a row. Errors are recorded in `cells`.
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
+    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&DueTime>) -> Self::Request;
 }
 
 /// The table of a file to import, after its columns have been mapped and checked.
-pub struct List {
+pub struct ImportTable {
     pub table: Table,
     /// The header of a column that was recognized as the time of day by its values.
     pub detected_time_header: Option<String>,
@@ -44,16 +44,20 @@ pub struct List {
     conflict_warnings: Vec<Message>,
 }
 
-impl List {
+impl ImportTable {
     /// Reads a file, and finds the columns that make up the due time. The rows are checked later.
-    pub fn read(bytes: &[u8], settings: &Settings) -> Result<List, Message> {
+    pub fn read(bytes: &[u8], settings: &Settings) -> Result<ImportTable, Message> {
         let Choices { sheet, columns, ignored } = &settings.choices;
         let is_declared = |(field, _): &(Field, String)| DECLARABLE_FIELDS.iter().any(|(other, _)| other == field);
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
         let choices = Choices { sheet: sheet.clone(), columns, ignored: ignored.clone() };
         let table = Table::from_bytes(bytes, &choices)?;
-        let mut list =
-            List { table, detected_time_header: None, lunar: LunarColumns::default(), conflict_warnings: Vec::new() };
+        let mut list = ImportTable {
+            table,
+            detected_time_header: None,
+            lunar: LunarColumns::default(),
+            conflict_warnings: Vec::new(),
+        };
         let lunar_indexes = list.apply_declarations(&declared)?;
         list.check_layout(&choices)?;
         list.detected_time_header = time_column::find(&mut list.table, settings)?;
@@ -151,7 +155,7 @@ impl List {
     }
 
     /// Returns the warnings about rows and columns that may not be read as intended.
-    pub fn warnings<K: Rows>(&self) -> Vec<Message> {
+    pub fn warnings<K: RowKind>(&self) -> Vec<Message> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
         let mut warnings =
             self.table.warning_messages(|column| has_payload || K::reads(column) || self.lunar.uses(column));
@@ -181,34 +185,40 @@ impl List {
     }
 
     /// Returns the headers of the columns that make up the payload.
-    pub fn payload_columns<K: Rows>(&self) -> Vec<&str> {
+    pub fn payload_columns<K: RowKind>(&self) -> Vec<&str> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
         let others = self.table.columns.all().iter().filter(|column| column.has_header && !K::reads(column));
         others.filter(|_| has_payload).map(|column| column.header.as_str()).collect()
     }
 
     /// Returns an entry and a request for each row. The request of an invalid row must not be used.
-    pub fn entries<K: Rows>(
+    pub fn entries<K: RowKind>(
         &self,
         kind: &mut K,
         settings: &Settings,
-    ) -> Result<(Vec<Entry>, Vec<K::Request>), Message> {
+    ) -> Result<(Vec<ReportEntry>, Vec<K::Request>), Message> {
         Ok(self.read_rows(kind, settings)?.unzip())
     }
 
     /// Returns only the entries, for a caller that cannot keep all requests in memory.
-    pub fn check<K: Rows>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<Entry>, Message> {
+    pub fn check<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<ReportEntry>, Message> {
         Ok(self.read_rows(kind, settings)?.map(|(entry, _)| entry).collect())
     }
 
     /// Builds the request for the entry at this index of [`check`](Self::check).
-    pub fn request<K: Rows>(&self, kind: &mut K, settings: &Settings, index: usize, entry: &Entry) -> K::Request {
+    pub fn request<K: RowKind>(
+        &self,
+        kind: &mut K,
+        settings: &Settings,
+        index: usize,
+        entry: &ReportEntry,
+    ) -> K::Request {
         let mut cells = Cells::new(&self.table.columns, &self.table.rows[index], settings);
         kind.request(&mut cells, &entry.id, entry.due.as_ref())
     }
 
     /// Fails unless the due time and each required field have a column or a default.
-    fn check_required_fields<K: Rows>(&self, settings: &Settings) -> Result<(), Message> {
+    fn check_required_fields<K: RowKind>(&self, settings: &Settings) -> Result<(), Message> {
         let defaults = &settings.defaults;
         let is_given = |field: Field| self.table.columns.for_field(field).is_some() || defaults.contains_key(&field);
         if !is_given(Field::Due) && !is_given(Field::Time) {
@@ -240,11 +250,11 @@ impl List {
         Ok(())
     }
 
-    fn read_rows<K: Rows>(
+    fn read_rows<K: RowKind>(
         &self,
         kind: &mut K,
         settings: &Settings,
-    ) -> Result<impl Iterator<Item = (Entry, K::Request)>, Message> {
+    ) -> Result<impl Iterator<Item = (ReportEntry, K::Request)>, Message> {
         self.check_required_fields::<K>(settings)?;
         K::check_table(self)?;
         let mut rows_by_id = BTreeMap::new();
@@ -257,12 +267,12 @@ impl List {
                     message!("another id than that of row {first_row}", "{first_row}행과 겹치지 않는 ID를 입력하세요.");
                 cells.reject(Field::Id, expected);
             }
-            let due = Due::read(&mut cells, &self.lunar, settings);
+            let due = DueTime::read(&mut cells, &self.lunar, settings);
             let request = kind.request(&mut cells, &id, due.as_ref());
             let defect = self.table.defect(row).map(|defect| defect.text(settings.audience).to_owned());
             let errors = defect.or(cells.into_error_text());
             let outcome = if errors.is_some() { Outcome::Wrong } else { Outcome::Ready };
-            (Entry { row: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
+            (ReportEntry { row: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
         };
         Ok(self.table.rows.iter().map(read_row))
     }

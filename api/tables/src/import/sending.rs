@@ -1,0 +1,81 @@
+//! The loop that sends the rows of an import in batches, and records the result of each.
+
+use super::entry::{ReportEntry, RowResult};
+
+/// The calls that send rows: over the network for the CLI, and in process for the console.
+pub trait BatchSender {
+    type Error;
+    /// The number of rows that are sent together.
+    const BATCH_ROWS: usize;
+
+    /// Sends the rows at these indexes, and returns their results in the same order. Fails if it could not begin.
+    fn send(&mut self, entries: &[ReportEntry], batch: &[usize]) -> impl Future<Output = BatchResults<Self::Error>>;
+
+    /// Returns the result of a row whose call failed.
+    fn handle_error(&mut self, error: &Self::Error) -> RowResult;
+
+    /// Returns whether the remaining rows would fail too, for example because the cluster does not answer.
+    fn is_fatal(error: &Self::Error) -> bool;
+}
+
+pub type BatchResults<E> = Result<Vec<Result<RowResult, E>>, E>;
+
+/// Sends the rows at these indexes. After a fatal error, it records the other results of that batch and returns the
+/// error. The entries of later batches stay as they are.
+pub async fn send_rows<S: BatchSender>(
+    sender: &mut S,
+    entries: &mut [ReportEntry],
+    indexes: &[usize],
+) -> Result<(), S::Error> {
+    for batch in indexes.chunks(S::BATCH_ROWS) {
+        let results = sender.send(entries, batch).await?;
+        for (index, result) in batch.iter().zip(&results) {
+            entries[*index].set(result.as_ref().map_or_else(|error| sender.handle_error(error), Clone::clone));
+        }
+        if let Some(error) = results.into_iter().filter_map(Result::err).find(S::is_fatal) {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+    use crate::import::entry::Outcome::{self, NotSent, Refused, Scheduled, Unknown};
+
+    /// Has the outcome of each row. All but `Scheduled` are errors, and `Unknown` is fatal.
+    struct ScriptedSender([Outcome; 5]);
+
+    impl BatchSender for ScriptedSender {
+        type Error = Outcome;
+        const BATCH_ROWS: usize = 2;
+
+        async fn send(&mut self, _: &[ReportEntry], batch: &[usize]) -> BatchResults<Outcome> {
+            let result = |outcome| if outcome == Scheduled { Ok((outcome, String::new())) } else { Err(outcome) };
+            Ok(batch.iter().map(|index| result(self.0[*index])).collect())
+        }
+
+        fn handle_error(&mut self, error: &Outcome) -> RowResult {
+            (*error, String::new())
+        }
+
+        fn is_fatal(error: &Outcome) -> bool {
+            *error == Unknown
+        }
+    }
+
+    #[test]
+    fn only_a_fatal_error_stops_the_import_and_its_batch_is_recorded() {
+        let mut sender = ScriptedSender([Refused, Scheduled, Unknown, Scheduled, Scheduled]);
+        let entry = |row| ReportEntry { row, id: String::new(), due: None, outcome: NotSent, detail: String::new() };
+        let mut entries = [2, 3, 4, 5, 6].map(entry);
+        let mut context = Context::from_waker(Waker::noop());
+        let result = pin!(send_rows(&mut sender, &mut entries, &[0, 1, 2, 3, 4])).poll(&mut context);
+        assert_eq!(result, Poll::Ready(Err(Unknown)));
+        assert_eq!(entries.map(|entry| entry.outcome), [Refused, Scheduled, Unknown, Scheduled, NotSent]);
+    }
+}
