@@ -30,12 +30,7 @@ fn main() -> BuildResult<()> {
 
     let mut descriptors: FileDescriptorSet = compiler.file_descriptor_set();
     // These files only define options. Their messages are never sent, so they need no generated code.
-    let option_files = [
-        "google/api/annotations.proto",
-        "google/api/http.proto",
-        "google/protobuf/descriptor.proto",
-        "bosingak/call/v1/call.proto",
-    ];
+    let option_files = ["google/api/annotations.proto", "google/api/http.proto", "google/protobuf/descriptor.proto"];
     descriptors.file.retain(|file| !option_files.contains(&file.name()));
     let mut config = prost_build::Config::new();
     config.enable_type_names();

@@ -13,6 +13,7 @@ use node::error::Error;
 use node::security::api_keys::Role;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
+use proto::call::v1::TopicRule;
 use proto::gift::v1::BatchBeginSendRequest;
 
 use crate::audit::{self, AuditLog};
@@ -104,9 +105,10 @@ impl Gateway {
         call: Call,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         let call = call.by(caller.key_id());
-        match (caller.role(), handler.call.name) {
-            (Some(Role::Marketer), "PutSale") => sale_topics::put_sale(&self.calls, caller, message, call).boxed(),
-            (Some(Role::Marketer), "Schedule") => restarts::schedule(&self.calls, caller, message, call).boxed(),
+        let is_marketer = caller.role() == Some(Role::Marketer);
+        match is_marketer.then(|| staff::topic_rule(handler.call)) {
+            Some(TopicRule::Sale) => sale_topics::put_sale(&self.calls, caller, message, call).boxed(),
+            Some(TopicRule::Schedule) => restarts::schedule(&self.calls, caller, message, call).boxed(),
             _ => handler.answer(message, call),
         }
     }
@@ -167,7 +169,7 @@ impl Gateway {
 fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     match caller.role() {
         Some(Role::Reader) => readers::check_request(handler.call.name, message),
-        _ if caller.is_staff() => staff::check_request(caller, handler.call.name, message),
+        _ if caller.is_staff() => staff::check_request(caller, handler.call, message),
         _ => Ok(()),
     }
 }

@@ -10,4 +10,6 @@ pub(crate) mod restarts;
 pub(crate) mod sale_topics;
 pub mod session_token;
 pub(crate) mod staff;
+#[cfg(test)]
+mod staff_tests;
 pub(crate) mod user_rates;

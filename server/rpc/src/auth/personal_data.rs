@@ -72,11 +72,15 @@ pub fn masked<M: Name + Default>(message: &M) -> M {
 
 /// Masks an encoded message. `message_type` is the full name of its type.
 pub(super) fn mask_encoded(message_type: &str, bytes: Bytes) -> Result<Bytes, Error> {
-    let message_type = protojson::describe(message_type).map_err(|error| Error::Internal(error.expected))?;
-    let mut message =
-        DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))?;
+    let mut message = reflect(message_type, bytes)?;
     mask_message(&mut message);
     Ok(message.encode_to_vec().into())
+}
+
+/// Decodes a response so that its fields can be changed by name.
+pub(super) fn reflect(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
+    let message_type = protojson::describe(message_type).map_err(|error| Error::Internal(error.expected))?;
+    DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))
 }
 
 fn mask_message(message: &mut DynamicMessage) {

@@ -1,23 +1,40 @@
 //! The rules for the roles `marketer` and `support` that depend on the content of a call.
+//!
+//! A call declares them in its .proto file, as a [`StaffPolicy`]. This file enforces that declaration.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use node::error::Error;
 use node::security::api_keys::{Right, Role};
 use prost::Message;
-use proto::calls::Call;
-use proto::gift::v1::{ResendGiftRequest, SearchGiftsRequest};
-use proto::sale::v1::{
-    CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest,
-    ListVouchersResponse, Order, QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
-};
+use proto::call::v1::{self as declared, StaffPolicy, TopicRule};
+use proto::calls::{CALLS, Call};
 use proto::v1::{
-    ApplyBulkRequest, BulkChange, GetResponse, IfExists, ListCampaignsRequest, ListCampaignsResponse,
-    PreviewBulkRequest, ScheduleRequest, Trigger, WaitResponse,
+    BulkAction, BulkChange, IfExists, ListCampaignsRequest, ListCampaignsResponse, ScheduleRequest, Trigger,
 };
+use protojson::POOL;
+use protojson::prost_reflect::{DynamicMessage, Value};
 
 use super::caller::Caller;
 use super::personal_data;
-use crate::calls::decode_request;
+use crate::calls::{decode_request, describe_method};
+
+/// The policy of each declared call, by its path.
+static POLICIES: LazyLock<BTreeMap<&str, StaffPolicy>> =
+    LazyLock::new(|| CALLS.iter().map(|call| (call.path, read_policy(call))).collect());
+
+fn read_policy(call: &Call) -> StaffPolicy {
+    let extension = POOL.get_extension_by_name("bosingak.call.v1.call").expect("described");
+    let declaration: declared::Call = to_typed(&describe_method(call.path).options().get_extension(&extension));
+    declaration.staff.unwrap_or_default()
+}
+
+/// Returns the way in which a call is limited to a marketer's topics.
+pub(crate) fn topic_rule(call: &Call) -> TopicRule {
+    POLICIES[call.path].topics()
+}
 
 impl Caller {
     /// Returns whether the caller has the role `marketer` or `support`.
@@ -69,84 +86,99 @@ impl Caller {
 }
 
 /// Rejects a request about triggers outside the caller's topics, or one that needs a right which it is denied.
-pub(crate) fn check_request(caller: &Caller, method: &str, request: &Bytes) -> Result<(), Error> {
-    let check_bulk = |change: Option<BulkChange>| {
-        let change = change.unwrap_or_default();
-        if caller.role() == Some(Role::Marketer) && change.action() == proto::v1::BulkAction::Abort {
-            return Err(Error::Forbidden { why: "a marketer's key cannot abort triggers".into() });
-        }
-        caller.check_campaign_topic(&change.filter.unwrap_or_default().topic)
+pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
+    check_topics(caller, call, request)?;
+    let policy = &POLICIES[call.path];
+    let right = match policy.needs() {
+        declared::Right::Unspecified => return Ok(()),
+        declared::Right::FullData => Right::FullData,
+        declared::Right::RefundsBeyondTerms => Right::RefundsBeyondTerms,
     };
-    let check_in_full = || caller.check_right(Right::RefundsBeyondTerms, "ignore the terms of an order with in_full");
-    match method {
-        "Schedule" => caller.check_schedule(&super::restarts::without_restart(decode_request(request.clone())?)),
+    let request = reflect_request(call, request)?;
+    let is_set = |field: &String| request.has_field_by_name(field);
+    let needs_right = (policy.if_set.is_empty() || is_set(&policy.if_set)) && !policy.unless_set.iter().any(is_set);
+    if needs_right { caller.check_right(right, &policy.action) } else { Ok(()) }
+}
+
+fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
+    match topic_rule(call) {
+        TopicRule::Schedule => {
+            caller.check_schedule(&super::restarts::without_restart(decode_request(request.clone())?))
+        }
         // Without a topic, the handler lists those of the key.
-        "ListCampaigns" => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
+        TopicRule::Campaigns => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
             "" if caller.scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
             topic => caller.check_campaign_topic(topic),
         },
-        "PreviewBulk" => check_bulk(decode_request::<PreviewBulkRequest>(request.clone())?.change),
-        "ApplyBulk" => check_bulk(decode_request::<ApplyBulkRequest>(request.clone())?.change),
-        "SearchGifts" if decode_request::<SearchGiftsRequest>(request.clone())?.sender_id.is_empty() => {
-            caller.check_right(Right::FullData, "list gifts without a sender_id")
+        TopicRule::Bulk => {
+            let change: BulkChange =
+                to_typed(&reflect_request(call, request)?.get_field_by_name("change").expect("declared"));
+            if caller.role() == Some(Role::Marketer) && change.action() == BulkAction::Abort {
+                return Err(Error::Forbidden { why: "a marketer's key cannot abort triggers".into() });
+            }
+            caller.check_campaign_topic(&change.filter.unwrap_or_default().topic)
         }
-        "ListOrders" => match decode_request::<ListOrdersRequest>(request.clone())? {
-            // The handler rejects an order_id beside any other condition.
-            list if !list.user_id.is_empty() || !list.order_id.is_empty() => Ok(()),
-            _ => caller.check_right(Right::FullData, "list orders without a user_id"),
-        },
-        "ResendGift" if !decode_request::<ResendGiftRequest>(request.clone())?.phone.is_empty() => {
-            caller.check_right(Right::FullData, "send a gift to another number")
-        }
-        "RefundGift" => caller.check_right(Right::RefundsBeyondTerms, "refund a gift that was sent"),
-        // The new holder can read the code.
-        "ReissueVoucher" if !decode_request::<ReissueVoucherRequest>(request.clone())?.user_id.is_empty() => {
-            caller.check_right(Right::FullData, "pass a voucher to another user")
-        }
-        "CancelOrder" if decode_request::<CancelOrderRequest>(request.clone())?.in_full => check_in_full(),
-        "QuoteCancel" if decode_request::<QuoteCancelRequest>(request.clone())?.in_full => check_in_full(),
-        _ => Ok(()),
+        // A trigger is checked in the response, and a sale by `sale_topics`.
+        TopicRule::Trigger | TopicRule::Sale | TopicRule::Unspecified => Ok(()),
     }
 }
 
-/// Removes voucher codes from a response, and masks its personal data if the caller is denied that. Rejects a response
-/// with a trigger outside the caller's topics.
+/// Removes the hidden field from a response, and masks its personal data if the caller is denied that. Rejects a
+/// response with a trigger outside the caller's topics.
 pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
     // The calls of readers have no personal data.
     if caller.is_denied(Right::FullData) && !call.roles.contains(&"reader") {
         response = personal_data::mask_encoded(call.response, response)?;
     }
-    let hide_code = |voucher: &mut Voucher| voucher.code.clear();
-    let hide_codes =
-        |order: &mut Option<Order>| order.iter_mut().flat_map(|order| &mut order.vouchers).for_each(hide_code);
-    match call.name {
-        "GetOrder" => edit_response(response, |message: &mut GetOrderResponse| hide_codes(&mut message.order)),
-        "CancelOrder" => edit_response(response, |message: &mut CancelOrderResponse| hide_codes(&mut message.order)),
-        "ReissueVoucher" => {
-            edit_response(response, |message: &mut ReissueVoucherResponse| hide_codes(&mut message.order))
-        }
-        "ListVouchers" => edit_response(response, |message: &mut ListVouchersResponse| {
-            message.vouchers.iter_mut().flat_map(|listed| &mut listed.voucher).for_each(hide_code)
-        }),
-        "GetVoucher" => {
-            edit_response(response, |message: &mut GetVoucherResponse| message.voucher.iter_mut().for_each(hide_code))
-        }
+    let policy = &POLICIES[call.path];
+    if !policy.hide.is_empty() {
+        let mut message = personal_data::reflect(call.response, response)?;
+        clear_path(&mut message, &policy.hide);
+        response = message.encode_to_vec().into();
+    }
+    match policy.topics() {
         // The handler filters by the key's topics too, but finds no restriction if the key has just been removed.
-        "ListCampaigns" => edit_response(response, |message: &mut ListCampaignsResponse| {
+        TopicRule::Campaigns => edit_response(response, |message: &mut ListCampaignsResponse| {
             let is_allowed = |topic: &str| caller.scope().is_none_or(|scope| scope.has_topic(topic));
             message.campaigns.retain(|campaign| is_allowed(&campaign.topic));
             message.topics.retain(|topic| is_allowed(&topic.name));
         }),
-        "Get" => {
-            let mut message = GetResponse::decode(response).unwrap_or_default();
-            restrict_trigger(caller, message.trigger.get_or_insert_default()).map(|()| message.encode_to_vec().into())
-        }
-        "Wait" => {
-            let mut message = WaitResponse::decode(response).unwrap_or_default();
-            restrict_trigger(caller, message.trigger.get_or_insert_default()).map(|()| message.encode_to_vec().into())
+        TopicRule::Trigger => {
+            let mut other_fields = personal_data::reflect(call.response, response)?;
+            let mut trigger = other_fields.take_field_by_number(1).as_ref().map(to_typed).unwrap_or_default();
+            restrict_trigger(caller, &mut trigger)?;
+            // Reflection would write the trigger's labels in a random order.
+            let mut encoded = Vec::new();
+            prost::encoding::message::encode(1, &trigger, &mut encoded);
+            Ok([encoded, other_fields.encode_to_vec()].concat().into())
         }
         _ => Ok(response),
     }
+}
+
+/// Clears the field at a path such as `order.vouchers.code`, in every item of the lists on that path.
+fn clear_path(message: &mut DynamicMessage, path: &str) {
+    // A newer node may have added a field that must be hidden too.
+    message.take_unknown_fields().for_each(drop);
+    let Some((name, rest)) = path.split_once('.') else { return message.clear_field_by_name(path) };
+    match message.fields_mut().find(|(field, _)| field.name() == name) {
+        Some((_, Value::Message(inner))) => clear_path(inner, rest),
+        Some((_, Value::List(items))) => {
+            items.iter_mut().filter_map(Value::as_message_mut).for_each(|item| clear_path(item, rest))
+        }
+        _ => {}
+    }
+}
+
+/// Decodes a request so that its fields can be read by name.
+fn reflect_request(call: &Call, request: &Bytes) -> Result<DynamicMessage, Error> {
+    DynamicMessage::decode(describe_method(call.path).input(), request.clone())
+        .map_err(|error| Error::invalid("request", format!("expected a {}: {error}", call.request)))
+}
+
+/// Converts the value of a field whose type is `M`.
+fn to_typed<M: Message + Default>(value: &Value) -> M {
+    value.as_message().and_then(|message| message.transcode_to().ok()).expect("the field has this type")
 }
 
 /// Changes an encoded response.
@@ -172,7 +204,7 @@ mod tests {
 
     /// The calls that support may make and readers may not, each with the fields of its request besides the namespace.
     /// Before you add one, decide whether it lists many customers, reveals or redirects their data, or pays out more
-    /// than the terms give. If so, it needs a rule in `check_request`.
+    /// than the terms give. If so, it needs a `staff` policy in its .proto file.
     const REVIEWED: &[&str] = &[
         "CancelGift gift_id sender_id request_id expected_version reason",
         "CancelOrder sale_id order_id units seats vouchers in_full request_id expected_refund_won reason",
