@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome, THROTTLED_PREFIX};
+use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome};
+use crate::providers::throttling::is_throttled;
 
 use super::bulkhead::Bulkhead;
 use super::interruption::InterruptGuard;
@@ -274,7 +275,7 @@ impl Notify {
                 FindOutcome::Found { delivered: Some(false), .. } => failures.record_not_delivered(candidate.channel),
                 FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
                 FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
-                    match reason.starts_with(THROTTLED_PREFIX) {
+                    match is_throttled(&reason) {
                         true => failures.record_throttle(candidate.channel, None, &reason),
                         false => failures.record_unknown(candidate.channel, None, &reason),
                     }

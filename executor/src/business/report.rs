@@ -10,7 +10,7 @@ use tonic::Code;
 use super::origin;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED_PREFIX;
+use crate::providers::throttling::{is_throttled, mark_throttled};
 
 /// The number of characters of an error that are reported. The server stores no more.
 const ERROR_CHARS_MAX: usize = 256;
@@ -64,20 +64,18 @@ pub(super) fn cluster_call_failed(delivery: &Delivery, error: &Error) -> Outcome
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
         // node of another version or one without the gift settings.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
-        Some(Code::ResourceExhausted) => {
-            retry_or_throttle(delivery, error.retry_after(), format!("{THROTTLED_PREFIX}{error}"))
-        }
+        Some(Code::ResourceExhausted) => retry_or_throttle(delivery, error.retry_after(), mark_throttled(error)),
         _ => retry_or_throttle(delivery, error.retry_after(), error.to_string()),
     }
 }
 
-/// Returns the outcome for a temporary failure: a retry, or a throttle if the error starts with [`THROTTLED_PREFIX`].
+/// Returns the outcome for a temporary failure: a retry, or a throttle if the error [`is_throttled`].
 /// Only the retry uses an attempt. `after` is the delay that the other system asks for, and can only lengthen the
 /// backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(backoff_estimate(delivery));
     match after {
-        _ if error.starts_with(THROTTLED_PREFIX) => delivery.throttled(Some(delay), error),
+        _ if is_throttled(&error) => delivery.throttled(Some(delay), error),
         Some(_) => delivery.retry_at_least(delay, error),
         None => Outcome::retry(error),
     }

@@ -18,6 +18,7 @@ use ring::digest;
 use tokio::time::Instant;
 
 use super::address::Address;
+use super::throttling::{is_throttled, mark_throttled};
 
 /// A provider that delivers messages on one channel.
 pub trait MessageProvider: Send + Sync + 'static {
@@ -290,19 +291,16 @@ pub enum SendOutcome {
     },
 }
 
-/// The start of the error text of a throttled call. The released enum has no room for a variant or a field.
-pub(crate) const THROTTLED_PREFIX: &str = "throttled: ";
-
 impl SendOutcome {
     /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Waiting
     /// for such a provider uses no attempt.
     pub fn throttled(after: Option<Duration>, error: impl Display) -> Self {
-        SendOutcome::Later { after, error: format!("{THROTTLED_PREFIX}{error}") }
+        SendOutcome::Later { after, error: mark_throttled(error) }
     }
 
     /// Returns whether this outcome was created by [`throttled`](Self::throttled).
     pub fn is_throttled(&self) -> bool {
-        matches!(self, SendOutcome::Later { error, .. } if error.starts_with(THROTTLED_PREFIX))
+        matches!(self, SendOutcome::Later { error, .. } if is_throttled(error))
     }
 }
 

@@ -22,6 +22,7 @@ mod secret;
 pub mod slack;
 pub mod smtp;
 pub mod solapi;
+pub(crate) mod throttling;
 pub mod toss;
 
 pub use endpoint::EndpointConfig;

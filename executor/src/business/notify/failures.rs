@@ -8,7 +8,7 @@ use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::fcm;
-use crate::providers::message::THROTTLED_PREFIX;
+use crate::providers::throttling::{mark_throttled, without_throttled_mark};
 
 /// The channels that have not accepted a notification in this delivery.
 #[derive(Default)]
@@ -59,7 +59,7 @@ impl ChannelFailures {
 
     /// Records that a rate limit ended this delivery.
     pub(super) fn record_throttle(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
-        self.record_temporary(channel, retry_after, error.strip_prefix(THROTTLED_PREFIX).unwrap_or(error));
+        self.record_temporary(channel, retry_after, without_throttled_mark(error));
         self.is_throttled = true;
     }
 
@@ -81,7 +81,11 @@ impl ChannelFailures {
         if self.has_no_earlier_effect && !self.may_have_effect {
             delivery.mark_no_effect();
         }
-        let prefix = if self.is_throttled { THROTTLED_PREFIX } else { "no channel accepted it: " };
-        report::retry_or_throttle(delivery, self.retry_after, format!("{prefix}{error_list}"))
+        let error = if self.is_throttled {
+            mark_throttled(error_list)
+        } else {
+            format!("no channel accepted it: {error_list}")
+        };
+        report::retry_or_throttle(delivery, self.retry_after, error)
     }
 }

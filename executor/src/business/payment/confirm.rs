@@ -7,8 +7,8 @@ use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
 use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
+use crate::providers::throttling::is_throttled;
 
 use super::payments::{self, CAPTURE_WINDOW, PaymentJob, Payments};
 use crate::business::report::{self, Report};
@@ -97,7 +97,7 @@ fn outcome_of_response(
 fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(report::backoff_estimate(delivery).min(BACKOFF_MAX));
     match after {
-        _ if error.starts_with(THROTTLED_PREFIX) && !payments::is_past_capture_window(delivery) => {
+        _ if is_throttled(&error) && !payments::is_past_capture_window(delivery) => {
             delivery.throttled(Some(delay), error)
         }
         Some(_) => delivery.retry_at_least(delay, error),

@@ -6,8 +6,8 @@ use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{Balance, Cancel, Captured, PaymentProvider, QueryOutcome};
+use crate::providers::throttling::{is_throttled, mark_throttled};
 
 use super::confirm::captured_report;
 use super::payments::{self, PaymentJob, Payments};
@@ -129,13 +129,13 @@ fn outcome_of_response(
         }
         QueryOutcome::NotFound => (Kind::Declined, "the provider does not know the payment".to_owned()),
         QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => (Kind::Unknown, error),
-        QueryOutcome::Unknown { error } if error.starts_with(THROTTLED_PREFIX) => {
+        QueryOutcome::Unknown { error } if is_throttled(&error) => {
             return report::retry_or_throttle(delivery, response.retry_after, error);
         }
         // The provider asks for a delay, which a report cannot carry. A plain retry would use one of the attempts that
         // confirm a "not found". So the error is treated as a throttle.
         QueryOutcome::Unknown { error } if response.retry_after.is_some() => {
-            return report::retry_or_throttle(delivery, response.retry_after, format!("{THROTTLED_PREFIX}{error}"));
+            return report::retry_or_throttle(delivery, response.retry_after, mark_throttled(error));
         }
         QueryOutcome::Unknown { error } => (Kind::Unknown, error),
     };

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::providers::Error;
 use crate::providers::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
-use crate::providers::message::THROTTLED_PREFIX;
+use crate::providers::throttling::mark_throttled;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -215,7 +215,7 @@ fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), Toke
         }),
         429 => Err(TokenError::Later {
             after: retry_after.or(Some(super::QUOTA_WAIT)),
-            error: format!("{THROTTLED_PREFIX}no token: HTTP {status}"),
+            error: mark_throttled(format!("no token: HTTP {status}")),
         }),
         _ => Err(TokenError::Later { after: *retry_after, error: format!("no token: HTTP {status}") }),
     }

@@ -13,7 +13,8 @@ use super::TAG_FIELD;
 use super::status::{DeliveryState, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::{THROTTLED_PREFIX, sanitize};
+use crate::providers::message::sanitize;
+use crate::providers::throttling::mark_throttled;
 
 /// A [`tag`](crate::providers::message::tag) as a number.
 pub(super) type Tag = u128;
@@ -167,9 +168,9 @@ pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, Del
 
 pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, String> {
     if response.status != 200 {
-        let prefix = if response.status == 429 { THROTTLED_PREFIX } else { "" };
         let text = sanitize(&String::from_utf8_lossy(&response.body), to);
-        return Err(format!("{prefix}HTTP {}: {text}", response.status));
+        let error = format!("HTTP {}: {text}", response.status);
+        return Err(if response.status == 429 { mark_throttled(error) } else { error });
     }
     let mut page: Page =
         serde_json::from_slice(&response.body).map_err(|error| format!("unreadable message list: {error}"))?;
@@ -207,7 +208,7 @@ mod tests {
             parse_page(&answer(500, None, "to 010-1234-5678"), &to())
                 .is_err_and(|error| error == "HTTP 500: to (address)")
         );
-        assert!(parse_page(&answer(429, None, ""), &to()).is_err_and(|error| error.starts_with(THROTTLED_PREFIX)));
+        assert!(parse_page(&answer(429, None, ""), &to()).is_err_and(|error| error.starts_with("throttled: ")));
         assert!(parse_page(&answer(200, None, "[]"), &to()).is_err());
     }
 

@@ -20,7 +20,7 @@ use super::index::{ListPass, TagIndex, TagSearch};
 use super::list::{self, ListedMessage, Page};
 use crate::outbound::rfc3339;
 use crate::providers::address::Address;
-use crate::providers::message::THROTTLED_PREFIX;
+use crate::providers::throttling::is_throttled;
 
 /// The number of messages per page of the list.
 const PAGE_SIZE: &str = "500";
@@ -235,7 +235,7 @@ impl Solapi {
     async fn page_of_listing(&self, pass: &ListPass) -> Result<Page, String> {
         for _ in 1..PAGE_TRIES_MAX {
             match self.fetch_page(pass, None).await {
-                Err(reason) if !reason.starts_with(THROTTLED_PREFIX) => {}
+                Err(reason) if !is_throttled(&reason) => {}
                 page => return page,
             }
         }

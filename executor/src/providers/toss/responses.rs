@@ -7,10 +7,10 @@ use serde::Deserialize;
 
 use super::codes::{self, CancelCode, ConfirmCode, UnlistedError};
 use crate::providers::endpoint::{HttpResponse, NoResponse};
-use crate::providers::message::THROTTLED_PREFIX;
 use crate::providers::payment::{
     Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome,
 };
+use crate::providers::throttling::mark_throttled;
 use crate::providers::truncate;
 
 /// The next step after a response.
@@ -349,7 +349,7 @@ fn parse_problem(response: &HttpResponse) -> Option<Problem> {
 }
 
 fn mark_throttle(response: &HttpResponse, error: String) -> String {
-    if response.status == 429 { format!("{THROTTLED_PREFIX}{error}") } else { error }
+    if response.status == 429 { mark_throttled(error) } else { error }
 }
 
 fn describe_error(response: &HttpResponse, problem: Option<&Problem>) -> String {

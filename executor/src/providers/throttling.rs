@@ -1,0 +1,18 @@
+//! Marks the error of a call that a rate limit rejected. Waiting after such an error uses no attempt.
+//!
+//! The outcomes of providers are released enums, which cannot gain a variant or a field. So the mark is a prefix of the
+//! error's text, which the adapters of other crates may write too. The executor reads and writes it only here.
+
+const PREFIX: &str = "throttled: ";
+
+pub(crate) fn mark_throttled(error: impl std::fmt::Display) -> String {
+    format!("{PREFIX}{error}")
+}
+
+pub(crate) fn is_throttled(error: &str) -> bool {
+    error.starts_with(PREFIX)
+}
+
+pub(crate) fn without_throttled_mark(error: &str) -> &str {
+    error.strip_prefix(PREFIX).unwrap_or(error)
+}
