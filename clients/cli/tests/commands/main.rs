@@ -1,4 +1,7 @@
 //! Runs the built program against a fake server that holds one example of every object.
+//!
+//! A real node would make these tests wait for the build of the server, and each of them for the start of a node. The
+//! tests in `tests/e2e` run the program against real nodes.
 
 mod commerce;
 mod every_command;
