@@ -42,6 +42,12 @@ pub enum Error {
         /// Describes the caller's limits.
         why: String,
     },
+    /// The caller's key does not allow a topic of the request. The call had no effect.
+    #[error("{why}")]
+    TopicDenied { why: String },
+    /// The caller's key is denied a right that the request needs. The call had no effect.
+    #[error("the key {key} is denied {right}, so it cannot {action}")]
+    RightDenied { key: &'static str, right: &'static str, action: &'static str },
     /// The login had too many wrong passwords. This password was not checked.
     #[error("too many wrong passwords: this login gets one try every 10 s")]
     TooManyTries { retry_after: Duration },

@@ -1,5 +1,6 @@
 //! Explains an error from its reason and its metadata.
 
+use node::error::Error;
 use node::security::api_keys::Right;
 use proto::gift::v1::GiftState;
 use proto::sale::v1::{OrderState, VoucherState};
@@ -10,7 +11,7 @@ use crate::format::to_proto_time;
 
 impl Cx {
     /// Returns the cause of an error and what to do about it, if more is known than its title says.
-    pub(super) fn cause(&self, problem: &Problem) -> Option<String> {
+    pub(super) fn cause(&self, error: &Error, problem: &Problem) -> Option<String> {
         let metadata = |name| problem.metadata_value(name);
         let time = |name| metadata(name).and_then(input::time::timestamp).map(|at| self.format_time(to_proto_time(at)));
         let t = |korean, english| Some(self.t(korean, english).to_owned());
@@ -27,7 +28,7 @@ impl Cx {
             "ALREADY_EXISTS" => {
                 t("같은 ID가 다른 내용으로 이미 등록되어 있습니다.", "This id exists with other content.")
             }
-            "PERMISSION_DENIED" => self.denial_text(problem.detail()),
+            "PERMISSION_DENIED" => self.denial_text(error),
             "WRONG_STATE" => self.wrong_state_text(problem),
             "TOO_LATE" => match (time("startsAt"), self.state_name_in(problem)) {
                 (Some(start), _) => Some(tr!(
@@ -84,35 +85,33 @@ impl Cx {
         }
     }
 
-    /// A denial has no metadata, so the right or the limit is found by its name in the text.
-    fn denial_text(&self, detail: &str) -> Option<String> {
+    fn denial_text(&self, error: &Error) -> Option<String> {
         let caller = self.person.as_ref()?;
-        let lacks_right = |right: &Right| caller.is_denied(*right) && detail.contains(right.name());
         let topics = caller.scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
-        let text = match [Right::FullData, Right::RefundsBeyondTerms].into_iter().find(lacks_right) {
-            Some(Right::FullData) => {
+        let text = match error {
+            Error::RightDenied { right, .. } if *right == Right::FullData.name() => {
                 tr!(
                     self,
                     "이 키로는 개인정보를 보거나 바꿀 수 없습니다.",
                     "This key cannot show or change personal data."
                 )
             }
-            Some(_) => tr!(
+            Error::RightDenied { .. } => tr!(
                 self,
                 "이 키로는 약관을 넘어서는 환불을 할 수 없습니다.",
                 "This key cannot refund beyond the terms."
             ),
-            None if !detail.contains("topics") => {
-                tr!(self, "이 키의 역할로는 할 수 없는 작업입니다.", "The role of this key does not allow it.")
-            }
-            None if topics.is_empty() => {
+            Error::TopicDenied { .. } if topics.is_empty() => {
                 tr!(self, "이 키에는 사용할 수 있는 토픽이 없습니다.", "This key has no topics.")
             }
-            None => tr!(
+            Error::TopicDenied { .. } => tr!(
                 self,
                 "이 키로는 다음 토픽만 사용할 수 있습니다: {topics}.",
                 "This key is limited to these topics: {topics}."
             ),
+            _ => {
+                tr!(self, "이 키의 역할로는 할 수 없는 작업입니다.", "The role of this key does not allow it.")
+            }
         };
         Some(tr!(self, "{text} 필요하면 운영자에게 요청하세요.", "{text} Ask an operator if you need more."))
     }

@@ -26,7 +26,7 @@ impl Cx {
         } else if violations::is_console_text(&detail) {
             return Notice::new(Tone::Bad, title, [detail]);
         }
-        let line = match self.cause(&problem) {
+        let line = match self.cause(error, &problem) {
             Some(text) if self.is_staff() => NoticeLine::from(text),
             Some(text) => NoticeLine { command: detail, ..text.into() },
             None => NoticeLine { command: detail, ..tr!(self, "서버의 응답:", "The node's answer:").into() },

@@ -1,8 +1,9 @@
 //! Explains an invalid field.
 //!
-//! The API describes one as `expected WHAT, got VALUE`. Limits are read from that text, so that their numbers are not
-//! repeated here. Any other description is replaced by the rule of its field.
+//! A range comes with the violation, so that its numbers are not repeated here. Any other violation is replaced by the
+//! rule of its field.
 
+use node::validate::{Expectation, RangeUnit};
 use pages::Language;
 
 use crate::context::Cx;
@@ -60,11 +61,12 @@ impl Cx {
         if is_console_text(description) {
             return description.to_owned();
         }
-        let expected = description.trim_start_matches("expected ").split(", got ").next().unwrap_or_default();
-        if let Some(text) =
-            self.limit_text(expected).or_else(|| self.rule_text(&normalized_name(field), expected).map(str::to_owned))
-        {
-            return text;
+        let expectation = Expectation::parse(description);
+        if let Some(Expectation::Range { min, max, unit }) = expectation {
+            return self.range_text(min, max, unit);
+        }
+        if let Some(text) = self.rule_text(&normalized_name(field), expectation) {
+            return text.to_owned();
         }
         match self.language {
             Language::Korean if self.is_staff() => "사용할 수 없는 값입니다. 확인한 뒤 다시 입력하세요.".to_owned(),
@@ -84,52 +86,40 @@ impl Cx {
         }
     }
 
-    /// Explains `MIN to MAX UNIT` or `at most MAX UNIT`.
-    fn limit_text(&self, expected: &str) -> Option<String> {
-        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b',');
-        let expected = expected.trim_start_matches("keys of ");
-        let (min, rest) = expected.strip_prefix("at most ").map(|rest| ("0", rest)).or(expected.split_once(" to "))?;
-        let (max, unit) = rest.split_once(' ').unwrap_or((rest, ""));
-        if !is_number(min) || !is_number(max) {
-            return None;
-        }
+    fn range_text(&self, min: &str, max: &str, unit: RangeUnit) -> String {
         let (korean, english) = match unit {
-            "" => {
-                return Some(tr!(
-                    self,
-                    "{min}부터 {max}까지의 수를 입력하세요.",
-                    "Enter a number from {min} to {max}."
-                ));
+            RangeUnit::Number => {
+                return tr!(self, "{min}부터 {max}까지의 수를 입력하세요.", "Enter a number from {min} to {max}.");
             }
-            "bytes" => {
-                return Some(tr!(self, "너무 깁니다. {max}바이트 이하로 줄여 주세요.", "Shorten it to {max} bytes."));
+            RangeUnit::Bytes => {
+                return tr!(self, "너무 깁니다. {max}바이트 이하로 줄여 주세요.", "Shorten it to {max} bytes.");
             }
-            "labels" | "items" => return Some(tr!(self, "{max}개까지 쓸 수 있습니다.", "Use at most {max} {unit}.")),
-            "characters" => ("", "characters"),
-            "characters of [a-z0-9-]" => ("영문 소문자, 숫자, 하이픈(-)만 써서 ", "small letters, digits and hyphens"),
-            "characters of [A-Za-z0-9_-]" => ("영문, 숫자, 하이픈(-), 밑줄(_)만 써서 ", "letters, digits, - and _"),
-            "characters of [A-Za-z0-9._-]" => {
+            RangeUnit::Labels => return tr!(self, "{max}개까지 쓸 수 있습니다.", "Use at most {max} labels."),
+            RangeUnit::Items => return tr!(self, "{max}개까지 쓸 수 있습니다.", "Use at most {max} items."),
+            RangeUnit::Chars => ("", "characters"),
+            RangeUnit::NamespaceChars => ("영문 소문자, 숫자, 하이픈(-)만 써서 ", "small letters, digits and hyphens"),
+            RangeUnit::RecordIdChars => ("영문, 숫자, 하이픈(-), 밑줄(_)만 써서 ", "letters, digits, - and _"),
+            RangeUnit::TopicChars => {
                 ("영문, 숫자, 마침표(.), 하이픈(-), 밑줄(_)만 써서 ", "letters, digits, periods, - and _")
             }
-            "printable ASCII characters without spaces" => {
+            RangeUnit::AsciiChars => {
                 ("한글과 공백 없이 영문, 숫자, 기호만 써서 ", "Latin letters, digits and symbols, without spaces")
             }
-            _ => return None,
         };
-        Some(match min {
+        match min {
             "0" | "1" => tr!(self, "{korean}{max}자 이내로 입력하세요.", "Enter up to {max} {english}."),
             _ => tr!(self, "{korean}{min}~{max}자로 입력하세요.", "Enter {min} to {max} {english}."),
-        })
+        }
     }
 
     /// Returns the console's own description of a field's valid values, if it has one.
-    fn rule_text(&self, field: &str, expected: &str) -> Option<&'static str> {
+    fn rule_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
         Some(match field {
-            _ if expected.contains("is reserved") => {
+            _ if expectation == Some(Expectation::UnreservedName) => {
                 t("시스템이 사용하는 이름입니다. 다른 이름을 입력하세요.", "The system uses this name. Enter another.")
             }
-            "id" if expected.contains("of your own") => t(
+            "id" if expectation == Some(Expectation::OwnTrigger) => t(
                 "선물, 주문 또는 결제에 속한 트리거입니다. 해당 화면에서 변경하세요.",
                 "This trigger belongs to a gift, an order or a payment. Change it there.",
             ),
@@ -149,7 +139,7 @@ impl Cx {
                 "This shift is too long. Enter a shorter one.",
             ),
             "filter" => t("토픽, 레이블, 시각 중 하나 이상을 입력하세요.", "Enter a topic, a label or a time."),
-            "phone" if expected.contains("other than") => {
+            "phone" if expectation == Some(Expectation::DifferentValue) => {
                 t("지금 받는 사람의 번호와 같습니다. 다른 번호를 입력하세요.", "The recipient has this number already.")
             }
             "phone" | "recipientaddress" => t(

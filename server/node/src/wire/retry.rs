@@ -45,7 +45,11 @@ impl Error {
             // The status has its own delay, and reaches the client unchanged.
             Error::Passed(status) => (retry_of_passed(status)?, Duration::ZERO),
             Error::Invalid(_) | Error::Refused { .. } | Error::WrongState { .. } => return None,
-            Error::Unauthenticated { .. } | Error::Denied { .. } | Error::Forbidden { .. } => return None,
+            Error::Unauthenticated { .. }
+            | Error::Denied { .. }
+            | Error::Forbidden { .. }
+            | Error::TopicDenied { .. }
+            | Error::RightDenied { .. } => return None,
             Error::NotConfigured { .. } | Error::NoPayloadKey { .. } | Error::QuotaExceeded { .. } => return None,
             Error::NoSuchTrigger { .. } | Error::NoSuchTopic { .. } | Error::NoSuchCall { .. } => return None,
             Error::NotPaused { .. } | Error::StaleCursor | Error::ClockNotVirtual => return None,

@@ -78,7 +78,7 @@ impl Caller {
         let namespace = or_default(namespace);
         match self {
             Caller::Key(key) if !key.scope.has_namespace(namespace) => {
-                Err(self.out_of_scope_error("namespaces", &key.scope.namespaces))
+                Err(Error::Forbidden { why: self.report_out_of_scope("namespaces", &key.scope.namespaces) })
             }
             Caller::User(token) if token.namespace != namespace => {
                 Err(Error::Forbidden { why: format!("the session token is for the namespace {}", token.namespace) })
@@ -99,7 +99,7 @@ impl Caller {
     pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
         match self.scope() {
             Some(scope) if !topics.iter().any(|topic| scope.has_topic(topic)) => {
-                Err(self.out_of_scope_error("topics", &scope.topics))
+                Err(Error::TopicDenied { why: self.report_out_of_scope("topics", &scope.topics) })
             }
             _ => Ok(()),
         }
@@ -111,11 +111,10 @@ impl Caller {
         topics.iter().try_for_each(|topic| self.check_any_topic(&[topic]))
     }
 
-    fn out_of_scope_error(&self, scope_kind: &str, names: &[String]) -> Error {
+    /// Logs a denial, and returns its text for the caller.
+    fn report_out_of_scope(&self, scope_kind: &str, names: &[String]) -> String {
         tracing::warn!(key = self.key_id(), limit = scope_kind, "a call was denied");
-        Error::Forbidden {
-            why: format!("the key {} is limited to these {scope_kind}: {}", self.key_id(), names.join(", ")),
-        }
+        format!("the key {} is limited to these {scope_kind}: {}", self.key_id(), names.join(", "))
     }
 }
 

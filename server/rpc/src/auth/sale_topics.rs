@@ -63,7 +63,7 @@ fn check_change(caller: &Caller, (verb, (item, field, topic)): TopicChange<'_>) 
         // The request has not been validated yet.
         let [item, topic] = [item, topic].map(|name| input::text::truncate(name, 64));
         let owner = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
-        Error::Forbidden { why: format!("the request would {verb} the {field} {topic:?} of {owner}, but {denial}") }
+        Error::TopicDenied { why: format!("the request would {verb} the {field} {topic:?} of {owner}, but {denial}") }
     })
 }
 

@@ -48,14 +48,14 @@ impl Caller {
     }
 
     /// Rejects an action that needs a right which the caller's key is denied.
-    pub fn check_right(&self, right: Right, action: &str) -> Result<(), Error> {
+    pub fn check_right(&self, right: Right, action: &'static str) -> Result<(), Error> {
         if !self.is_denied(right) {
             return Ok(());
         }
         let key = self.key_id();
         let right = right.name();
         tracing::warn!(key, limit = right, "a call was denied");
-        Err(Error::Forbidden { why: format!("the key {key} is denied {right}, so it cannot {action}") })
+        Err(Error::RightDenied { key, right, action })
     }
 
     /// Rejects a trigger that the caller may not schedule.
@@ -77,7 +77,7 @@ impl Caller {
     pub fn check_campaign_topic(&self, topic: &str) -> Result<(), Error> {
         match self {
             Caller::Key(key) if key.role == Role::Marketer && key.scope.topics.is_empty() => {
-                Err(Error::Forbidden { why: format!("the key {} has no topics", key.id) })
+                Err(Error::TopicDenied { why: format!("the key {} has no topics", key.id) })
             }
             Caller::Key(key) if key.role == Role::Marketer => self.check_any_topic(&[topic]),
             _ => Ok(()),

@@ -80,7 +80,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
             details.metadata("role", role);
             Reason::PermissionDenied
         }
-        Error::Forbidden { .. } => Reason::PermissionDenied,
+        Error::Forbidden { .. } | Error::TopicDenied { .. } | Error::RightDenied { .. } => Reason::PermissionDenied,
         Error::TooManyTries { .. } => Reason::TooManyTries,
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::NoPayloadKey { node, .. } => {

@@ -1,12 +1,16 @@
 //! Validates the fields of requests: names, sizes, labels and ranges. It does no I/O. Each error names the field's
 //! path.
 
+mod expectation;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use domain::text::CODE_POINTS_PER_CHAR;
 use sha2::{Digest, Sha256};
+
+pub use expectation::{Expectation, RangeUnit};
 
 use crate::error::{Error, Violation};
 
@@ -74,6 +78,11 @@ impl Violations {
         }
     }
 
+    /// Checks the size of a field, such as its number of bytes or items.
+    fn count(&mut self, field: &str, count: usize, range: RangeInclusive<usize>, unit: RangeUnit) {
+        self.require(range.contains(&count), field, || unit.violation(range, count));
+    }
+
     /// Records the invalid fields that another check found, and returns its value if it found none. Any other error is
     /// returned.
     pub fn include<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
@@ -98,7 +107,7 @@ impl Violations {
         }
         let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
         self.require(namespace.len() <= NAME_CHARS_MAX && namespace.bytes().all(allowed), field, || {
-            format!("expected 1 to {NAME_CHARS_MAX} characters of [a-z0-9-], got {}", shown(&namespace))
+            RangeUnit::NamespaceChars.violation(1..=NAME_CHARS_MAX, shown(&namespace))
         });
         namespace
     }
@@ -107,7 +116,7 @@ impl Violations {
     pub fn id(&mut self, field: &str, id: &str) {
         let fits = (1..=ID_CHARS_MAX).contains(&id.len());
         self.require(fits && id.bytes().all(|b| b.is_ascii_graphic()), field, || {
-            format!("expected 1 to {ID_CHARS_MAX} printable ASCII characters without spaces, got {}", shown(id))
+            RangeUnit::AsciiChars.violation(1..=ID_CHARS_MAX, shown(id))
         });
     }
 
@@ -116,7 +125,7 @@ impl Violations {
         let fits = (1..=NAME_CHARS_MAX).contains(&topic.len());
         let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
         self.require(fits && topic.bytes().all(allowed), field, || {
-            format!("expected 1 to {NAME_CHARS_MAX} characters of [A-Za-z0-9._-], got {}", shown(topic))
+            RangeUnit::TopicChars.violation(1..=NAME_CHARS_MAX, shown(topic))
         });
     }
 
@@ -144,9 +153,7 @@ impl Violations {
 
     /// Checks a shard key. An empty one is valid, and means that the id is used.
     pub fn shard_key(&mut self, field: &str, key: &str) {
-        self.require(key.len() <= SHARD_KEY_BYTES_MAX, field, || {
-            format!("expected at most {SHARD_KEY_BYTES_MAX} bytes, got {}", key.len())
-        });
+        self.count(field, key.len(), 0..=SHARD_KEY_BYTES_MAX, RangeUnit::Bytes);
     }
 
     /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
@@ -162,15 +169,14 @@ impl Violations {
 
     fn text(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>, read: fn(&str) -> String) -> String {
         let (min, max) = chars.into_inner();
-        let least = || if min == 0 { "at most".to_owned() } else { format!("{min} to") };
         if given.len() > PAYLOAD_BYTES_MAX {
-            self.push(field, format!("expected {} {max} characters, got {} bytes", least(), given.len()));
+            self.push(field, RangeUnit::Chars.violation(min..=max, format!("{} bytes", given.len())));
             return String::new();
         }
         let text = read(given);
         let (count, points, points_max) = (input::text::count(&text), text.chars().count(), max * CODE_POINTS_PER_CHAR);
         if !(min..=max).contains(&count) {
-            self.push(field, format!("expected {} {max} characters, got {count}", least()));
+            self.push(field, RangeUnit::Chars.violation(min..=max, count));
         } else if points > points_max {
             self.push(
                 field,
@@ -183,9 +189,7 @@ impl Violations {
     }
 
     pub fn payload(&mut self, field: &str, payload: &[u8]) {
-        self.require(payload.len() <= PAYLOAD_BYTES_MAX, field, || {
-            format!("expected at most {PAYLOAD_BYTES_MAX} bytes, got {}", payload.len())
-        });
+        self.count(field, payload.len(), 0..=PAYLOAD_BYTES_MAX, RangeUnit::Bytes);
         self.not_sealed(field, payload);
     }
 
@@ -197,16 +201,17 @@ impl Violations {
     }
 
     pub fn labels(&mut self, field: &str, labels: &BTreeMap<String, String>) {
-        self.require(labels.len() <= LABELS_MAX, field, || {
-            format!("expected at most {LABELS_MAX} labels, got {}", labels.len())
-        });
+        self.count(field, labels.len(), 0..=LABELS_MAX, RangeUnit::Labels);
         for (key, value) in labels.iter().take(LABELS_MAX) {
             self.require((1..=LABEL_KEY_CHARS_MAX).contains(&key.chars().count()), field, || {
                 format!("expected keys of 1 to {LABEL_KEY_CHARS_MAX} characters, got {}", shown(key))
             });
-            self.require(value.chars().count() <= LABEL_VALUE_CHARS_MAX, &format!("{field}[{}]", shown(key)), || {
-                format!("expected at most {LABEL_VALUE_CHARS_MAX} characters, got {}", value.chars().count())
-            });
+            self.count(
+                &format!("{field}[{}]", shown(key)),
+                value.chars().count(),
+                0..=LABEL_VALUE_CHARS_MAX,
+                RangeUnit::Chars,
+            );
         }
     }
 
@@ -214,7 +219,7 @@ impl Violations {
     pub fn executor(&mut self, field: &str, executor: &str) {
         let fits = (1..=EXECUTOR_CHARS_MAX).contains(&executor.chars().count());
         self.require(fits && !executor.chars().any(char::is_control), field, || {
-            format!("expected 1 to {EXECUTOR_CHARS_MAX} characters, got {}", shown(executor))
+            RangeUnit::Chars.violation(1..=EXECUTOR_CHARS_MAX, shown(executor))
         });
         self.not_reserved(field, executor);
     }
@@ -232,9 +237,7 @@ impl Violations {
 
     /// Checks the number of items in a batch.
     pub fn batch(&mut self, field: &str, items: usize) {
-        self.require((1..=BATCH_ITEMS_MAX).contains(&items), field, || {
-            format!("expected 1 to {BATCH_ITEMS_MAX} items, got {items}")
-        });
+        self.count(field, items, 1..=BATCH_ITEMS_MAX, RangeUnit::Items);
     }
 
     /// Checks and returns a page size. 0 means 100.
