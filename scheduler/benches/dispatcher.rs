@@ -7,8 +7,8 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use scheduler::command::{Kind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Dispatcher, Done, HeldLease, Hello, Located, Marks, Origin, Outcome, Row, RowSource,
-    Scanned, SessionId, Term, Topic, shard_of,
+    Action, Config, Decision, Dispatcher, HeldLease, Hello, Marks, Origin, Outcome, Row, RowLocation, RowSource,
+    ScanProgress, SessionId, Term, Topic, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::reply::{Fired, Reply};
@@ -61,21 +61,21 @@ impl RowSource for Source {
         rows_max: usize,
         _: usize,
         rows: &mut Vec<Row>,
-    ) -> Result<Scanned, StoreError> {
+    ) -> Result<ScanProgress, StoreError> {
         if lane.class() != Class::Normal {
-            return Ok(Scanned { last: None, more: false });
+            return Ok(ScanProgress { last: None, more: false });
         }
         let start = self.rows.partition_point(|row| row.position < from);
         let end = self.rows.partition_point(|row| row.position <= to).min(start + rows_max);
         rows.extend(self.rows[start..end].iter().map(|row| Row { id: Arc::from(&*row.id), ..row.clone() }));
-        Ok(Scanned { last: rows.last().map(|row| row.position), more: end < self.rows.len() })
+        Ok(ScanProgress { last: rows.last().map(|row| row.position), more: end < self.rows.len() })
     }
 
     fn count(&self, _: LaneId, _: Position, _: Position, _: usize) -> Result<Option<(Position, usize)>, StoreError> {
         Ok(None)
     }
 
-    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<Located>>, StoreError> {
+    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
         Ok(vec![None; held.len()])
     }
 }
@@ -135,7 +135,7 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                             attempt: delivery.row.attempt,
                             progress: None,
                         },
-                        result: Done::success(Bytes::new()),
+                        result: WorkResult::success(Bytes::new()),
                     });
                     let outcomes = outcomes.collect();
                     d.report(NOW, Origin::Session(SessionId(session)), &names[session as usize - 1], outcomes);

@@ -211,6 +211,16 @@ impl Position {
         }
     }
 
+    /// Returns the position just before this one, or [`Position::MIN`] itself, at which there is never a trigger.
+    #[must_use]
+    pub fn previous(self) -> Self {
+        match (self.generation.0.checked_sub(1), self.due.as_millis().checked_sub(1)) {
+            (Some(number), _) => Position { due: self.due, generation: Generation(number) },
+            (None, Some(ms)) => Position::end_of(Timestamp::from_millis(ms)),
+            (None, None) => Position::MIN,
+        }
+    }
+
     /// Returns the last possible position with this due time.
     pub fn end_of(due: Timestamp) -> Self {
         Position { due, generation: Generation(u64::MAX) }

@@ -196,6 +196,11 @@ pub fn is(bug: Bug) -> bool {
     AVAILABLE && PLANTED.get() == Some(bug)
 }
 
+/// Returns whether any bug is enabled.
+pub fn is_any() -> bool {
+    AVAILABLE && PLANTED.get().is_some()
+}
+
 /// Sets the current node's clock and number, for bugs that depend on the node.
 #[inline(always)]
 pub fn at_node(clock: Timestamp, number: u64) {

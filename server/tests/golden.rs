@@ -113,7 +113,7 @@ async fn run_workload(node: &Node<Adapter>, partition: u32) {
     let time = time + 1_000;
     let token = Some(Token { epoch: 1, term: 1, counter: 7 });
     let report = |id: &str| {
-        Some(Report {
+        Some(DeliveryRef {
             namespace: namespace(),
             id: id.into(),
             generation: position(id).generation.number(),

@@ -12,7 +12,7 @@ use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::{self, OutcomeVerdict, TriggerState};
 use scheduler::command::sealed::MARK;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::Timestamp;
 use server::dev::Cluster;
@@ -171,10 +171,10 @@ fn the_trigger_of_a_gift_keeps_no_output() {
     let kept = |id: &str| {
         let delivery =
             v1::Delivery { id: id.into(), token: Some(Default::default()), attempt: 1, ..Default::default() };
-        scheduling::convert::outcome_of(with_output(&delivery, "010-3333-4444"), 0).unwrap().result
+        scheduling::convert::parse_outcome(with_output(&delivery, "010-3333-4444"), 0).unwrap().result
     };
-    assert_eq!(kept("bosingak.gift.{g}.event.1"), Done::success(Bytes::new()));
-    assert_ne!(kept("own"), Done::success(Bytes::new()));
+    assert_eq!(kept("bosingak.gift.{g}.event.1"), WorkResult::success(Bytes::new()));
+    assert_ne!(kept("own"), WorkResult::success(Bytes::new()));
 }
 
 /// The trigger is on the second node, so every wait is forwarded.

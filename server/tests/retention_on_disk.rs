@@ -74,7 +74,7 @@ impl Replica {
             }
         };
         let mut replica = Replica::open(left, 0);
-        replica.applied = read::status(&Rows(&replica.store)).unwrap().applied;
+        replica.applied = read::meta(&Rows(&replica.store)).unwrap().applied;
         replica
     }
 }

@@ -67,7 +67,7 @@ async fn run_workload(node: &Node<Adapter>, partition: u32) {
             Reply::Scheduled { receipt, .. } => Position { due: receipt.due, generation: receipt.generation },
             other => panic!("{other:?}"),
         };
-        let report = |place: usize| Report {
+        let report = |place: usize| DeliveryRef {
             namespace: "shop".into(),
             id: format!("{round}-{place}"),
             generation: scheduled(place).generation.number(),

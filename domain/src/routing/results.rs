@@ -3,7 +3,7 @@
 //! The server and the simulation call this before they propose a completion.
 
 use prost::Message;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 
 use crate::base::subject;
 use crate::base::triggers::{self, Purpose};
@@ -44,28 +44,28 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
 ///
 /// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
 /// other executor has received the trigger, since that one may have reached the provider.
-pub fn done(trigger: &str, result: Kind) -> Result<Done, String> {
+pub fn done(trigger: &str, result: Kind) -> Result<WorkResult, String> {
     let kind = of_trigger(trigger, result)?;
     let was_not_reached = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business = Command { kind: Some(kind) }.encode_to_vec().into();
-    Ok(if was_not_reached { Done::Nothing { business } } else { Done::success(business) })
+    Ok(if was_not_reached { WorkResult::Nothing { business } } else { WorkResult::success(business) })
 }
 
 /// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
 /// failure rejects it. A rejection is an ordinary result, so it leaves no dead letter. Other outcomes stay as they are.
-pub fn to_approval_decision(trigger: &str, done: Done) -> Done {
+pub fn to_approval_decision(trigger: &str, done: WorkResult) -> WorkResult {
     let Some(parsed_id) = triggers::parse(trigger).filter(|parsed_id| parsed_id.purpose == Purpose::Approve) else {
         return done;
     };
     let Some((sale, order)) = subject::parse_order(&parsed_id.subject) else { return done };
     let (approved, reason) = match done {
-        Done::Success { .. } => (true, String::new()),
-        Done::Fail { error } => (false, error),
+        WorkResult::Success { .. } => (true, String::new()),
+        WorkResult::Fail { error } => (false, error),
         other => return other,
     };
     let decision = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
     let envelope = BusinessCommand::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decision)) });
-    Done::success(Command { kind: Some(Kind::Own(envelope)) }.encode_to_vec().into())
+    WorkResult::success(Command { kind: Some(Kind::Own(envelope)) }.encode_to_vec().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A

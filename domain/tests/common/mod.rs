@@ -6,7 +6,7 @@ use bytes::Bytes;
 use domain::{Command, Kind, Refusal, Reply, stored};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{self, Business, Report, Token};
+use scheduler::command::{self, Business, DeliveryRef, Token};
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::memory::MemoryStore;
 use scheduler::time::Timestamp;
@@ -26,8 +26,8 @@ pub struct Work {
 }
 
 impl Work {
-    pub fn report(&self) -> Option<Report> {
-        Some(Report {
+    pub fn report(&self) -> Option<DeliveryRef> {
+        Some(DeliveryRef {
             namespace: SHOP.into(),
             id: self.id.clone(),
             generation: self.generation,

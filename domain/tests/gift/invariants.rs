@@ -274,7 +274,7 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
         let day = Day::of(Timestamp::from_millis(send_at)).0;
         assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
     }
-    let has_level = read::status(store).expect("read").feature_level >= LEVEL_0_3;
+    let has_level = read::meta(store).expect("read").feature_level >= LEVEL_0_3;
     let is_complete = domain::gift::is_indexed(store).expect("read");
     assert!(has_level || index.is_empty());
     for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
@@ -305,7 +305,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
     assert!(newer.is_subset(&all) || domain::gift::is_cleaned(store) == Ok(false), "a term is not indexed");
     let index = &all - &(&newer - &wanted);
     assert!(index.is_subset(&wanted), "a number is indexed that its gift does not have");
-    if read::status(store).expect("read").feature_level < LEVEL_0_3 {
+    if read::meta(store).expect("read").feature_level < LEVEL_0_3 {
         assert!(all.is_empty());
     } else if index != wanted {
         assert_eq!(domain::gift::is_indexed(store), Ok(false), "a number is not indexed");

@@ -48,7 +48,7 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
     // Reserve again in the same entry, while the old trigger's id is still retained.
     let again = business(Kind::Reserve(world.reserve("g1")));
     let completed = scheduler::command::Complete {
-        report: Some(scheduler::command::Report {
+        report: Some(scheduler::command::DeliveryRef {
             namespace: SHOP.into(),
             id: work.id.clone(),
             generation: work.generation,

@@ -5,7 +5,7 @@ use domain::sale::{Item, OrderState, PlaceOrder};
 use domain::triggers::Purpose;
 use domain::{Command, Reason};
 use prost::Message;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 
 use crate::paid::{self, capture, product};
 use crate::world::*;
@@ -21,18 +21,18 @@ fn pending(item: Item) -> World {
 }
 
 /// Reports the outcome of the one approval that is due.
-fn report(world: &mut World, done: Done) {
+fn report(world: &mut World, done: WorkResult) {
     let [work] = &world.due(Purpose::Approve)[..] else { panic!("one approval") };
     let payload: serde_json::Value = serde_json::from_slice(&work.payload).expect("JSON");
     assert_eq!((work.topic.as_str(), &payload["userId"]), ("check", &"kim".into()));
-    let Done::Success { business, .. } = to_approval_decision(&work.id, done) else {
+    let WorkResult::Success { business, .. } = to_approval_decision(&work.id, done) else {
         panic!("a decision completes the trigger")
     };
     world.done(work, Command::decode(business).expect("a command").kind);
 }
 
 fn approve(world: &mut World) {
-    report(world, Done::success(bytes::Bytes::new()));
+    report(world, WorkResult::success(bytes::Bytes::new()));
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn the_voucher_is_issued_when_the_order_is_approved() {
 #[test]
 fn a_rejection_returns_the_stock() {
     let mut world = pending(checked());
-    report(&mut world, Done::Fail { error: "not a member".into() });
+    report(&mut world, WorkResult::Fail { error: "not a member".into() });
     let rejected = world.order("order-1");
     assert_eq!((rejected.state(), rejected.rejection.as_str()), (OrderState::Failed, "not a member"));
     assert_eq!((world.counts().rejected, rejected.vouchers.len()), (1, 0));

@@ -5,7 +5,7 @@ use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, Remembere
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{Cancel, Fail, Kind as Proposed, Pause, Report, Schedule, SetNamespace};
+use scheduler::command::{Cancel, DeliveryRef, Fail, Kind as Proposed, Pause, Schedule, SetNamespace};
 use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::Outcome;
@@ -98,7 +98,7 @@ fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
     let first = call(&mut world, 0, "old");
     world.now = OPENS + 10_000;
     let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.receipt.generation);
-    let report = Some(Report { namespace: SHOP.into(), id, generation, attempt: 1, ..Report::default() });
+    let report = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
     world.apply(vec![Proposed::Fail(Fail { report, error: "no".into() })]).expect("applied");
     let dead = |world: &World| {
         read::list(&world.store, &read::ListQuery::of_dead_letters(SHOP), None).expect("read").items.len()

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use scheduler::command::Kind;
 use scheduler::dispatcher::{
-    Config, Decision, Dispatcher, Done, Extended, HeldLease, Hello, Marks, Outcome, Term, Ticket, Topic,
+    Config, Decision, Dispatcher, ExtendResult, HeldLease, Hello, Marks, Outcome, ProposalTicket, Term, Topic,
+    WorkResult,
 };
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::record;
@@ -15,29 +16,30 @@ use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Now, Timestamp};
 
-use crate::dues::Fed;
-use crate::rows::Source;
+use crate::dues::AppliedEntry;
+use crate::rows::StoreRows;
 
 /// Floors are raised when no trigger has ended for this long, so that a burst finishes first. It is short, so that a
 /// partition becomes idle soon after its last completion.
-const FLOORS_AFTER: Duration = Duration::from_millis(300);
+const FLOORS_QUIET_TIME: Duration = Duration::from_millis(300);
 /// Minimum interval between two raisings of all floors, and the longest time for which further work postpones one.
-const FLOORS_EVERY: Duration = Duration::from_secs(10);
+const FLOORS_INTERVAL: Duration = Duration::from_secs(10);
 /// Pause before checking again whether a majority has renewed the leader's expired lease.
-pub const LEASE_PAUSE: Duration = Duration::from_millis(5);
+pub const LEADER_LEASE_RECHECK: Duration = Duration::from_millis(5);
 
 /// A command that the dispatcher has proposed.
 #[derive(Clone, Copy, Debug)]
 pub struct Proposal {
-    ticket: Ticket,
-    may_end: bool,
+    ticket: ProposalTicket,
+    may_end_triggers: bool,
 }
 
 impl Proposal {
-    pub fn of(ticket: Ticket, command: &Kind) -> Proposal {
+    pub fn of(ticket: ProposalTicket, command: &Kind) -> Proposal {
         // These commands end no trigger, so they must not cause floors to be raised again.
-        let may_end = !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_) | Kind::SetShare(_));
-        Proposal { ticket, may_end }
+        let may_end_triggers =
+            !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_) | Kind::SetShare(_));
+        Proposal { ticket, may_end_triggers }
     }
 }
 
@@ -47,20 +49,26 @@ impl Proposal {
 pub struct Driver {
     /// Public for sessions and polls, which need nothing from the driver.
     pub dispatcher: Dispatcher,
-    known: BTreeSet<TopicId>,
+    known_topics: BTreeSet<TopicId>,
     floors_at: Option<Duration>,
     /// The time beyond which `floors_at` is not postponed.
-    floors_by: Duration,
-    raised: Option<Duration>,
+    floors_deadline: Duration,
+    last_raised_at: Option<Duration>,
 }
 
 impl Driver {
     /// Creates the driver of a term. It knows no topics until [`begin`](Self::begin).
     pub fn new(config: Config, term: Term, now: Now, elapsed: Duration) -> Driver {
         // An earlier leader may have left ended rows above the floors.
-        let floors_by = elapsed + FLOORS_AFTER;
+        let floors_deadline = elapsed + FLOORS_QUIET_TIME;
         let dispatcher = Dispatcher::new(config, term, now);
-        Driver { dispatcher, known: BTreeSet::new(), floors_at: Some(floors_by), floors_by, raised: None }
+        Driver {
+            dispatcher,
+            known_topics: BTreeSet::new(),
+            floors_at: Some(floors_deadline),
+            floors_deadline,
+            last_raised_at: None,
+        }
     }
 
     /// Starts from the replica's current watermark and topics. Entries applied earlier need not be passed in, because
@@ -72,24 +80,24 @@ impl Driver {
 
     /// Passes an applied entry to the dispatcher. `read_topic` must return the current state of a topic, with the marks
     /// of its lanes.
-    pub fn take_in(
+    pub fn handle_entry(
         &mut self,
         now: Now,
-        fed: Fed,
+        entry: AppliedEntry,
         mut read_topic: impl FnMut(TopicId) -> Result<Option<record::Topic>, StoreError>,
     ) -> Result<(), StoreError> {
         // An entry that can wait has fired nothing, and may have been decided long ago.
-        if !fed.can_wait() {
-            self.dispatcher.entry_decided(now, fed.index, fed.watermark);
+        if !entry.can_wait() {
+            self.dispatcher.entry_decided(now, entry.index, entry.watermark);
         }
-        let Fed { watermark, lanes, effects, .. } = fed;
-        let changed = effects.iter().filter_map(|effect| match effect {
+        let AppliedEntry { watermark, lanes, effects, .. } = entry;
+        let changed_topics = effects.iter().filter_map(|effect| match effect {
             Effect::LaneChanged { lane } => Some(lane.topic()),
-            Effect::Inserted { lane, .. } if !self.known.contains(&lane.topic()) => Some(lane.topic()),
+            Effect::Inserted { lane, .. } if !self.known_topics.contains(&lane.topic()) => Some(lane.topic()),
             _ => None,
         });
         // The dispatcher must know a topic before it learns that triggers of that topic are due.
-        for id in changed.collect::<BTreeSet<TopicId>>() {
+        for id in changed_topics.collect::<BTreeSet<TopicId>>() {
             if let Some(topic) = read_topic(id)? {
                 self.set_topic(now, topic);
             }
@@ -99,15 +107,16 @@ impl Driver {
         Ok(())
     }
 
-    /// Passes the result of a proposal to the dispatcher. Call it after [`take_in`](Self::take_in) for the entry that
-    /// contained the proposal.
+    /// Passes the result of a proposal to the dispatcher. Call it after [`handle_entry`](Self::handle_entry) for the
+    /// entry that contained the proposal.
     pub fn decided(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
-        if proposal.may_end {
+        if proposal.may_end_triggers {
             if self.floors_at.is_none() {
-                self.floors_by = elapsed + FLOORS_EVERY;
+                self.floors_deadline = elapsed + FLOORS_INTERVAL;
             }
-            let soon = self.floors_by.min(elapsed + FLOORS_AFTER);
-            self.floors_at = Some(self.raised.map_or(soon, |raised| soon.max(raised + FLOORS_EVERY)));
+            let soon = self.floors_deadline.min(elapsed + FLOORS_QUIET_TIME);
+            self.floors_at =
+                Some(self.last_raised_at.map_or(soon, |last_raised_at| soon.max(last_raised_at + FLOORS_INTERVAL)));
         }
         self.dispatcher.decided(now, proposal.ticket, decision);
     }
@@ -121,7 +130,8 @@ impl Driver {
     pub fn raise_floors(&mut self, elapsed: Duration, level: u32) {
         self.dispatcher.set_level(level);
         if self.floors_at.is_some_and(|at| at <= elapsed) {
-            (self.floors_at, self.raised) = (None, Some(elapsed));
+            self.floors_at = None;
+            self.last_raised_at = Some(elapsed);
             self.dispatcher.raise_floors();
         }
     }
@@ -136,25 +146,25 @@ impl Driver {
         leases: Vec<HeldLease>,
         not_started: bool,
         rows: &dyn Read,
-    ) -> Result<Extended, StoreError> {
-        let mut answer = self.dispatcher.extend(now, leases);
-        if !answer.lost.is_empty() {
+    ) -> Result<ExtendResult, StoreError> {
+        let mut result = self.dispatcher.extend(now, leases);
+        if !result.lost.is_empty() {
             // A session without topics can adopt leases, but receives no deliveries.
             let hello = Hello {
                 executor,
                 namespace,
                 in_flight_max: 1,
-                held: answer.lost.clone(),
+                held: result.lost.clone(),
                 poll: true,
                 accepts_offers: not_started,
                 ..Hello::default()
             };
-            let welcome = self.dispatcher.open(now, hello, &Source(rows))?;
+            let welcome = self.dispatcher.open(now, hello, &StoreRows(rows))?;
             self.dispatcher.close(welcome.session);
-            answer.lost.retain(|lease| !welcome.adopted.contains(lease));
-            answer.extended.extend(welcome.adopted);
+            result.lost.retain(|lease| !welcome.adopted.contains(lease));
+            result.extended.extend(welcome.adopted);
         }
-        Ok(answer)
+        Ok(result)
     }
 
     /// Adopts the leases of outcomes that an executor reports without a stream. While the dispatcher
@@ -168,7 +178,7 @@ impl Driver {
     ) -> Result<(), StoreError> {
         for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
             // The earlier leader may have reused the slot of released work, because a release is not logged.
-            let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, Done::Release { .. }));
+            let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, WorkResult::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
             self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, false, rows)?;
         }
@@ -176,12 +186,14 @@ impl Driver {
     }
 
     fn set_topic(&mut self, now: Now, topic: record::Topic) {
-        let (id, lanes, settings) = (topic.id, topic.lanes, topic.settings_in_force());
-        self.known.insert(id);
+        let id = topic.id;
+        let lanes = topic.lanes;
+        let settings = topic.settings_in_force();
+        self.known_topics.insert(id);
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
         self.dispatcher.set_share(now, id, topic.version, topic.share.as_deref());
-        self.dispatcher.set_former_leases(id, topic.former_leases);
+        self.dispatcher.set_lease_history(id, topic.former_leases);
         for class in Class::DELIVERED {
             let marks = lanes[class as usize];
             self.dispatcher.set_lane(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });
@@ -201,9 +213,9 @@ mod tests {
         let now = Now { time: Timestamp::MIN, up: Uptime::default() };
         let term = Term { epoch: 0, term: 1, first_index: 1, watermark: Timestamp::MIN };
         let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
-        driver.raise_floors(FLOORS_AFTER, 0);
+        driver.raise_floors(FLOORS_QUIET_TIME, 0);
         let mut end_at = |ms: u64| {
-            let proposal = Proposal { ticket: Ticket(1), may_end: true };
+            let proposal = Proposal { ticket: ProposalTicket(1), may_end_triggers: true };
             driver.decided(now, Duration::from_millis(ms), proposal, Decision::Again);
             driver.floors_at().map(|at| at.as_millis())
         };

@@ -13,11 +13,11 @@ use scheduler::wheel::{Drift, Level, Split, Wheel};
 
 /// Maximum number of millisecond slots inspected when time advances. Beyond that, every lane with pending triggers is
 /// assumed to have new due triggers.
-const SLOTS_LOOKED_THROUGH_MAX: usize = 64;
+const INSPECTED_SLOTS_MAX: usize = 64;
 
 /// An applied entry, in the form that the dispatcher needs.
 #[derive(Debug)]
-pub struct Fed {
+pub struct AppliedEntry {
     pub index: u64,
     pub watermark: Timestamp,
     /// Lanes in which triggers became due. May include other lanes too.
@@ -26,11 +26,11 @@ pub struct Fed {
     pub effects: Vec<Effect>,
 }
 
-impl Fed {
+impl AppliedEntry {
     /// Returns whether the entry gives the dispatcher nothing to do, because it only stored triggers for later.
     pub fn can_wait(&self) -> bool {
         let is_for_later = |effect: &Effect| match *effect {
-            Effect::Inserted { lane, position } => waits(lane, position, self.watermark),
+            Effect::Inserted { lane, position } => is_pending(lane, position, self.watermark),
             _ => false,
         };
         self.lanes.is_empty() && self.effects.iter().all(is_for_later)
@@ -41,7 +41,7 @@ impl Fed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
     /// Soon, because a sweep or the moves of linked triggers are unfinished.
-    Owed,
+    Soon,
     /// At this time.
     At(Timestamp),
     /// Nothing is pending.
@@ -49,60 +49,61 @@ pub enum NextEntry {
 }
 
 /// Numbers of pending rows, by lane and due time.
-pub type Counts = Vec<(LaneId, Timestamp, i64)>;
+pub type DueCounts = Vec<(LaneId, Timestamp, i64)>;
 
 /// A coarse slot of the wheel whose rows must be counted.
 #[derive(Clone, Copy, Debug)]
-pub struct Counting {
+pub struct SplitTask {
     pub split: Split,
-    /// The value of `Dues::wheels` when the split began.
-    wheel: u64,
+    /// The value of `DueTracker::rebuild_count` when the split began.
+    rebuild_count: u64,
 }
 
 /// The timing wheel of one replica.
 #[derive(Debug)]
-pub struct Dues {
+pub struct DueTracker {
     wheel: Wheel,
     /// Incremented whenever the wheel is rebuilt. Counts made for an earlier wheel are invalid.
-    wheels: u64,
-    owed: bool,
+    rebuild_count: u64,
+    has_unfinished_work: bool,
 }
 
-impl Default for Dues {
-    fn default() -> Dues {
-        Dues { wheel: Wheel::new(Timestamp::MIN), wheels: 0, owed: false }
+impl Default for DueTracker {
+    fn default() -> DueTracker {
+        DueTracker { wheel: Wheel::new(Timestamp::MIN), rebuild_count: 0, has_unfinished_work: false }
     }
 }
 
-impl Dues {
+impl DueTracker {
     /// Rebuilds the wheel from the rows, after a start or after installing a snapshot.
     pub fn restore(&mut self, rows: &dyn Read) -> Result<(), StoreError> {
-        let status = read::status(rows)?;
-        let mut wheel = Wheel::new(status.watermark());
+        let meta = read::meta(rows)?;
+        let mut wheel = Wheel::new(meta.watermark());
         for row in read::minute_counts(rows)? {
             wheel.load_minute(row.lane, row.minute, signed(row.count));
         }
-        *self = Dues { wheel, wheels: self.wheels + 1, owed: status.follow_ups_end > 0 };
+        *self =
+            DueTracker { wheel, rebuild_count: self.rebuild_count + 1, has_unfinished_work: meta.follow_ups_end > 0 };
         Ok(())
     }
 
     /// Empties the wheel, after the replica was removed.
     pub fn clear(&mut self) {
-        *self = Dues { wheels: self.wheels + 1, ..Dues::default() };
+        *self = DueTracker { rebuild_count: self.rebuild_count + 1, ..DueTracker::default() };
     }
 
     pub fn wheel(&self) -> &Wheel {
         &self.wheel
     }
 
-    /// Updates the wheel from an applied entry. Calls `changed` with the namespace and id of each record whose watchers
-    /// must be notified.
-    pub fn take_in(&mut self, applied: Applied, mut changed: impl FnMut(Arc<str>, String)) -> Fed {
-        self.owed = applied.owed;
+    /// Updates the wheel from an applied entry. Calls `on_change` with the namespace and id of each record whose
+    /// watchers must be notified.
+    pub fn handle_entry(&mut self, applied: Applied, mut on_change: impl FnMut(Arc<str>, String)) -> AppliedEntry {
+        self.has_unfinished_work = applied.has_unfinished_work;
         let lanes = self.advance(applied.watermark);
         let for_dispatcher = |effect: Effect| match effect {
             Effect::Inserted { lane, position } => {
-                if waits(lane, position, applied.watermark) {
+                if is_pending(lane, position, applied.watermark) {
                     self.wheel.insert(lane, position.due);
                 }
                 // From this effect the dispatcher learns of new topics, and of triggers that were already due when
@@ -110,26 +111,26 @@ impl Dues {
                 (lane.class() != Class::Blocked).then_some(effect)
             }
             Effect::Removed { lane, position } => {
-                if waits(lane, position, applied.watermark) {
+                if is_pending(lane, position, applied.watermark) {
                     self.wheel.remove(lane, position.due);
                 }
                 None
             }
             Effect::Changed { namespace, id } => {
-                changed(namespace, id);
+                on_change(namespace, id);
                 None
             }
             effect => Some(effect),
         };
         // This reuses the memory of the list.
         let effects: Vec<Effect> = applied.effects.into_iter().filter_map(for_dispatcher).collect();
-        Fed { index: applied.index, watermark: applied.watermark, lanes, effects }
+        AppliedEntry { index: applied.index, watermark: applied.watermark, lanes, effects }
     }
 
     /// Returns when an entry is needed to advance the watermark.
     pub fn next_entry(&self) -> NextEntry {
-        if self.owed {
-            return NextEntry::Owed;
+        if self.has_unfinished_work {
+            return NextEntry::Soon;
         }
         match self.wheel.next_due(self.wheel.now()) {
             None => NextEntry::Never,
@@ -140,27 +141,27 @@ impl Dues {
 
     /// Begins all pending splits. The caller must count each one in a snapshot of the current rows, and then call
     /// [`finish_split`](Self::finish_split).
-    pub fn begin_splits(&mut self) -> Vec<Counting> {
-        let owed: Vec<Split> = self.wheel.splits_owed().collect();
-        let begun = owed.into_iter().filter(|split| self.wheel.begin_split(*split));
-        begun.map(|split| Counting { split, wheel: self.wheels }).collect()
+    pub fn begin_splits(&mut self) -> Vec<SplitTask> {
+        let splits: Vec<Split> = self.wheel.splits_owed().collect();
+        let begun = splits.into_iter().filter(|split| self.wheel.begin_split(*split));
+        begun.map(|split| SplitTask { split, rebuild_count: self.rebuild_count }).collect()
     }
 
     /// Finishes a split, and returns the differences between the wheel and the rows.
     ///
     /// Returns `None` and does nothing if the wheel was rebuilt meanwhile. The new wheel may be splitting the same
     /// slot, but from different rows.
-    pub fn finish_split(&mut self, counting: Counting, counts: Counts) -> Option<Drift> {
-        let is_current = counting.wheel == self.wheels || planted::is(Bug::CountsForNextWheel);
-        is_current.then(|| self.wheel.finish_split(counting.split, counts))
+    pub fn finish_split(&mut self, task: SplitTask, counts: DueCounts) -> Option<Drift> {
+        let is_current = task.rebuild_count == self.rebuild_count || planted::is(Bug::CountsForNextWheel);
+        is_current.then(|| self.wheel.finish_split(task.split, counts))
     }
 
     /// Advances the wheel, and returns the lanes in which triggers became due.
     fn advance(&mut self, watermark: Timestamp) -> Vec<LaneId> {
         let mut lanes = Vec::new();
-        for looked_through in 0.. {
+        for inspected_slots in 0.. {
             let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) else { break };
-            if !next.exact || looked_through == SLOTS_LOOKED_THROUGH_MAX {
+            if !next.exact || inspected_slots == INSPECTED_SLOTS_MAX {
                 lanes.extend(self.wheel.pending_by_lane().iter().map(|(lane, _)| lane));
                 break;
             }
@@ -175,9 +176,9 @@ impl Dues {
     }
 }
 
-impl Counting {
+impl SplitTask {
     /// Counts the slot. `rows` must be the snapshot that was taken when the split began.
-    pub fn count(&self, rows: &dyn Read) -> Result<Counts, StoreError> {
+    pub fn count(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
         let Split { level, from, to, .. } = self.split;
         Ok(if level == Level::Hour {
             // Apply maintains a counter per minute, so no scan of triggers is needed.
@@ -191,7 +192,7 @@ impl Counting {
 }
 
 /// Returns whether the wheel counts the row at this position.
-fn waits(lane: LaneId, position: Position, watermark: Timestamp) -> bool {
+fn is_pending(lane: LaneId, position: Position, watermark: Timestamp) -> bool {
     position.due > watermark && lane.class() != Class::Dead
 }
 
@@ -210,24 +211,26 @@ mod tests {
 
     const DUE: Timestamp = Timestamp::from_millis(1_000);
 
-    /// Fails if `take_in` drops the effect. A dispatcher would then deliver nothing from topics created during its
+    /// Fails if `handle_entry` drops the effect. A dispatcher would then deliver nothing from topics created during its
     /// term.
     #[test]
     fn inserts_are_passed_to_the_dispatcher() {
         let position = Position { due: DUE, ..Position::default() };
         let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
-        let fed = Dues::default().take_in(Applied { effects: vec![inserted.clone()], ..Applied::default() }, |_, _| ());
+        let fed = DueTracker::default()
+            .handle_entry(Applied { effects: vec![inserted.clone()], ..Applied::default() }, |_, _| ());
         assert_eq!(fed.effects, [inserted]);
     }
 
     /// Fails if a leader that has restarted leaves linked triggers blocked until some command causes an entry.
     #[test]
     fn stored_follow_ups_are_owed_after_a_restart() {
-        let (mut rows, mut dues) = (MemoryStore::default(), Dues::default());
+        let mut rows = MemoryStore::default();
+        let mut dues = DueTracker::default();
         let meta = scheduler::record::Meta { follow_ups_end: 1, ..scheduler::record::Meta::first() };
         rows.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
         dues.restore(&rows).expect("readable");
-        assert_eq!(dues.next_entry(), NextEntry::Owed);
+        assert_eq!(dues.next_entry(), NextEntry::Soon);
     }
 
     /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel
@@ -237,7 +240,7 @@ mod tests {
         let lane = LaneId::new(TopicId(1), Class::Normal);
         let mut rows = MemoryStore::default();
         rows.write(vec![Write::Add { key: keys::minute_counter(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
-        let mut dues = Dues::default();
+        let mut dues = DueTracker::default();
         let [before, now] = [(); 2].map(|()| {
             dues.restore(&rows).expect("readable");
             dues.begin_splits()[0]

@@ -8,14 +8,14 @@ use scheduler::time::Timestamp;
 
 /// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. One
 /// about a single record schedules at most seven. Others use [`Commands::with_room_for`].
-const BUSINESS_PLACES: usize = 8;
+const BUSINESS_GENERATIONS: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
 /// notifies the business domain, which may schedule triggers in response.
-fn places(kind: &Kind) -> usize {
+fn generations(kind: &Kind) -> usize {
     match kind {
-        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_PLACES,
-        Kind::Complete(command) if !command.business.is_empty() => BUSINESS_PLACES,
+        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_GENERATIONS,
+        Kind::Complete(command) if !command.business.is_empty() => BUSINESS_GENERATIONS,
         Kind::Transact(command) => command.operations.len().max(1),
         _ => 1,
     }
@@ -39,9 +39,9 @@ fn is_relative(kind: &Kind) -> bool {
 #[derive(Debug, Default)]
 pub struct Commands {
     /// Each command encoded as a field of the entry, with tag and length.
-    fields: Vec<u8>,
+    encoded: Vec<u8>,
     count: usize,
-    places: usize,
+    generations: usize,
     is_relative: bool,
 }
 
@@ -56,7 +56,7 @@ impl Commands {
     /// Reserves generation numbers for further triggers that the commands may schedule.
     #[must_use]
     pub fn with_room_for(self, triggers: usize) -> Commands {
-        Commands { places: self.places + triggers, ..self }
+        Commands { generations: self.generations + triggers, ..self }
     }
 
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
@@ -65,25 +65,31 @@ impl Commands {
     /// Also returns false if relative and absolute due times would be mixed. While the leader's clock is on hold,
     /// relative commands are rejected together with their whole group.
     pub fn push(&mut self, command: &Command, bytes_max: usize) -> bool {
-        let (places, is_relative) = command.kind.as_ref().map_or((1, false), |kind| (places(kind), is_relative(kind)));
+        let (generations, is_relative) =
+            command.kind.as_ref().map_or((1, false), |kind| (generations(kind), is_relative(kind)));
         let length = command.encoded_len();
         let bytes = 1 + prost::length_delimiter_len(length) + length;
-        let fits = self.bytes() + bytes <= bytes_max && self.places + places <= Generation::COMMANDS_PER_ENTRY_MAX;
+        let fits =
+            self.bytes() + bytes <= bytes_max && self.generations + generations <= Generation::COMMANDS_PER_ENTRY_MAX;
         if self.count > 0 && !(fits && is_relative == self.is_relative) {
             return false;
         }
-        self.fields.reserve(bytes);
-        prost::encoding::encode_key(2, prost::encoding::WireType::LengthDelimited, &mut self.fields);
-        prost::encoding::encode_varint(length as u64, &mut self.fields);
-        command.encode_raw(&mut self.fields);
-        (self.count, self.places, self.is_relative) = (self.count + 1, self.places + places, is_relative);
+        self.encoded.reserve(bytes);
+        prost::encoding::encode_key(2, prost::encoding::WireType::LengthDelimited, &mut self.encoded);
+        prost::encoding::encode_varint(length as u64, &mut self.encoded);
+        command.encode_raw(&mut self.encoded);
+        self.count += 1;
+        self.generations += generations;
+        self.is_relative = is_relative;
         true
     }
 
-    /// Adds commands whatever their size and their due times. While the clock is on hold, one relative time rejects all.
+    /// Adds commands whatever their size and their due times. While the clock is on hold, one relative time rejects
+    /// all.
     pub fn append(&mut self, other: Commands) {
-        self.fields.extend(other.fields);
-        (self.count, self.places) = (self.count + other.count, self.places + other.places);
+        self.encoded.extend(other.encoded);
+        self.count += other.count;
+        self.generations += other.generations;
         self.is_relative |= other.is_relative;
     }
 
@@ -93,7 +99,7 @@ impl Commands {
 
     /// Returns their encoded size in an entry.
     pub fn bytes(&self) -> usize {
-        self.fields.len()
+        self.encoded.len()
     }
 
     /// Returns whether their due times are relative to the time of their entry.
@@ -102,8 +108,8 @@ impl Commands {
     }
 
     /// Returns how many of the entry's generation numbers they may need.
-    pub(crate) fn places(&self) -> usize {
-        self.places
+    pub(crate) fn generations(&self) -> usize {
+        self.generations
     }
 }
 
@@ -113,7 +119,7 @@ pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> 
     let mut payload = Vec::with_capacity(bytes + 24);
     prost::encoding::uint64::encode(1, &time.as_millis(), &mut payload);
     for part in commands {
-        payload.extend_from_slice(&part.fields);
+        payload.extend_from_slice(&part.encoded);
     }
     prost::encoding::uint32::encode(3, &level, &mut payload);
     payload.into()

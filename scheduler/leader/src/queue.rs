@@ -32,7 +32,7 @@ pub struct Limits {
 
 /// A group of waiting commands, and the receiver of their replies.
 #[derive(Debug)]
-pub struct Waiting<R> {
+pub struct QueuedCommands<R> {
     /// Commands that go into the same entry.
     pub commands: Commands,
     /// Receives one reply per command.
@@ -43,19 +43,19 @@ pub struct Waiting<R> {
 #[derive(Debug)]
 pub struct Queue<R> {
     limits: Limits,
-    waiting: VecDeque<Waiting<R>>,
+    waiting: VecDeque<QueuedCommands<R>>,
     count: usize,
     bytes: usize,
     /// Whether a full batch must wake the proposer. Otherwise it is busy, and will check again by itself.
-    wakes: bool,
-    turn: Turn,
+    batch_wakes_proposer: bool,
+    round_state: RoundState,
     /// When the latest entry was created.
-    newest: Option<Duration>,
+    last_entry_at: Option<Duration>,
 }
 
 /// The place of a partition in the rounds of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
+enum RoundState {
     /// It has an entry in flight, or its proposer has not started.
     Busy,
     /// Its next command makes it join a round.
@@ -67,7 +67,15 @@ enum Turn {
 
 impl<R> Queue<R> {
     pub fn new(limits: Limits) -> Queue<R> {
-        Queue { limits, waiting: VecDeque::new(), count: 0, bytes: 0, wakes: false, turn: Turn::Busy, newest: None }
+        Queue {
+            limits,
+            waiting: VecDeque::new(),
+            count: 0,
+            bytes: 0,
+            batch_wakes_proposer: false,
+            round_state: RoundState::Busy,
+            last_entry_at: None,
+        }
     }
 
     /// Returns the size of all waiting commands.
@@ -85,39 +93,39 @@ impl<R> Queue<R> {
     pub fn push(&mut self, commands: Commands, reply: R) -> bool {
         self.count += commands.count();
         self.bytes += commands.bytes();
-        self.waiting.push_back(Waiting { commands, reply });
-        self.has_batch() && std::mem::take(&mut self.wakes)
+        self.waiting.push_back(QueuedCommands { commands, reply });
+        self.has_batch() && std::mem::take(&mut self.batch_wakes_proposer)
     }
 
     /// Returns whether the caller must add this partition to the next round. Call it after [`push`](Self::push), and
     /// after [`next`](Self::next) returned `None`.
     pub fn joins(&mut self) -> bool {
-        let joins = self.turn == Turn::Idle && !self.waiting.is_empty();
+        let joins = self.round_state == RoundState::Idle && !self.waiting.is_empty();
         if joins {
-            self.turn = Turn::Joined;
+            self.round_state = RoundState::Joined;
         }
         joins
     }
 
     /// Lets the partition propose, because its round begins. Returns the number of calls that it brings to the round.
     pub fn admit(&mut self) -> usize {
-        if self.turn != Turn::Joined {
+        if self.round_state != RoundState::Joined {
             return 0;
         }
-        self.turn = Turn::Admitted;
+        self.round_state = RoundState::Admitted;
         self.waiting.len()
     }
 
     /// Empties the queue after leadership is lost. The caller must reject the returned commands.
-    pub fn clear(&mut self) -> VecDeque<Waiting<R>> {
+    pub fn clear(&mut self) -> VecDeque<QueuedCommands<R>> {
         std::mem::replace(self, Queue::new(self.limits)).waiting
     }
 
     /// Drops commands from the front of the queue as long as their callers have stopped waiting, and returns their
     /// number. Otherwise an overloaded leader would only process abandoned requests.
-    pub fn forget(&mut self, is_given_up: impl Fn(&R) -> bool) -> usize {
+    pub fn forget(&mut self, is_abandoned: impl Fn(&R) -> bool) -> usize {
         let before = self.count;
-        while self.waiting.front().is_some_and(|waiting| is_given_up(&waiting.reply)) {
+        while self.waiting.front().is_some_and(|waiting| is_abandoned(&waiting.reply)) {
             self.pop();
         }
         before - self.count
@@ -127,26 +135,33 @@ impl<R> Queue<R> {
     ///
     /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and after
     /// [`admit`](Self::admit).
-    pub fn next(&mut self, now: Duration, in_flight: usize) -> Option<Vec<Waiting<R>>> {
-        self.wakes = in_flight < self.limits.outstanding_max;
-        if self.wakes && (self.has_batch() || (self.turn == Turn::Admitted && !self.waiting.is_empty())) {
+    pub fn next(&mut self, now: Duration, in_flight: usize) -> Option<Vec<QueuedCommands<R>>> {
+        self.batch_wakes_proposer = in_flight < self.limits.outstanding_max;
+        if self.batch_wakes_proposer
+            && (self.has_batch() || (self.round_state == RoundState::Admitted && !self.waiting.is_empty()))
+        {
             return Some(self.take(now));
         }
-        if in_flight == 0 && self.turn != Turn::Joined {
-            self.turn = Turn::Idle;
+        if in_flight == 0 && self.round_state != RoundState::Joined {
+            self.round_state = RoundState::Idle;
         }
         None
     }
 
     /// Takes as many commands as fit in an entry, even if there are few or none. Use it when the watermark must
     /// advance: a due trigger never waits for a batch to fill.
-    pub fn take(&mut self, now: Duration) -> Vec<Waiting<R>> {
-        (self.wakes, self.turn, self.newest) = (false, Turn::Busy, Some(now));
-        let (mut batch, mut bytes, mut places) = (Vec::with_capacity(self.waiting.len().min(BATCH_COMMANDS)), 0, 0);
-        while let Some(Waiting { commands, .. }) = self.waiting.front() {
+    pub fn take(&mut self, now: Duration) -> Vec<QueuedCommands<R>> {
+        self.batch_wakes_proposer = false;
+        self.round_state = RoundState::Busy;
+        self.last_entry_at = Some(now);
+        let mut batch = Vec::with_capacity(self.waiting.len().min(BATCH_COMMANDS));
+        let mut bytes = 0;
+        let mut generations = 0;
+        while let Some(QueuedCommands { commands, .. }) = self.waiting.front() {
             bytes += commands.bytes();
-            places += commands.places();
-            if (bytes > self.limits.entry_bytes_max || places > Generation::COMMANDS_PER_ENTRY_MAX) && !batch.is_empty()
+            generations += commands.generations();
+            if (bytes > self.limits.entry_bytes_max || generations > Generation::COMMANDS_PER_ENTRY_MAX)
+                && !batch.is_empty()
             {
                 break;
             }
@@ -157,14 +172,14 @@ impl<R> Queue<R> {
 
     /// Returns the earliest time for an empty entry, which only advances the watermark.
     pub fn empty_entry_from(&self) -> Duration {
-        self.newest.map_or(Duration::ZERO, |newest| newest + EMPTY_ENTRY_PAUSE)
+        self.last_entry_at.map_or(Duration::ZERO, |last_entry_at| last_entry_at + EMPTY_ENTRY_PAUSE)
     }
 
     fn has_batch(&self) -> bool {
         self.count >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES
     }
 
-    fn pop(&mut self) -> Option<Waiting<R>> {
+    fn pop(&mut self) -> Option<QueuedCommands<R>> {
         let waiting = self.waiting.pop_front()?;
         self.count -= waiting.commands.count();
         self.bytes -= waiting.commands.bytes();

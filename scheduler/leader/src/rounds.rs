@@ -5,6 +5,17 @@
 //! one. The wait is limited by the size of the round, so it is short under light load, and a slow partition cannot
 //! prolong it. A single caller never waits (docs/adr/0030).
 //!
+//! For example, partition A gets a command on an idle node, and B and C get theirs while A's entry is in flight:
+//!
+//! ```text
+//! A   joins |== round 1 ==| decided
+//! B            joins .....|== round 2 ==|    one sync for both B and C
+//! C                joins .|== round 2 ==|
+//! ```
+//!
+//! A round *holds* back the next one until its first entry is decided, but at most for 1 ms per call and 10 ms in all.
+//! The callers of a busy round will probably call again, so the next round *lingers*: it waits briefly for them.
+//!
 //! Under light load, each job would need one round to fire and another to complete. So a success that nothing waits for
 //! is *deferred*: it starts no round, and is proposed together with the node's next entry.
 //!
@@ -43,16 +54,16 @@ pub struct Rounds<P> {
     /// The partitions that wait for the next round.
     joined: Vec<P>,
     /// When the latest round began.
-    began: Duration,
+    round_began: Duration,
     /// Number of calls in the latest round, until one of its entries is decided.
-    undecided: usize,
+    undecided_calls: usize,
     /// Number of calls that must still arrive to end the lingering early.
-    expected: usize,
-    next_at: Duration,
+    expected_calls: usize,
+    next_round_at: Duration,
     /// The end of the deferral. It is set only while all joined partitions are deferred.
     deferred_until: Option<Duration>,
     /// The time of the next firing, by partition number. It may be outdated.
-    firings: BTreeMap<u32, Timestamp>,
+    next_firings: BTreeMap<u32, Timestamp>,
 }
 
 impl<P> Rounds<P> {
@@ -62,12 +73,12 @@ impl<P> Rounds<P> {
         Rounds {
             busy_calls,
             joined: Vec::new(),
-            began: origin,
-            undecided: 0,
-            expected: 0,
-            next_at: origin,
+            round_began: origin,
+            undecided_calls: 0,
+            expected_calls: 0,
+            next_round_at: origin,
             deferred_until: None,
-            firings: BTreeMap::new(),
+            next_firings: BTreeMap::new(),
         }
     }
 
@@ -79,12 +90,12 @@ impl<P> Rounds<P> {
 
     /// Records when a partition will propose its next entry to fire triggers.
     pub fn expect_firing(&mut self, partition: u32, at: Timestamp) {
-        self.firings.insert(partition, at);
+        self.next_firings.insert(partition, at);
     }
 
     /// Returns whether a partition fires soon enough for a deferral.
     pub fn fires_soon(&self, now: Timestamp) -> bool {
-        self.firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
+        self.next_firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
     }
 
     /// Adds a partition to the next round, without making that round due.
@@ -103,26 +114,26 @@ impl<P> Rounds<P> {
     /// Records that a call was queued in any partition, and was not deferred.
     pub fn arrived(&mut self, now: Duration) {
         self.deferred_until = None;
-        if self.expected == 1 {
-            self.next_at = now;
+        if self.expected_calls == 1 {
+            self.next_round_at = now;
         }
-        self.expected = self.expected.saturating_sub(1);
+        self.expected_calls = self.expected_calls.saturating_sub(1);
     }
 
-    /// Records that an entry, proposed at `began`, was applied or has failed.
+    /// Records that an entry, proposed at `proposed_at`, was applied or has failed.
     ///
     /// The first such entry ends the round, because the shared syncs and writes are done. After a busy round, the next
     /// one lingers until as many calls have arrived again, but at most half as long as this one took. A caller that
     /// just misses the next round would wait twice that time.
-    pub fn decided(&mut self, now: Duration, began: Duration) {
-        if began < self.began || self.undecided == 0 {
+    pub fn decided(&mut self, now: Duration, proposed_at: Duration) {
+        if proposed_at < self.round_began || self.undecided_calls == 0 {
             return;
         }
-        let calls = std::mem::take(&mut self.undecided);
-        self.next_at = now;
+        let calls = std::mem::take(&mut self.undecided_calls);
+        self.next_round_at = now;
         if calls >= self.busy_calls {
-            self.next_at += (now.saturating_sub(self.began) / 2).min(WAIT_MAX);
-            self.expected = calls;
+            self.next_round_at += (now.saturating_sub(self.round_began) / 2).min(WAIT_MAX);
+            self.expected_calls = calls;
         }
     }
 
@@ -133,7 +144,7 @@ impl<P> Rounds<P> {
 
     /// Returns the time before which no round begins, unless it has passed.
     pub fn closed_until(&self, now: Duration) -> Option<Duration> {
-        Some(self.next_at).max(self.deferred_until).filter(|until| now < *until)
+        Some(self.next_round_at).max(self.deferred_until).filter(|until| now < *until)
     }
 
     /// Begins a round if one is due. `admit` lets a partition propose, and returns the number of its waiting calls.
@@ -144,6 +155,9 @@ impl<P> Rounds<P> {
         self.deferred_until = None;
         let calls = self.joined.drain(..).map(admit).sum();
         let hold = HOLD_PER_CALL.saturating_mul(u32::try_from(calls).unwrap_or(u32::MAX)).min(WAIT_MAX);
-        (self.began, self.undecided, self.expected, self.next_at) = (now, calls, 0, now + hold);
+        self.round_began = now;
+        self.undecided_calls = calls;
+        self.expected_calls = 0;
+        self.next_round_at = now + hold;
     }
 }

@@ -24,7 +24,7 @@ const SLACK: Delay = Delay::from_millis(50);
 
 /// One reading of this node's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClockReading {
     pub wall: Timestamp,
     /// Monotonic clock, from any origin.
     pub mono: Duration,
@@ -32,7 +32,7 @@ pub struct Reading {
 
 /// A reading of another node's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample {
+pub struct ClockSample {
     pub wall: Timestamp,
     /// This node's monotonic clock, halfway through the call that took the sample.
     pub mono: Duration,
@@ -44,14 +44,14 @@ pub struct Stamp {
     /// Never earlier than a previous stamp.
     pub time: Timestamp,
     /// Set while replicated time does not follow this node's clock.
-    pub alarm: Option<Alarm>,
+    pub alarm: Option<ClockAlarm>,
     /// The previous stamp, if time advanced further than the monotonic clock allows.
     pub jumped_from: Option<Timestamp>,
 }
 
 /// The reason why replicated time does not follow this node's clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Alarm {
+pub enum ClockAlarm {
     /// The clock is ahead of replicated time, and no majority confirms it. Time advances at the pace of the monotonic
     /// clock.
     Held { ahead: Delay },
@@ -67,26 +67,26 @@ pub enum Alarm {
     Waiting { until_caught_up: Delay },
 }
 
-impl Alarm {
+impl ClockAlarm {
     /// Returns whether the current time is uncertain, so that relative due times cannot be resolved.
     pub fn is_hold(&self) -> bool {
-        matches!(self, Alarm::Held { .. } | Alarm::SetBack { .. })
+        matches!(self, ClockAlarm::Held { .. } | ClockAlarm::SetBack { .. })
     }
 }
 
-impl std::fmt::Display for Alarm {
+impl std::fmt::Display for ClockAlarm {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Alarm::Held { ahead } => {
+            ClockAlarm::Held { ahead } => {
                 write!(f, "this node's clock is {ahead} ahead of replicated time and no majority of voters confirms it")
             }
-            Alarm::SetBack { behind } => {
+            ClockAlarm::SetBack { behind } => {
                 write!(f, "this node's clock was set back by {behind} and no majority of voters confirms it")
             }
-            Alarm::Outvoted { wall, majority } => {
+            ClockAlarm::Outvoted { wall, majority } => {
                 write!(f, "this node's clock reads {wall}, but a majority of voters agrees on {majority}")
             }
-            Alarm::Waiting { until_caught_up } => {
+            ClockAlarm::Waiting { until_caught_up } => {
                 write!(f, "clocks were set back; replicated time stands still for {until_caught_up}")
             }
         }
@@ -97,18 +97,23 @@ impl std::fmt::Display for Alarm {
 #[derive(Clone, Debug)]
 pub struct TimeRules {
     /// The reading from which elapsed time is counted.
-    base: Reading,
+    base: ClockReading,
     /// The latest stamp.
-    last: Timestamp,
+    last_stamp: Timestamp,
     voters: usize,
-    samples: BTreeMap<u64, Sample>,
+    samples: BTreeMap<u64, ClockSample>,
 }
 
 impl TimeRules {
     /// Creates the rules at the start of a term. `watermark` is the latest time in the log, and `voters` includes this
     /// node.
     pub fn new(watermark: Timestamp, voters: usize, mono: Duration) -> TimeRules {
-        TimeRules { base: Reading { wall: watermark, mono }, last: watermark, voters, samples: BTreeMap::new() }
+        TimeRules {
+            base: ClockReading { wall: watermark, mono },
+            last_stamp: watermark,
+            voters,
+            samples: BTreeMap::new(),
+        }
     }
 
     pub fn set_voters(&mut self, voters: usize) {
@@ -116,46 +121,48 @@ impl TimeRules {
     }
 
     /// Records another voter's clock, replacing its previous sample.
-    pub fn sample(&mut self, node: u64, sample: Sample) {
+    pub fn sample(&mut self, node: u64, sample: ClockSample) {
         self.samples.insert(node, sample);
     }
 
     /// Accepts this node's clock as correct, on an operator's request. Returns the new time.
-    pub fn accept(&mut self, now: Reading) -> Timestamp {
+    pub fn accept(&mut self, now: ClockReading) -> Timestamp {
         self.base = now;
-        self.last = self.last.max(now.wall);
-        self.last
+        self.last_stamp = self.last_stamp.max(now.wall);
+        self.last_stamp
     }
 
     /// Returns the time for an entry that is proposed now.
-    pub fn stamp(&mut self, now: Reading) -> Stamp {
+    pub fn stamp(&mut self, now: ClockReading) -> Stamp {
         let elapsed = Delay::from_millis(millis(now.mono.saturating_sub(self.base.mono)));
-        let pace = self.base.wall.after(elapsed);
-        let limit = pace.after(Delay::from_millis(elapsed.as_millis() / 10)).after(SLACK);
-        let behind = pace.since(now.wall);
-        let trusted = now.wall <= limit && behind <= AGREE_WITHIN;
-        let agreed = if self.voters <= 1 { Some(now.wall) } else { self.agreed(now) };
-        let before = self.last;
+        let monotonic_time = self.base.wall.after(elapsed);
+        let limit = monotonic_time.after(Delay::from_millis(elapsed.as_millis() / 10)).after(SLACK);
+        let behind = monotonic_time.since(now.wall);
+        let is_plausible = now.wall <= limit && behind <= AGREE_WITHIN;
+        let majority_time = if self.voters <= 1 { Some(now.wall) } else { self.majority_time(now) };
+        let previous_stamp = self.last_stamp;
 
-        let (time, mut alarm) = match agreed {
+        let (time, mut alarm) = match majority_time {
             Some(time) => {
-                self.base = Reading { wall: time, mono: now.mono };
-                let outvoted = distance(time, now.wall) > AGREE_WITHIN;
-                (time, outvoted.then_some(Alarm::Outvoted { wall: now.wall, majority: time }))
+                self.base = ClockReading { wall: time, mono: now.mono };
+                let is_outvoted = distance(time, now.wall) > AGREE_WITHIN;
+                (time, is_outvoted.then_some(ClockAlarm::Outvoted { wall: now.wall, majority: time }))
             }
-            None if trusted => (now.wall, None),
-            None if now.wall > limit => (pace, Some(Alarm::Held { ahead: now.wall.since(pace) })),
-            None => (pace, Some(Alarm::SetBack { behind })),
+            None if is_plausible => (now.wall, None),
+            None if now.wall > limit => {
+                (monotonic_time, Some(ClockAlarm::Held { ahead: now.wall.since(monotonic_time) }))
+            }
+            None => (monotonic_time, Some(ClockAlarm::SetBack { behind })),
         };
-        if alarm.is_none() && self.last.since(time) > AGREE_WITHIN {
-            alarm = Some(Alarm::Waiting { until_caught_up: self.last.since(time) });
+        if alarm.is_none() && self.last_stamp.since(time) > AGREE_WITHIN {
+            alarm = Some(ClockAlarm::Waiting { until_caught_up: self.last_stamp.since(time) });
         }
-        self.last = self.last.max(time);
-        Stamp { time: self.last, alarm, jumped_from: (self.last > limit).then_some(before) }
+        self.last_stamp = self.last_stamp.max(time);
+        Stamp { time: self.last_stamp, alarm, jumped_from: (self.last_stamp > limit).then_some(previous_stamp) }
     }
 
     /// Returns the time that a majority of voters agrees on, preferring this node's own clock.
-    fn agreed(&self, now: Reading) -> Option<Timestamp> {
+    fn majority_time(&self, now: ClockReading) -> Option<Timestamp> {
         let clocks: Vec<Timestamp> = std::iter::once(now.wall)
             .chain(self.samples.values().filter_map(|sample| {
                 let age = now.mono.saturating_sub(sample.mono);
@@ -188,40 +195,40 @@ mod tests {
     const DAY: u64 = 24 * HOUR;
     const T: u64 = 1_800_000_000_000;
 
-    fn at(wall: u64, mono: u64) -> Reading {
-        Reading { wall: Timestamp::from_millis(wall), mono: Duration::from_millis(mono) }
+    fn at(wall: u64, mono: u64) -> ClockReading {
+        ClockReading { wall: Timestamp::from_millis(wall), mono: Duration::from_millis(mono) }
     }
 
-    fn heard(rules: &mut TimeRules, node: u64, wall: u64, mono: u64) {
-        rules.sample(node, Sample { wall: Timestamp::from_millis(wall), mono: Duration::from_millis(mono) });
+    fn add_sample(rules: &mut TimeRules, node: u64, wall: u64, mono: u64) {
+        rules.sample(node, ClockSample { wall: Timestamp::from_millis(wall), mono: Duration::from_millis(mono) });
     }
 
     fn three(watermark: u64) -> TimeRules {
         TimeRules::new(Timestamp::from_millis(watermark), 3, Duration::ZERO)
     }
 
-    /// Fails if `None if now.wall > limit` stamps `now.wall` instead of `pace`, or if `agreed` needs one clock less
-    /// than a majority.
+    /// Fails if `None if now.wall > limit` stamps `now.wall` instead of `monotonic_time`, or if `majority_time` needs
+    /// one clock less than a majority.
     #[test]
     fn clock_one_hour_ahead_on_one_node() {
         // The leader's clock is wrong, and there are no samples yet.
         let mut rules = three(T);
         let stamp = rules.stamp(at(T + HOUR + 1_000, 1_000));
         assert_eq!(stamp.time.as_millis(), T + 1_000);
-        assert!(matches!(stamp.alarm, Some(Alarm::Held { ahead }) if ahead.as_millis() == HOUR));
+        assert!(matches!(stamp.alarm, Some(ClockAlarm::Held { ahead }) if ahead.as_millis() == HOUR));
         // One of the other two nodes answers. Two clocks that differ are not a majority of three.
-        heard(&mut rules, 2, T + 1_500, 1_500);
+        add_sample(&mut rules, 2, T + 1_500, 1_500);
         assert_eq!(rules.stamp(at(T + HOUR + 2_000, 2_000)).time.as_millis(), T + 2_000);
         // Both answer, and outvote the leader. The cluster keeps the right time.
-        heard(&mut rules, 3, T + 2_100, 2_100);
+        add_sample(&mut rules, 3, T + 2_100, 2_100);
         let stamp = rules.stamp(at(T + HOUR + 3_000, 3_000));
         assert_eq!(stamp.time.as_millis(), T + 3_000);
-        assert!(matches!(stamp.alarm, Some(Alarm::Outvoted { .. })));
+        assert!(matches!(stamp.alarm, Some(ClockAlarm::Outvoted { .. })));
 
         // A wrong clock on a follower has no effect.
         let mut rules = three(T);
-        heard(&mut rules, 2, T + HOUR, 0);
-        heard(&mut rules, 3, T + 10, 0);
+        add_sample(&mut rules, 2, T + HOUR, 0);
+        add_sample(&mut rules, 3, T + 10, 0);
         let stamp = rules.stamp(at(T + 100, 100));
         assert_eq!((stamp.time.as_millis(), stamp.alarm), (T + 100, None));
     }
@@ -245,14 +252,14 @@ mod tests {
         assert_eq!(rules.stamp(at(T + 1_000, 1_000)).time.as_millis(), T + 1_000);
         let stamp = rules.stamp(at(T - HOUR + 2_000, 2_000));
         assert_eq!(stamp.time.as_millis(), T + 2_000);
-        assert!(matches!(stamp.alarm, Some(Alarm::SetBack { .. })));
+        assert!(matches!(stamp.alarm, Some(ClockAlarm::SetBack { .. })));
         // The majority confirms the step back, so time stands still until the clocks catch up.
         let stamp = {
-            heard(&mut rules, 2, T - HOUR + 2_500, 2_500);
+            add_sample(&mut rules, 2, T - HOUR + 2_500, 2_500);
             rules.stamp(at(T - HOUR + 3_000, 3_000))
         };
         assert_eq!(stamp.time.as_millis(), T + 2_000);
-        assert!(matches!(stamp.alarm, Some(Alarm::Waiting { .. })));
+        assert!(matches!(stamp.alarm, Some(ClockAlarm::Waiting { .. })));
         // A single node trusts its clock, but time still never goes back.
         let mut rules = TimeRules::new(Timestamp::from_millis(T), 1, Duration::ZERO);
         assert_eq!(rules.stamp(at(T - HOUR, 1_000)).time.as_millis(), T);
@@ -275,7 +282,7 @@ mod tests {
         let stamp = rules.stamp(at(T + DAY, 10));
         assert_eq!(stamp.time.as_millis(), T + 10);
         assert!(stamp.alarm.expect("held").is_hold());
-        heard(&mut rules, 2, T + DAY + 400, 15);
+        add_sample(&mut rules, 2, T + DAY + 400, 15);
         let stamp = rules.stamp(at(T + DAY + 10, 20));
         assert_eq!((stamp.time.as_millis(), stamp.alarm), (T + DAY + 10, None));
     }
@@ -283,13 +290,13 @@ mod tests {
     #[test]
     fn an_old_sample_and_one_500_ms_off_do_not_count() {
         let mut rules = three(T);
-        heard(&mut rules, 2, T + HOUR, 0);
+        add_sample(&mut rules, 2, T + HOUR, 0);
         assert!(rules.stamp(at(T + HOUR + 2_000, 2_000)).alarm.is_some(), "two seconds old");
         let mut rules = three(T);
-        heard(&mut rules, 2, T + HOUR, 0);
+        add_sample(&mut rules, 2, T + HOUR, 0);
         assert!(rules.stamp(at(T + HOUR + 501, 0)).alarm.is_some(), "501 ms off");
         let mut rules = three(T);
-        heard(&mut rules, 2, T + HOUR, 0);
+        add_sample(&mut rules, 2, T + HOUR, 0);
         assert_eq!(rules.stamp(at(T + HOUR + 500, 0)).alarm, None);
     }
 
@@ -308,13 +315,14 @@ mod tests {
             walls in prop::collection::vec((0u64..3 * DAY, 0u64..5_000), 1..60),
         ) {
             let mut rules = three(DAY);
-            let (mut mono, mut last) = (0, DAY);
+            let mut mono = 0;
+            let mut last_stamp = DAY;
             for (wall, step) in walls {
                 mono += step;
                 let time = rules.stamp(at(wall, mono)).time.as_millis();
-                prop_assert!(time >= last);
+                prop_assert!(time >= last_stamp);
                 prop_assert!(time <= DAY + mono + mono / 10 + 50);
-                last = time;
+                last_stamp = time;
             }
         }
     }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 pub use lane::{Clear, RaiseFloor, Release};
 pub use links::{Children, CloseChildren, Concurrency, Links};
-pub use outcome::{Complete, CompleteRun, Fail, Report, Retry, SkipLate, Token};
+pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, Retry, SkipLate, Token};
 pub use pause::SetPause;
 pub use settings::{DeleteTopic, NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
 pub use share::{AssignmentId, Part, SetShare, Share};

@@ -18,7 +18,7 @@ pub struct Token {
 
 /// Identifies the delivery that an outcome refers to, and the executor that reports it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Report {
+pub struct DeliveryRef {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -38,7 +38,7 @@ pub struct Report {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Complete {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<Report>,
+    pub report: Option<DeliveryRef>,
     /// A business command that is applied atomically with the completion, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub business: Bytes,
@@ -82,7 +82,7 @@ pub struct CompleteRun {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Retry {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<Report>,
+    pub report: Option<DeliveryRef>,
     /// At most 1,024 characters.
     #[prost(string, tag = "2")]
     pub error: String,
@@ -110,7 +110,7 @@ pub struct Retry {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Fail {
     #[prost(message, optional, tag = "1")]
-    pub report: Option<Report>,
+    pub report: Option<DeliveryRef>,
     /// At most 1,024 characters.
     #[prost(string, tag = "2")]
     pub error: String,

@@ -1,16 +1,15 @@
 //! The dispatcher's part in an abort: it knows whether the work was ever delivered, and which executor has it.
 
 use super::Dispatcher;
-use super::leases::{Held, Phase};
-use super::types::{Action, HeldLease, Located, Origin, RowSource, SessionId};
-use crate::command::{Abort, Kind, Token};
+use super::leases::Lease;
+use super::types::{HeldLease, Origin, RowLocation, RowSource};
+use crate::command::{Abort, Kind};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::Meta;
 use crate::store::StoreError;
-use crate::time::{Delay, Uptime};
 
 impl Dispatcher {
-    /// Proposes an abort. Its result is returned in [`Action::Results`] with sequence number 0.
+    /// Proposes an abort. Its result is returned in [`super::Action::Results`] with sequence number 0.
     ///
     /// `generation` is the trigger's generation as the caller last read it. If no leader has delivered that generation,
     /// the dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
@@ -32,7 +31,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    pub(super) fn is_undelivered(&self, row: &Located) -> bool {
+    pub(super) fn is_undelivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
         let is_restored = self.term.epoch > Meta::first().epoch;
         let since = if is_restored { row.position.generation.index() } else { row.fired.index };
@@ -41,36 +40,15 @@ impl Dispatcher {
             && self.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
-    pub(super) fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired, .. }: Located) {
-        self.hold_row(lane, position);
-        self.leases.insert(Held {
-            lane,
-            position,
-            shard,
-            id: id.into(),
-            fired,
-            attempt,
-            token: Token::default(),
-            executor: "".into(),
-            session: SessionId(0),
-            poll: false,
-            instance: 0,
-            is_displaced: false,
-            is_offer: false,
-            claim_by: Uptime::MAX,
-            length: Delay::ZERO,
-            started: Uptime::MAX,
-            deadline: Uptime::MAX,
-            phase: Phase::Deciding,
-            late: false,
-            progress: None,
-        });
+    pub(super) fn withhold(&mut self, id: &str, row: RowLocation) {
+        self.hold_row(row.lane, row.position);
+        self.leases.insert(Lease::new(row, id.into(), "".into()));
     }
 
     /// Notifies the executor that holds a row of its loss. One without a stream finds out at its next extension.
     pub(super) fn revoke(&mut self, lane: LaneId, position: Position) {
-        let Some(held) = self.leases.at(lane, position).filter(|held| held.phase == Phase::Working) else { return };
-        let Some(session) = self.sessions.get(&held.session).filter(|session| !session.poll) else { return };
+        let Some(held) = self.leases.at(lane, position).filter(|held| held.is_working()) else { return };
+        let Some(session) = self.sessions.get(held.session).filter(|session| !session.is_poll) else { return };
         let lease = HeldLease {
             namespace: session.namespace.clone(),
             id: held.id.clone(),
@@ -79,6 +57,6 @@ impl Dispatcher {
             attempt: held.attempt,
             progress: None,
         };
-        self.proposed.push(Action::Revoke { session: held.session, lease });
+        self.proposals.queue_revocation(held.session, lease);
     }
 }

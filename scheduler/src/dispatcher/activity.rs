@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::leases::Phase;
 use super::{Dispatcher, Topic, TopicState};
-use crate::command::{Kind, Report, Token};
+use crate::command::{DeliveryRef, Kind, Token};
 use crate::lane::{Generation, LaneId, TopicId};
 use crate::record::error_group;
 use crate::reply::{Outcome, Reply};
@@ -19,7 +18,7 @@ const ERRORS_MAX: usize = 8;
 /// The work of one topic in one minute. Nodes exchange it, so its field numbers are a protocol. Times are milliseconds
 /// of replicated time.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Minute {
+pub struct MinuteActivity {
     #[prost(uint64, tag = "1")]
     pub start_ms: u64,
     /// Triggers whose completion the log has decided.
@@ -73,16 +72,19 @@ pub struct ErrorCount {
     pub example_id: String,
 }
 
-impl Minute {
+impl MinuteActivity {
     pub const MS: u64 = 60_000;
 
     /// Returns the empty minute that contains `time`.
-    pub fn at(time: Timestamp) -> Minute {
-        Minute { start_ms: time.as_millis() - time.as_millis() % Minute::MS, ..Minute::default() }
+    pub fn at(time: Timestamp) -> MinuteActivity {
+        MinuteActivity {
+            start_ms: time.as_millis() - time.as_millis() % MinuteActivity::MS,
+            ..MinuteActivity::default()
+        }
     }
 
     /// Adds the same minute of another partition or node.
-    pub fn add(&mut self, other: Minute) {
+    pub fn add(&mut self, other: MinuteActivity) {
         self.completed += other.completed;
         self.failed += other.failed;
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, ERRORS_MAX));
@@ -119,12 +121,13 @@ impl ErrorCount {
             known.count += self.count;
             known.first_ms = known.first_ms.min(self.first_ms);
             if self.last_ms >= known.last_ms {
-                (known.last_ms, known.example_id) = (self.last_ms, self.example_id);
+                known.last_ms = self.last_ms;
+                known.example_id = self.example_id;
             }
             return;
         }
         if errors.len() >= max
-            && let Some(rarest) = (0..errors.len()).min_by_key(|place| errors[*place].count)
+            && let Some(rarest) = (0..errors.len()).min_by_key(|index| errors[*index].count)
         {
             errors.remove(rarest);
         }
@@ -133,13 +136,13 @@ impl ErrorCount {
 }
 
 impl TopicState {
-    pub(super) fn minute(&mut self, now: Timestamp) -> &mut Minute {
-        if self.minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + Minute::MS) {
+    pub(super) fn minute(&mut self, now: Timestamp) -> &mut MinuteActivity {
+        if self.minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + MinuteActivity::MS) {
             if self.minutes.len() == MINUTES_MAX {
                 self.minutes.remove(0);
             }
             self.minutes.reserve_exact(1);
-            self.minutes.push(Minute::at(now));
+            self.minutes.push(MinuteActivity::at(now));
         }
         let last = self.minutes.len() - 1;
         &mut self.minutes[last]
@@ -149,7 +152,7 @@ impl TopicState {
 impl Dispatcher {
     /// Returns the topics that have had work since the last call, each with its minutes in order. Their memory is
     /// bounded, so calling this is optional.
-    pub fn take_activity(&mut self) -> Vec<(Arc<Topic>, Vec<Minute>)> {
+    pub fn take_activity(&mut self) -> Vec<(Arc<Topic>, Vec<MinuteActivity>)> {
         let active = self.topics.values_mut().filter(|topic| !topic.minutes.is_empty());
         active.map(|topic| (topic.info.clone(), std::mem::take(&mut topic.minutes))).collect()
     }
@@ -157,18 +160,18 @@ impl Dispatcher {
     /// Returns the topics in which rows are held or have become due since the last call, each with its number of held
     /// rows. The first call returns all topics.
     pub fn take_due_topics(&mut self) -> BTreeMap<TopicId, u64> {
-        let take = |topic: &mut TopicState| {
+        let take_if_due = |topic: &mut TopicState| {
             let held = topic.lanes.iter().map(|lane| lane.held.len() as u64).sum();
             (std::mem::take(&mut topic.became_due) || held > 0).then_some((topic.info.id, held))
         };
-        self.topics.values_mut().filter_map(take).collect()
+        self.topics.values_mut().filter_map(take_if_due).collect()
     }
 
     /// Returns how many of a topic's triggers each executor works on. It costs one pass over all leases.
     pub fn holders(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
         let mut holders = BTreeMap::new();
-        let Some(id) = self.names.get(&(namespace.into(), topic.into())) else { return holders };
-        let working = self.leases.select(|held| held.phase == Phase::Working && held.lane.topic() == *id);
+        let Some(id) = self.topic_ids.get(&(namespace.into(), topic.into())) else { return holders };
+        let working = self.leases.select(|held| held.is_working() && held.lane.topic() == *id);
         for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
             *holders.entry(held.executor.clone()).or_default() += 1;
         }
@@ -178,9 +181,9 @@ impl Dispatcher {
     /// Counts the run time of an attempt that has just ended. That of an earlier leader's delivery is unknown.
     pub(super) fn count_attempt(&mut self, now: Now, lane: LaneId, token: Token, started: Uptime) {
         let Some(topic) = self.topics.get_mut(&lane.topic()).filter(|_| token.term == self.term.term) else { return };
-        let is_saturated = topic.lanes.iter().any(|lane| lane.is_saturated && lane.backlog());
-        let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(&member.session));
-        let handlers = sessions.filter(|session| !session.poll).map(|session| session.handlers).sum();
+        let is_saturated = topic.lanes.iter().any(|lane| lane.is_saturated && lane.has_backlog());
+        let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(member.session));
+        let handlers = sessions.filter(|session| !session.is_poll).map(|session| session.handlers).sum();
         let last_ms = now.time.as_millis();
         let minute = topic.minute(now.time);
         minute.count_attempt(last_ms.saturating_sub(now.up.since(started).as_millis()), last_ms, is_saturated);
@@ -190,7 +193,7 @@ impl Dispatcher {
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
     pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &Kind, reply: &Reply) {
         let Some(report) = report_of(command) else { return };
-        let topic = topic.or_else(|| self.unleased.remove(&Generation::from_number(report.generation))?);
+        let topic = topic.or_else(|| self.unleased_outcomes.remove(&Generation::from_number(report.generation))?);
         let (Some(topic), Reply::Decided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply) else {
             return;
         };
@@ -199,27 +202,29 @@ impl Dispatcher {
             Kind::Fail(fail) => &fail.error,
             _ => return topic.minute(now.time).completed += u64::from(receipt.outcome == Outcome::Completed),
         };
-        let (minute, ms) = (topic.minute(now.time), now.time.as_millis());
+        let minute = topic.minute(now.time);
+        let ms = now.time.as_millis();
         minute.failed += 1;
-        let (error, example_id) = (error_group(error), report.id.clone());
+        let error = error_group(error);
+        let example_id = report.id.clone();
         ErrorCount { error, count: 1, first_ms: ms, last_ms: ms, example_id }.add_to(&mut minute.errors, ERRORS_MAX);
     }
 
     /// Prepares to count an outcome whose lease is gone. Its topic is known only when its row ends.
     pub(super) fn expect_unleased(&mut self, command: &Kind) {
         if let Some(report) = report_of(command) {
-            self.unleased.entry(Generation::from_number(report.generation)).or_default();
+            self.unleased_outcomes.entry(Generation::from_number(report.generation)).or_default();
         }
     }
 
-    pub(super) fn row_left(&mut self, lane: LaneId, generation: Generation) {
-        if let Some(topic) = self.unleased.get_mut(&generation) {
+    pub(super) fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {
+        if let Some(topic) = self.unleased_outcomes.get_mut(&generation) {
             *topic = Some(lane.topic());
         }
     }
 }
 
-fn report_of(command: &Kind) -> Option<&Report> {
+fn report_of(command: &Kind) -> Option<&DeliveryRef> {
     match command {
         Kind::Complete(complete) => complete.report.as_ref(),
         Kind::Retry(retry) => retry.report.as_ref(),

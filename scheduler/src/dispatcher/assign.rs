@@ -17,7 +17,7 @@ pub fn shard_of(key: &[u8]) -> u16 {
 
 /// The assignment of one topic's shards to executors.
 #[derive(Debug, Default)]
-pub(super) struct Shards {
+pub(super) struct ShardAssignment {
     members: Vec<Member>,
     /// For each shard, the index of its owner in `members`. Empty while there are no members.
     owner: Vec<u32>,
@@ -32,9 +32,9 @@ pub(super) struct Member {
     /// Number of shards that it owns.
     pub owned: u32,
     /// The value of `owned` that was last sent to the executor.
-    pub announced: Option<u32>,
+    pub announced_count: Option<u32>,
     /// Since when rows have been waiting for it while it has no credit.
-    pub behind_since: Option<Uptime>,
+    pub overloaded_since: Option<Uptime>,
     seed: u64,
 }
 
@@ -44,7 +44,7 @@ impl Member {
     }
 }
 
-impl Shards {
+impl ShardAssignment {
     /// Returns the members. A member's index is also the index of its queue in each lane.
     pub fn members(&self) -> &[Member] {
         &self.members
@@ -56,7 +56,7 @@ impl Shards {
 
     /// Returns the index of the shard's owner in [`Self::members`], or `None` if there are no members.
     pub fn owner(&self, shard: u16) -> Option<usize> {
-        self.owner.get(usize::from(shard % SHARDS)).map(|&place| place as usize)
+        self.owner.get(usize::from(shard % SHARDS)).map(|&index| index as usize)
     }
 
     /// Returns the index of the member that gets an attempt, counted from 1. The shard's owner gets the first attempt,
@@ -65,13 +65,13 @@ impl Shards {
         let owner = self.owner(shard)?;
         let turn = attempt.saturating_sub(1) as usize % self.members.len();
         let Some(turn) = turn.checked_sub(1) else { return Some(owner) };
-        let others = (0..self.members.len()).filter(|&place| place != owner);
-        let mut others: Vec<_> = others.map(|place| (Reverse(self.members[place].weight(shard)), place)).collect();
+        let others = (0..self.members.len()).filter(|&index| index != owner);
+        let mut others: Vec<_> = others.map(|index| (Reverse(self.members[index].weight(shard)), index)).collect();
         Some(others.select_nth_unstable(turn).1.1)
     }
 
     /// Moves a shard to another member, until an executor joins or leaves.
-    pub fn give(&mut self, shard: u16, to: usize) {
+    pub fn move_shard(&mut self, shard: u16, to: usize) {
         if let Some(owner) = self.owner.get_mut(usize::from(shard % SHARDS)) {
             self.members[*owner as usize].owned -= 1;
             self.members[to].owned += 1;
@@ -82,16 +82,16 @@ impl Shards {
 
     /// Assigns the shards to these executors. If two sessions have the same name, the first gets all shards of that
     /// name.
-    pub fn share<'a>(&mut self, executors: impl Iterator<Item = (SessionId, &'a str)>) {
-        let before = std::mem::take(&mut self.members);
+    pub fn redistribute<'a>(&mut self, executors: impl Iterator<Item = (SessionId, &'a str)>) {
+        let previous = std::mem::take(&mut self.members);
         self.owner.clear();
         self.version += 1;
         for (session, name) in executors {
-            let before = before.iter().find(|member| member.session == session);
-            let (announced, behind_since) =
-                before.map_or((None, None), |member| (member.announced, member.behind_since));
+            let previous = previous.iter().find(|member| member.session == session);
+            let (announced_count, overloaded_since) =
+                previous.map_or((None, None), |member| (member.announced_count, member.overloaded_since));
             let seed = fnv(name.as_bytes());
-            self.members.push(Member { session, owned: 0, announced, behind_since, seed });
+            self.members.push(Member { session, owned: 0, announced_count, overloaded_since, seed });
         }
         match &mut self.members[..] {
             [] => return,
@@ -103,11 +103,13 @@ impl Shards {
             _ => {}
         }
         for shard in 0..SHARDS {
-            let (mut best, mut best_weight) = (0, 0);
-            for (place, member) in self.members.iter().enumerate() {
+            let mut best = 0;
+            let mut best_weight = 0;
+            for (index, member) in self.members.iter().enumerate() {
                 let weight = member.weight(shard);
                 if weight > best_weight {
-                    (best, best_weight) = (place, weight);
+                    best = index;
+                    best_weight = weight;
                 }
             }
             self.owner.push(best as u32);
@@ -132,9 +134,9 @@ fn mix(mut x: u64) -> u64 {
 mod tests {
     use super::*;
 
-    fn shared(names: &[&str]) -> Shards {
-        let mut shards = Shards::default();
-        shards.share(names.iter().enumerate().map(|(place, name)| (SessionId(place as u64), *name)));
+    fn shared(names: &[&str]) -> ShardAssignment {
+        let mut shards = ShardAssignment::default();
+        shards.redistribute(names.iter().enumerate().map(|(place, name)| (SessionId(place as u64), *name)));
         shards
     }
 
@@ -149,7 +151,8 @@ mod tests {
     /// Fails if the weight depends on the member's index instead of its name.
     #[test]
     fn one_that_leaves_moves_only_its_own() {
-        let (before, after) = (shared(&["a", "b", "c"]), shared(&["a", "c"]));
+        let before = shared(&["a", "b", "c"]);
+        let after = shared(&["a", "c"]);
         for shard in 0..SHARDS {
             match before.owner(shard).unwrap() {
                 0 => assert_eq!(after.owner(shard), Some(0)),

@@ -2,26 +2,35 @@
 //!
 //! One slow attempt keeps the floor of its lane from passing it. Rows that end after it are removed anyway, or the next
 //! leader would have to read them all. During a burst, removal is postponed in favour of delivery, up to a limit.
+//!
+//! ```text
+//! floor
+//!   e e e e H e e e e e e r r      e: ended, H: held by a slow attempt, r: ready
+//!   '-----'   '---------'
+//!  RaiseFloor    Clear
+//! ```
 
-use super::Dispatcher;
-use super::lanes::{Lane, next};
-use super::outcomes::Proposal;
+use std::collections::BTreeSet;
+
+use super::lanes::LaneState;
+use super::proposals::{Proposal, Proposals};
 use super::types::RowSource;
+use super::{Dispatcher, Topics, lane_in};
 use crate::command::{Clear, Kind, RaiseFloor};
-use crate::lane::{LaneId, Position};
+use crate::lane::{LaneId, Position, TopicId};
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_2;
 
 /// Maximum number of unfinished rows within the range of one Clear command.
-const OPEN_MAX: usize = 64;
+const UNFINISHED_ROWS_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
-const TOGETHER_MIN: u32 = 64;
+const CONSECUTIVE_ROWS_MIN: u32 = 64;
 
-/// A lane whose floor can rise keeps this many times more ended rows, until the caller raises the floors. To remove a
-/// row, every replica reads it again, which would delay a burst that other lanes or partitions have not finished.
-const WAIT_FACTOR: u64 = 8;
+/// To remove a row, every replica reads it again, which slows down a burst of deliveries. So a lane whose floor can
+/// rise waits for this multiple of `Config::floor_rows`, or for [`Dispatcher::raise_floors`].
+const POSTPONE_FACTOR: u64 = 8;
 
 /// A proposed removal of rows from a lane.
 #[derive(Clone, Copy, Debug)]
@@ -31,61 +40,71 @@ pub(super) struct Removal {
     /// The first position that stays.
     to: Position,
     /// Whether more rows remain than one command removes.
-    more: bool,
+    has_more: bool,
 }
 
 impl Removal {
     fn command(&self, lane: LaneId) -> Kind {
-        let (lane, due, generation) = (lane.number(), self.to.due.as_millis(), self.to.generation.number());
+        let lane = lane.number();
+        let due = self.to.due.as_millis();
+        let generation = self.to.generation.number();
         match self.from {
             None => Kind::RaiseFloor(RaiseFloor { lane, due, generation }),
             Some(from) => {
-                let (from_due, from_generation) = (from.due.as_millis(), from.generation.number());
-                Kind::Clear(Clear { lane, from_due, from_generation, due, generation, together_min: TOGETHER_MIN })
+                let from_due = from.due.as_millis();
+                let from_generation = from.generation.number();
+                Kind::Clear(Clear {
+                    lane,
+                    from_due,
+                    from_generation,
+                    due,
+                    generation,
+                    together_min: CONSECUTIVE_ROWS_MIN,
+                })
             }
         }
     }
 }
 
-impl Lane {
+impl LaneState {
     /// Returns how many rows must end before a removal starts by itself. Removal behind a slow attempt is never
     /// postponed, because one Clear covers too few rows to catch up later.
-    fn ended_max(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
-        let waits = self.ended_before(watermark) > self.marks.floor;
-        if waits { floor_rows.saturating_mul(WAIT_FACTOR) } else { floor_rows }
+    fn removal_threshold(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
+        let can_raise_floor = self.ended_before(watermark) > self.marks.floor;
+        if can_raise_floor { floor_rows.saturating_mul(POSTPONE_FACTOR) } else { floor_rows }
     }
 
     /// Returns the next range to remove, of at most `rows_max` rows.
-    fn removal(
+    fn next_removal(
         &mut self,
         watermark: Timestamp,
-        clears: bool,
+        may_clear: bool,
         rows_max: usize,
         source: &dyn RowSource,
     ) -> Result<Option<Removal>, StoreError> {
         let floor = self.marks.floor;
         let ended = self.ended_before(watermark);
         if ended > floor {
-            let (to, _, more) = first_rows(source, self.id, floor, ended, rows_max)?;
-            return Ok(Some(Removal { from: None, to, more }));
+            let (to, _, has_more) = first_rows(source, self.id, floor, ended, rows_max)?;
+            return Ok(Some(Removal { from: None, to, has_more }));
         }
-        if !clears || !self.id.class().is_first_attempt() {
+        if !may_clear || !self.id.class().is_first_attempt() {
             return Ok(None);
         }
-        let from = self.cleared.max(floor);
-        let open = self.held.range(from..).nth(OPEN_MAX).copied();
-        let read = self.first_waiting().map_or(self.cursor, |waiting| waiting.min(self.cursor));
-        let to = open.map_or(read, |open| open.min(read));
+        let from = self.cleared_to.max(floor);
+        let unfinished_limit = self.held.range(from..).nth(UNFINISHED_ROWS_MAX).copied();
+        let dispatched_until = self.first_waiting().map_or(self.cursor, |waiting| waiting.min(self.cursor));
+        let to = unfinished_limit.map_or(dispatched_until, |unfinished_limit| unfinished_limit.min(dispatched_until));
         if to <= from {
             return Ok(None);
         }
-        let (to, rows, more) = first_rows(source, self.id, from, to, rows_max)?;
+        let (to, rows, has_more) = first_rows(source, self.id, from, to, rows_max)?;
         if rows >= rows_max / 4 {
-            return Ok(Some(Removal { from: Some(from), to, more }));
+            return Ok(Some(Removal { from: Some(from), to, has_more }));
         }
-        if open.is_some() {
+        if unfinished_limit.is_some() {
             // Too few ended rows lie between the slow attempts, so continue after them.
-            self.cleared = to;
+            self.cleared_to = to;
         }
         Ok(None)
     }
@@ -101,7 +120,7 @@ fn first_rows(
     rows_max: usize,
 ) -> Result<(Position, usize, bool), StoreError> {
     match source.count(lane, from, to, rows_max)? {
-        Some((last, rows)) if rows >= rows_max && next(last) < to => Ok((next(last), rows, true)),
+        Some((last, rows)) if rows >= rows_max && last.next() < to => Ok((last.next(), rows, true)),
         found => Ok((to, found.map_or(0, |(_, rows)| rows), false)),
     }
 }
@@ -115,51 +134,87 @@ impl Dispatcher {
     /// Makes the next poll propose to raise every floor that can move. Call it occasionally, so that a quiet lane does
     /// not keep its last rows forever.
     pub fn raise_floors(&mut self) {
-        self.raise_all = true;
+        self.floors.raise_all = true;
+    }
+}
+
+/// Decides when the ended rows of each lane are removed.
+#[derive(Debug, Default)]
+pub(super) struct FloorRaiser {
+    /// Lanes in which rows have ended.
+    ended_lanes: BTreeSet<LaneId>,
+    /// Whether the next poll tries every lane, however few of its rows have ended.
+    raise_all: bool,
+}
+
+impl FloorRaiser {
+    pub fn record_ended_rows(&mut self, lane: LaneId) {
+        self.ended_lanes.insert(lane);
     }
 
-    pub(super) fn raise(&mut self, source: &dyn RowSource) -> Result<(), StoreError> {
-        let all = std::mem::take(&mut self.raise_all);
-        let lanes: Vec<LaneId> = if all {
-            self.topics.values().flat_map(|topic| topic.lanes.iter().map(|lane| lane.id)).collect()
+    pub fn forget_topic(&mut self, id: TopicId) {
+        self.ended_lanes.retain(|lane| lane.topic() != id);
+    }
+
+    pub fn propose_removals(
+        &mut self,
+        watermark: Timestamp,
+        level: u32,
+        floor_rows: u64,
+        topics: &mut Topics,
+        proposals: &mut Proposals,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        let raise_all = std::mem::take(&mut self.raise_all);
+        let lanes: Vec<LaneId> = if raise_all {
+            topics.values().flat_map(|topic| topic.lanes.iter().map(|lane| lane.id)).collect()
         } else {
             self.ended_lanes.iter().copied().collect()
         };
-        let (watermark, clears, rows) = (self.watermark, self.level >= LEVEL_0_2, self.config.floor_rows);
+        let may_clear = level >= LEVEL_0_2;
         for id in lanes {
-            let Some(lane) = self.lane_mut(id) else {
+            let Some(lane) = lane_in(topics, id) else {
                 continue;
             };
-            if lane.raising || !all && (lane.ended < rows || lane.ended < lane.ended_max(rows, watermark)) {
+            if lane.is_removing
+                || !raise_all && (lane.ended < floor_rows || lane.ended < lane.removal_threshold(floor_rows, watermark))
+            {
                 continue;
             }
-            let removal = lane.removal(watermark, clears, rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
+            let removal =
+                lane.next_removal(watermark, may_clear, floor_rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
             lane.ended = 0;
-            lane.raising = removal.is_some();
+            lane.is_removing = removal.is_some();
             self.ended_lanes.remove(&id);
             if let Some(removal) = removal {
-                self.propose(removal.command(id), Proposal::Removal { lane: id, removal });
+                proposals.propose(removal.command(id), Proposal::Removal { lane: id, removal });
             }
         }
         Ok(())
     }
 
-    pub(super) fn decided_removal(&mut self, id: LaneId, removal: Removal, reply: &Reply) {
-        let rows = self.config.floor_rows;
-        let Some(lane) = self.lane_mut(id) else {
+    pub fn finish_removal(
+        &mut self,
+        id: LaneId,
+        removal: Removal,
+        reply: &Reply,
+        floor_rows: u64,
+        topics: &mut Topics,
+    ) {
+        let Some(lane) = lane_in(topics, id) else {
             return;
         };
-        lane.raising = false;
+        lane.is_removing = false;
         if *reply != Reply::Done {
             return;
         }
         match removal.from {
             None => lane.marks.floor = lane.marks.floor.max(removal.to),
-            Some(_) => lane.cleared = removal.to,
+            Some(_) => lane.cleared_to = removal.to,
         }
-        if removal.more {
+        if removal.has_more {
             // Continue at the next poll.
-            lane.ended = lane.ended.max(rows.saturating_mul(WAIT_FACTOR));
+            lane.ended = lane.ended.max(floor_rows.saturating_mul(POSTPONE_FACTOR));
             self.ended_lanes.insert(id);
         }
     }

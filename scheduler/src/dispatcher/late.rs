@@ -7,10 +7,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::Dispatcher;
-use super::leases::Held;
-use super::types::{Cause, Row, Topic};
+use super::leases::Lease;
+use super::types::{Row, Topic, WaitCause};
+use super::{Dispatcher, Topics};
+use crate::command::{Complete, Kind};
 use crate::lane::{Generation, LaneId};
+use crate::reply::{self, Receipt};
 use crate::time::{Delay, Now, Timestamp};
 
 /// Maximum number of late triggers kept until the caller takes them. Older ones are only counted.
@@ -63,7 +65,7 @@ impl LateCause {
 
 /// One late trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Late {
+pub struct LateTrigger {
     pub topic: Arc<Topic>,
     pub id: Arc<str>,
     pub due: Timestamp,
@@ -74,11 +76,11 @@ pub struct Late {
     pub detail: &'static str,
 }
 
-/// Events since the last call of [`Dispatcher::take_noted`].
+/// Events since the last call of [`Dispatcher::take_lateness_events`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Noted {
+pub struct LatenessEvents {
     /// The latest late triggers, oldest first, at most 1,000.
-    pub late: VecDeque<Late>,
+    pub late: VecDeque<LateTrigger>,
     /// Number of late triggers, indexed by [`LateCause`].
     pub late_counts: [u64; LateCause::ALL.len()],
     /// Number of leases that expired or were lost.
@@ -94,50 +96,51 @@ pub struct FirstDelivery {
     pub fired: Timestamp,
     pub delivered: Timestamp,
     /// The period without a leader: from the last entry of earlier terms to the start of this term.
-    pub silence: (Timestamp, Timestamp),
+    pub leaderless_period: (Timestamp, Timestamp),
     /// The latest reason why firing in its lane had to wait.
-    pub behind: Option<Cause>,
+    pub firing_wait: Option<WaitCause>,
     /// The latest reason why delivery in its lane had to wait.
-    pub waited: Option<Cause>,
+    pub waited: Option<WaitCause>,
 }
 
 /// Returns the main cause of the delay from due time to delivery, and a detail.
-pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str) {
-    let FirstDelivery { due, fired, delivered, silence, behind, waited } = *facts;
+pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static str) {
+    let FirstDelivery { due, fired, delivered, leaderless_period, firing_wait, waited } = *timeline;
     let fired = fired.clamp(due, delivered.max(due));
     // Time without a leader does not count during a pause, because the trigger would not have fired anyway.
-    let silence = if behind == Some(Cause::Paused) { (silence.0.max(fired), silence.1) } else { silence };
-    let led = |from: Timestamp, to: Timestamp| to.since(from).as_millis() - overlap((from, to), silence).as_millis();
-    let firing = match behind {
-        Some(Cause::Paused) => (LateCause::RateLimit, "paused"),
-        Some(Cause::RateLimit) => (LateCause::RateLimit, "rate"),
+    let leaderless_period = if firing_wait == Some(WaitCause::Paused) {
+        (leaderless_period.0.max(fired), leaderless_period.1)
+    } else {
+        leaderless_period
+    };
+    let ms_with_leader = |from: Timestamp, to: Timestamp| {
+        to.since(from).as_millis() - overlap((from, to), leaderless_period).as_millis()
+    };
+    let firing = match firing_wait {
+        Some(WaitCause::Paused) => (LateCause::RateLimit, "paused"),
+        Some(WaitCause::RateLimit) => (LateCause::RateLimit, "rate"),
         _ => (LateCause::Consensus, "decided late"),
     };
     let waiting = match waited {
-        Some(Cause::NoExecutor) => (LateCause::NoCredit, "no executor"),
-        Some(Cause::NoCredit) => (LateCause::NoCredit, "busy"),
-        Some(Cause::Paused) => (LateCause::RateLimit, "paused"),
-        Some(Cause::RateLimit) => (LateCause::RateLimit, "rate"),
-        Some(Cause::Concurrency) => (LateCause::RateLimit, "concurrency"),
+        Some(WaitCause::NoExecutor) => (LateCause::NoCredit, "no executor"),
+        Some(WaitCause::NoCredit) => (LateCause::NoCredit, "busy"),
+        Some(WaitCause::Paused) => (LateCause::RateLimit, "paused"),
+        Some(WaitCause::RateLimit) => (LateCause::RateLimit, "rate"),
+        Some(WaitCause::Concurrency) => (LateCause::RateLimit, "concurrency"),
         // A leader in its grace period is not serving yet.
-        Some(Cause::Grace) => (LateCause::NoLeader, "grace"),
-        Some(Cause::Undecided) => (LateCause::DispatchQueue, "undecided outcomes"),
-        Some(Cause::Queued) | None => (LateCause::DispatchQueue, "queued"),
+        Some(WaitCause::Grace) => (LateCause::NoLeader, "grace"),
+        Some(WaitCause::Undecided) => (LateCause::DispatchQueue, "undecided outcomes"),
+        Some(WaitCause::Queued) | None => (LateCause::DispatchQueue, "queued"),
     };
-    let stretches = [
-        ((LateCause::NoLeader, "no leader"), overlap((due, delivered), silence).as_millis()),
-        (firing, led(due, fired)),
-        (waiting, led(fired, delivered)),
+    let periods = [
+        ((LateCause::NoLeader, "no leader"), overlap((due, delivered), leaderless_period).as_millis()),
+        (firing, ms_with_leader(due, fired)),
+        (waiting, ms_with_leader(fired, delivered)),
     ];
-    let of_cause = |cause| stretches.iter().filter(|((other, _), _)| *other == cause).map(|(_, ms)| ms).sum::<u64>();
-    let mut longest = stretches[0];
-    for stretch in &stretches[1..] {
-        let ((cause, _), ms) = *stretch;
-        if (of_cause(cause), ms) > (of_cause(longest.0.0), longest.1) {
-            longest = *stretch;
-        }
-    }
-    longest.0
+    let total_ms = |cause| periods.iter().filter(|((other, _), _)| *other == cause).map(|(_, ms)| ms).sum::<u64>();
+    // The cause with the most time wins, and its longest period gives the detail. In a tie, the first period wins.
+    let longest = periods.into_iter().rev().max_by_key(|&((cause, _), ms)| (total_ms(cause), ms));
+    longest.map_or(waiting, |(explanation, _)| explanation)
 }
 
 /// Returns the main cause of the delay from due time to completion, for a trigger that was dispatched on time. `detail`
@@ -145,12 +148,12 @@ pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str
 pub fn cause_of_late_completion(
     due: Timestamp,
     completed: Timestamp,
-    silence: (Timestamp, Timestamp),
+    leaderless_period: (Timestamp, Timestamp),
     detail: &'static str,
 ) -> (LateCause, &'static str) {
     // Outcomes cannot be reported while there is no leader.
-    let silent = overlap((due, completed), silence);
-    if silent.as_millis() > completed.since(due).as_millis() / 2 {
+    let leaderless_time = overlap((due, completed), leaderless_period);
+    if leaderless_time.as_millis() > completed.since(due).as_millis() / 2 {
         (LateCause::NoLeader, "no leader")
     } else {
         (LateCause::Executor, detail)
@@ -163,40 +166,40 @@ fn overlap(one: (Timestamp, Timestamp), other: (Timestamp, Timestamp)) -> Delay 
 
 /// The dispatcher's records of lateness.
 #[derive(Debug)]
-pub(super) struct Lateness {
+pub(super) struct LatenessRecorder {
     bound: Delay,
     /// A namespace whose triggers are not recorded.
-    except: Option<Arc<str>>,
-    silence: (Timestamp, Timestamp),
+    excluded_namespace: Option<Arc<str>>,
+    leaderless_period: (Timestamp, Timestamp),
     /// The first log index of the term.
     first_index: u64,
     /// Entries that were committed long after they were stamped, in log order: the index, and when the commit became
     /// known.
-    slow: VecDeque<(u64, Timestamp)>,
+    slow_commits: VecDeque<(u64, Timestamp)>,
     /// Triggers whose first attempt failed in this term.
-    failed: BTreeMap<Generation, Failed>,
-    noted: Noted,
+    failures: BTreeMap<Generation, FailureHistory>,
+    events: LatenessEvents,
 }
 
 /// The history of a trigger whose first attempt failed.
 #[derive(Clone, Copy, Debug, Default)]
-struct Failed {
+struct FailureHistory {
     /// Whether it was dispatched late, and so has already been counted.
-    counted: bool,
+    is_counted: bool,
     /// Whether one of its leases expired.
     expired: bool,
 }
 
-impl Lateness {
+impl LatenessRecorder {
     pub fn new(config: &super::Config, term: super::Term, began: Timestamp) -> Self {
-        Lateness {
+        LatenessRecorder {
             bound: config.late_bound,
-            except: config.late_except.clone(),
-            silence: (term.watermark, began),
+            excluded_namespace: config.late_except.clone(),
+            leaderless_period: (term.watermark, began),
             first_index: term.first_index,
-            slow: VecDeque::new(),
-            failed: BTreeMap::new(),
-            noted: Noted::default(),
+            slow_commits: VecDeque::new(),
+            failures: BTreeMap::new(),
+            events: LatenessEvents::default(),
         }
     }
 
@@ -209,35 +212,36 @@ impl Lateness {
         if now.since(watermark).as_millis() <= self.bound.as_millis() / 4 {
             return;
         }
-        if self.slow.len() == SLOW_MAX {
-            self.slow.pop_front();
+        if self.slow_commits.len() == SLOW_MAX {
+            self.slow_commits.pop_front();
         }
-        self.slow.push_back((index, now));
+        self.slow_commits.push_back((index, now));
     }
 
     /// Records a late row as it is dispatched, or dead-lettered for lateness. Returns the cause.
-    pub fn late_delivery(
+    pub fn record_late_delivery(
         &mut self,
         topic: &Arc<Topic>,
         row: &Row,
         delivered: Timestamp,
-        behind: Option<Cause>,
-        waited: Option<Cause>,
+        firing_wait: Option<WaitCause>,
+        waited: Option<WaitCause>,
     ) -> LateCause {
-        let slow = self.slow.binary_search_by_key(&row.fired.index, |&(index, _)| index);
-        let fired = match slow {
-            Ok(place) if row.fired.index >= self.first_index => self.slow[place].1,
+        let search = self.slow_commits.binary_search_by_key(&row.fired.index, |&(index, _)| index);
+        let fired = match search {
+            Ok(index) if row.fired.index >= self.first_index => self.slow_commits[index].1,
             _ => row.fired.time,
         };
         let due = row.position.due;
-        let facts = FirstDelivery { due, fired, delivered, silence: self.silence, behind, waited };
-        let (cause, detail) = cause_of_late_delivery(&facts);
-        self.note(Late { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
+        let timeline =
+            FirstDelivery { due, fired, delivered, leaderless_period: self.leaderless_period, firing_wait, waited };
+        let (cause, detail) = cause_of_late_delivery(&timeline);
+        self.record(LateTrigger { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
         cause
     }
 
     /// Records a trigger that was dispatched on time but completed late.
-    pub fn late_completion(
+    pub fn record_late_completion(
         &mut self,
         topic: &Arc<Topic>,
         id: Arc<str>,
@@ -245,29 +249,69 @@ impl Lateness {
         until: Timestamp,
         detail: &'static str,
     ) {
-        let (cause, detail) = cause_of_late_completion(due, until, self.silence, detail);
-        self.note(Late { topic: topic.clone(), id, due, until, cause, detail });
+        let (cause, detail) = cause_of_late_completion(due, until, self.leaderless_period, detail);
+        self.record(LateTrigger { topic: topic.clone(), id, due, until, cause, detail });
+    }
+
+    /// Updates the lateness records from the outcome of an attempt.
+    pub fn record_outcome(&mut self, topics: &Topics, attempt_info: AttemptInfo, command: &Kind, receipt: &Receipt) {
+        let generation = receipt.generation;
+        match (receipt.outcome, command) {
+            (reply::Outcome::Completed, Kind::Complete(Complete { report: Some(report), .. })) => {
+                self.completed_individually(topics, attempt_info, &report.id, receipt);
+            }
+            (reply::Outcome::Retrying, Kind::Retry(retry)) => {
+                self.attempt_failed(generation, attempt_info.first_was_late, retry.lease_expired);
+            }
+            // The trigger has ended without a completion.
+            _ => _ = self.failures.remove(&generation),
+        }
+    }
+
+    /// Counts a lease in this namespace that expired or was lost.
+    pub fn count_lost_lease(&mut self, namespace: &str) {
+        if self.excluded_namespace.as_deref() != Some(namespace) {
+            self.events.leases_expired += 1;
+        }
+    }
+
+    /// Records the lateness of a trigger that was completed individually, not in a run.
+    fn completed_individually(&mut self, topics: &Topics, attempt_info: AttemptInfo, id: &str, receipt: &Receipt) {
+        let Receipt { generation, due, decided: time, .. } = *receipt;
+        let failures = self.failures.remove(&generation);
+        let is_counted = attempt_info.first_was_late.or(failures.map(|failures| failures.is_counted)).unwrap_or(false);
+        if is_counted || !self.is_late(time.since(due)) {
+            return;
+        }
+        let detail = match (attempt_info.first_was_late, failures) {
+            (Some(_), _) => "slow",
+            (None, Some(FailureHistory { expired: true, .. })) => "lease expired",
+            (None, _) => "retried",
+        };
+        if let Some(topic) = topics.get(&attempt_info.lane.topic()) {
+            self.record_late_completion(&topic.info, id.into(), due, time, detail);
+        }
     }
 
     /// Records a failed attempt that will be retried.
-    fn attempt_failed(&mut self, generation: Generation, first: Option<bool>, expired: bool) {
-        let failed = self.failed.entry(generation).or_default();
-        failed.counted |= first.unwrap_or(false);
-        failed.expired |= expired;
-        if self.failed.len() > FAILED_MAX {
-            self.failed.pop_first();
+    fn attempt_failed(&mut self, generation: Generation, first_was_late: Option<bool>, expired: bool) {
+        let failures = self.failures.entry(generation).or_default();
+        failures.is_counted |= first_was_late.unwrap_or(false);
+        failures.expired |= expired;
+        if self.failures.len() > FAILED_MAX {
+            self.failures.pop_first();
         }
     }
 
-    fn note(&mut self, late: Late) {
-        if self.except.as_ref().is_some_and(|except| *except == late.topic.namespace) {
+    fn record(&mut self, late: LateTrigger) {
+        if self.excluded_namespace.as_ref() == Some(&late.topic.namespace) {
             return;
         }
-        self.noted.late_counts[late.cause as usize] += 1;
-        if self.noted.late.len() == RECENT_MAX {
-            self.noted.late.pop_front();
+        self.events.late_counts[late.cause as usize] += 1;
+        if self.events.late.len() == RECENT_MAX {
+            self.events.late.pop_front();
         }
-        self.noted.late.push_back(late);
+        self.events.late.push_back(late);
     }
 }
 
@@ -276,13 +320,13 @@ impl Lateness {
 pub(super) struct AttemptInfo {
     pub lane: LaneId,
     /// For a first attempt, whether it was dispatched late. `None` for other attempts.
-    first: Option<bool>,
+    first_was_late: Option<bool>,
 }
 
 impl AttemptInfo {
-    pub fn of(held: &Held) -> Self {
-        let first = held.attempt == 1 && !held.lane.class().is_retry();
-        AttemptInfo { lane: held.lane, first: first.then_some(held.late) }
+    pub fn of(held: &Lease) -> Self {
+        let is_first_attempt = held.attempt == 1 && !held.lane.class().is_retry();
+        AttemptInfo { lane: held.lane, first_was_late: is_first_attempt.then_some(held.is_late) }
     }
 }
 
@@ -293,50 +337,10 @@ impl Dispatcher {
     }
 
     /// Returns the events recorded since the last call. Their memory is bounded, so calling this is optional.
-    pub fn take_noted(&mut self) -> Option<Noted> {
-        let noted = &mut self.lateness.noted;
-        let is_empty = noted.late.is_empty() && noted.leases_expired == 0;
-        if is_empty { None } else { Some(std::mem::take(noted)) }
-    }
-
-    /// Counts a lease in this namespace that expired or was lost.
-    pub(super) fn note_expired(&mut self, namespace: &str) {
-        if self.lateness.except.as_deref() != Some(namespace) {
-            self.lateness.noted.leases_expired += 1;
-        }
-    }
-
-    /// Records the lateness of a trigger that was completed individually, not in a run.
-    pub(super) fn completed_individually(
-        &mut self,
-        attempt_info: AttemptInfo,
-        id: &str,
-        generation: Generation,
-        due: Timestamp,
-        time: Timestamp,
-    ) {
-        let failed = self.lateness.failed.remove(&generation);
-        let counted = attempt_info.first.or(failed.map(|failed| failed.counted)).unwrap_or(false);
-        if counted || !self.lateness.is_late(time.since(due)) {
-            return;
-        }
-        let detail = match (attempt_info.first, failed) {
-            (Some(_), _) => "slow",
-            (None, Some(Failed { expired: true, .. })) => "lease expired",
-            (None, _) => "retried",
-        };
-        if let Some(topic) = self.topics.get(&attempt_info.lane.topic()) {
-            self.lateness.late_completion(&topic.info, id.into(), due, time, detail);
-        }
-    }
-
-    pub(super) fn attempt_failed(&mut self, attempt_info: AttemptInfo, generation: Generation, expired: bool) {
-        self.lateness.attempt_failed(generation, attempt_info.first, expired);
-    }
-
-    /// Forgets a trigger that has become a dead letter.
-    pub(super) fn dead_lettered(&mut self, generation: Generation) {
-        self.lateness.failed.remove(&generation);
+    pub fn take_lateness_events(&mut self) -> Option<LatenessEvents> {
+        let events = &mut self.lateness.events;
+        let is_empty = events.late.is_empty() && events.leases_expired == 0;
+        if is_empty { None } else { Some(std::mem::take(events)) }
     }
 }
 
@@ -353,8 +357,8 @@ mod tests {
         due: Timestamp::from_millis(10_000),
         fired: Timestamp::from_millis(10_000),
         delivered: Timestamp::from_millis(10_000),
-        silence: (Timestamp::from_millis(1_000), Timestamp::from_millis(2_000)),
-        behind: None,
+        leaderless_period: (Timestamp::from_millis(1_000), Timestamp::from_millis(2_000)),
+        firing_wait: None,
         waited: None,
     };
 
@@ -363,19 +367,23 @@ mod tests {
         (cause.name(), detail)
     }
 
-    /// Fails if `stretches` omits the time without a leader, which would then count as a slow log.
+    /// Fails if `periods` omits the time without a leader, which would then count as a slow log.
     #[test]
     fn due_while_there_was_no_leader() {
-        let facts =
-            FirstDelivery { silence: (at(9_900), at(12_000)), fired: at(12_010), delivered: at(12_400), ..IN_TIME };
+        let facts = FirstDelivery {
+            leaderless_period: (at(9_900), at(12_000)),
+            fired: at(12_010),
+            delivered: at(12_400),
+            ..IN_TIME
+        };
         assert_eq!(cause(facts), ("no_leader", "no leader"));
         // The previous leader fired it and stopped before dispatching it. The new leader is in its grace period.
-        let facts = FirstDelivery { silence: (at(10_000), at(11_000)), delivered: at(11_900), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::Grace), ..facts }), ("no_leader", "no leader"));
-        let facts = FirstDelivery { silence: (at(10_000), at(10_400)), ..facts };
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::Grace), ..facts }), ("no_leader", "grace"));
+        let facts = FirstDelivery { leaderless_period: (at(10_000), at(11_000)), delivered: at(11_900), ..IN_TIME };
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Grace), ..facts }), ("no_leader", "no leader"));
+        let facts = FirstDelivery { leaderless_period: (at(10_000), at(10_400)), ..facts };
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Grace), ..facts }), ("no_leader", "grace"));
         // An hour without executors outweighs a short time without a leader.
-        let facts = FirstDelivery { delivered: at(3_610_000), waited: Some(Cause::NoExecutor), ..facts };
+        let facts = FirstDelivery { delivered: at(3_610_000), waited: Some(WaitCause::NoExecutor), ..facts };
         assert_eq!(cause(facts), ("no_credit", "no executor"));
     }
 
@@ -385,7 +393,7 @@ mod tests {
         let facts = FirstDelivery { fired: at(11_500), delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("consensus", "decided late"));
         // The cause stays the same if a shorter wait for credit follows.
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoCredit), ..facts }), ("consensus", "decided late"));
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoCredit), ..facts }), ("consensus", "decided late"));
     }
 
     /// Fails if waiting for a turn or for the log is not attributed to the dispatch queue.
@@ -393,8 +401,8 @@ mod tests {
     fn waited_in_the_dispatcher() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("dispatch_queue", "queued"));
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::Queued), ..facts }), ("dispatch_queue", "queued"));
-        let facts = FirstDelivery { waited: Some(Cause::Undecided), ..facts };
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::Queued), ..facts }), ("dispatch_queue", "queued"));
+        let facts = FirstDelivery { waited: Some(WaitCause::Undecided), ..facts };
         assert_eq!(cause(facts), ("dispatch_queue", "undecided outcomes"));
     }
 
@@ -402,9 +410,12 @@ mod tests {
     #[test]
     fn held_back_by_its_topic() {
         let released = FirstDelivery { fired: at(19_000), delivered: at(19_100), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { behind: Some(Cause::Paused), ..released }), ("rate_limit", "paused"));
-        assert_eq!(cause(FirstDelivery { behind: Some(Cause::RateLimit), ..released }), ("rate_limit", "rate"));
-        let full = FirstDelivery { delivered: at(19_100), waited: Some(Cause::Concurrency), ..IN_TIME };
+        assert_eq!(cause(FirstDelivery { firing_wait: Some(WaitCause::Paused), ..released }), ("rate_limit", "paused"));
+        assert_eq!(
+            cause(FirstDelivery { firing_wait: Some(WaitCause::RateLimit), ..released }),
+            ("rate_limit", "rate")
+        );
+        let full = FirstDelivery { delivered: at(19_100), waited: Some(WaitCause::Concurrency), ..IN_TIME };
         assert_eq!(cause(full), ("rate_limit", "concurrency"));
     }
 
@@ -412,14 +423,14 @@ mod tests {
     #[test]
     fn no_executor_took_it() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoExecutor), ..facts }), ("no_credit", "no executor"));
-        assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoCredit), ..facts }), ("no_credit", "busy"));
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoExecutor), ..facts }), ("no_credit", "no executor"));
+        assert_eq!(cause(FirstDelivery { waited: Some(WaitCause::NoCredit), ..facts }), ("no_credit", "busy"));
     }
 
     /// Fails if `cause_of_late_completion` ignores the time without a leader, or blames even a short one.
     #[test]
     fn completed_late_by_its_executor_or_for_want_of_a_leader() {
-        let done = |silence| cause_of_late_completion(at(10_000), at(12_000), silence, "slow");
+        let done = |leaderless_period| cause_of_late_completion(at(10_000), at(12_000), leaderless_period, "slow");
         assert_eq!(done((at(1_000), at(2_000))), (LateCause::Executor, "slow"));
         assert_eq!(done((at(10_100), at(11_500))), (LateCause::NoLeader, "no leader"));
         assert_eq!(done((at(10_100), at(10_500))), (LateCause::Executor, "slow"));
@@ -428,18 +439,21 @@ mod tests {
     #[test]
     fn lateness_records_are_bounded() {
         let term = super::super::Term { epoch: 1, term: 1, first_index: 1, watermark: at(0) };
-        let mut lateness = Lateness::new(&super::super::Config::default(), term, at(0));
+        let mut lateness = LatenessRecorder::new(&super::super::Config::default(), term, at(0));
         let settings = crate::command::TopicSettings::default();
         let id = crate::lane::TopicId(0);
         let topic = Arc::new(Topic { id, namespace: "n".into(), name: "t".into(), settings });
         for number in 0..100_000u64 {
             lateness.entry_decided(at(number + 5_000), number, at(number));
             lateness.attempt_failed(Generation::from_number(number), Some(true), false);
-            lateness.late_completion(&topic, "x".into(), at(number), at(number + 5_000), "slow");
+            lateness.record_late_completion(&topic, "x".into(), at(number), at(number + 5_000), "slow");
         }
-        let noted = &lateness.noted;
-        assert_eq!((lateness.slow.len(), lateness.failed.len(), noted.late.len()), (SLOW_MAX, FAILED_MAX, RECENT_MAX));
-        assert_eq!(noted.late_counts, [0, 0, 0, 0, 0, 100_000]);
-        assert_eq!(noted.late.back().map(|late| late.due), Some(at(99_999)), "the newest are kept");
+        let events = &lateness.events;
+        assert_eq!(
+            (lateness.slow_commits.len(), lateness.failures.len(), events.late.len()),
+            (SLOW_MAX, FAILED_MAX, RECENT_MAX)
+        );
+        assert_eq!(events.late_counts, [0, 0, 0, 0, 0, 100_000]);
+        assert_eq!(events.late.back().map(|late| late.due), Some(at(99_999)), "the newest are kept");
     }
 }

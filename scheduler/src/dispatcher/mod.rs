@@ -7,7 +7,17 @@
 //! in replicated time, which may jump or stand still. Durations (leases, the grace period, rates, repeated proposals)
 //! use the monotonic clock.
 //!
+//! # Terms
+//!
+//! - A *row* is a stored trigger. It is *ready* when it was read into memory, and *held* while it has a lease.
+//! - The *look-ahead* is the limited space for the ready rows of a lane.
+//! - *Credit* is the number of further deliveries that an executor allows.
+//! - The *members* of a topic are the sessions among which its shards are divided.
+//! - An outcome is *undecided* until its command is applied. A *run* is one command with many successes.
+//!
 //! # Invariants
+//!
+//! Tests and the simulation call `check_invariants` after each poll.
 //!
 //! - The deliveries in flight never exceed an executor's credit.
 //! - A row is dispatched again only if the log has counted a failed attempt (an expired lease is one), if it was
@@ -25,53 +35,64 @@ mod activity;
 mod assign;
 mod deliver;
 mod floors;
-mod hot;
-mod inherited;
+#[cfg(any(test, feature = "invariant-checks"))]
+mod invariants;
 mod lanes;
 mod late;
 mod leases;
-mod lending;
-mod limits;
 mod outcomes;
 mod priority;
+mod proposals;
+mod rate_limits;
 mod readiness;
 mod rebalance;
 mod sessions;
+mod shares;
 mod status;
 mod take_back;
 mod types;
 mod withdraw;
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use activity::{ErrorCount, Minute};
+pub use activity::{ErrorCount, MinuteActivity};
 pub use assign::{SHARDS, shard_of};
-pub use late::{FirstDelivery, Late, LateCause, Noted, cause_of_late_completion, cause_of_late_delivery};
+pub use late::{
+    FirstDelivery, LateCause, LateTrigger, LatenessEvents, cause_of_late_completion, cause_of_late_delivery,
+};
 pub use readiness::Readiness;
-pub use status::{LaneStatus, SessionStatus, Status, Unattended};
+pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
 pub use types::{
-    Action, Cause, Config, Decision, Delivery, Done, Extended, HeldLease, Hello, Hints, Located, Marks, Origin,
-    Outcome, OutcomeResult, Row, RowSource, Scanned, SessionId, Term, Ticket, Topic, Verdict, Welcome, WorkProgress,
+    Action, Config, Decision, Delivery, ExtendResult, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
+    ProposalTicket, RetryHints, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic, Verdict, WaitCause,
+    Welcome, WorkProgress, WorkResult,
 };
 pub use withdraw::Withdrawal;
 
 use crate::lane::{Class, Generation, LaneId, TopicId};
-use crate::record::FormerLeases;
+use crate::record::LeaseDurationHistory;
 use crate::reply::Effect;
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
-use deliver::{Namespace, Turn, earlier};
-use lanes::Lane;
-use leases::{Held, Leases};
-use outcomes::Proposal;
-use sessions::Session;
+use deliver::{DeliveryState, NamespaceTurns};
+use floors::FloorRaiser;
+use lanes::LaneState;
+use leases::{Lease, Leases};
+use proposals::Proposals;
+use rate_limits::{RateLimiter, TokenBucket, even_rate_milli};
+use sessions::Sessions;
+use shares::{LimitShare, ShareTracker};
 
 /// The lease of a topic whose settings have none.
 const LEASE_DEFAULT: Delay = Delay::from_secs(30);
 
-type Sessions = BTreeMap<SessionId, Session>;
+type Topics = BTreeMap<TopicId, TopicState>;
+
+fn lane_in(topics: &mut Topics, id: LaneId) -> Option<&mut LaneState> {
+    topics.get_mut(&id.topic())?.lane_mut(id)
+}
 
 /// The dispatcher of one partition and term. See the [module documentation](self).
 #[derive(Debug)]
@@ -82,92 +103,63 @@ pub struct Dispatcher {
     /// The end of [`Config::key_grace`], until it has passed.
     key_grace_end: Option<Uptime>,
     watermark: Timestamp,
-    topics: BTreeMap<TopicId, TopicState>,
+    topics: Topics,
     /// Topic numbers by namespace and name.
-    names: BTreeMap<(Arc<str>, Arc<str>), TopicId>,
-    namespaces: Vec<Namespace>,
-    turn: Turn,
+    topic_ids: BTreeMap<(Arc<str>, Arc<str>), TopicId>,
+    namespaces: Vec<NamespaceTurns>,
+    delivery: DeliveryState,
     sessions: Sessions,
-    last_session: u64,
     leases: Leases,
-    /// The counter of the latest token.
-    counter: u64,
-    /// Number of deliveries made to unary polls.
-    polls: u64,
-    expired_count: u64,
-    proposals: BTreeMap<Ticket, Proposal>,
-    last_ticket: u64,
-    /// Proposals and revocations for the next poll to return.
-    proposed: Vec<Action>,
-    /// Proposals that failed, each with the time to try again.
-    repeats: VecDeque<(Uptime, Proposal)>,
-    undecided: usize,
-    results: BTreeMap<Origin, Vec<OutcomeResult>>,
+    proposals: Proposals,
+    rate_limiter: RateLimiter,
+    shares: ShareTracker,
+    floors: FloorRaiser,
     /// Topics whose executors must be notified of their number of shards.
-    unannounced: BTreeSet<TopicId>,
-    /// Sessions with deliveries in their outbox.
-    touched: BTreeSet<SessionId>,
+    unannounced_topics: BTreeSet<TopicId>,
     /// Lanes with successes to be merged.
-    run_lanes: BTreeSet<LaneId>,
-    /// Lanes in which rows have ended.
-    ended_lanes: BTreeSet<LaneId>,
-    raise_all: bool,
+    lanes_with_successes: BTreeSet<LaneId>,
     /// The feature level in force, which determines what may be proposed.
     level: u32,
-    /// Topics with a rate limit.
-    limited: BTreeSet<TopicId>,
-    /// Topics that have, or once had, a limit for all partitions together.
-    lent: BTreeSet<TopicId>,
-    /// When a share or a report on it may change without an event.
-    shares_at: Option<Uptime>,
-    /// Number of reports on shares.
-    share_reports: u64,
-    /// Whether the last poll held rows back until the end of the grace period.
-    graced: bool,
-    /// When delivery must run again without an event, for example because an executor without credit will have blocked
-    /// others for too long.
-    stall_at: Option<Uptime>,
+    /// The size of the ready rows of all lanes.
     ready_bytes: usize,
-    lateness: late::Lateness,
+    lateness: late::LatenessRecorder,
     /// Triggers with an undecided outcome and no lease, each with its topic once its row has left its lane.
-    unleased: BTreeMap<Generation, Option<TopicId>>,
-    /// Incremented by every poll.
-    round: u64,
+    unleased_outcomes: BTreeMap<Generation, Option<TopicId>>,
 }
 
 #[derive(Debug)]
 struct TopicState {
     info: Arc<Topic>,
-    former_leases: FormerLeases,
+    lease_history: LeaseDurationHistory,
     /// Index into `namespaces`.
     namespace: usize,
-    shards: assign::Shards,
+    shards: assign::ShardAssignment,
     /// In the order of [`Class::DELIVERED`].
-    lanes: [Lane; 6],
+    lanes: [LaneState; 6],
     /// Number of deliveries in flight.
     working: u32,
     /// Number of first attempts in flight, by shard.
-    in_flight: BTreeMap<u16, u32>,
+    in_flight_by_shard: BTreeMap<u16, u32>,
     /// Paces firing under a rate limit.
-    bucket: limits::Bucket,
-    /// The retries that have taken from that bucket since they last yielded.
-    bucket_debts: priority::Debts,
+    firing_bucket: TokenBucket,
+    /// The retries that have taken tokens from `firing_bucket` since they last let a lower priority go first.
+    firing_debts: priority::RetryDebts,
     /// Paces deliveries, which matters when work fired before the limit was set or while no executor took it.
-    delivery_bucket: limits::Bucket,
+    delivery_bucket: TokenBucket,
     /// Its share of the limits for all partitions together, if it has had such a limit.
-    lending: Option<Box<lending::Lending>>,
-    /// For each priority, the last poll (`round`) in which it had nothing more to dispatch.
-    drained: [u64; 3],
+    limit_share: Option<Box<LimitShare>>,
+    /// For each priority, the last poll in which it had nothing more to dispatch.
+    exhausted_in_poll: [u64; 3],
     /// When its last pause ended in this term.
-    resumed: Timestamp,
+    resumed_at: Timestamp,
     /// Its work since the last call of [`Dispatcher::take_activity`].
-    minutes: Vec<Minute>,
+    minutes: Vec<MinuteActivity>,
     /// Whether rows may have become due since the last call of [`Dispatcher::take_due_topics`].
     became_due: bool,
 }
 
 impl TopicState {
-    fn lease(&self) -> Delay {
+    fn lease_duration(&self) -> Delay {
         let lease = match self.info.settings.lease_ms {
             0 => LEASE_DEFAULT,
             ms => Delay::from_millis(ms),
@@ -180,23 +172,23 @@ impl TopicState {
         (ms > 0).then(|| Delay::from_millis(ms))
     }
 
-    fn lane_mut(&mut self, id: LaneId) -> Option<&mut Lane> {
-        self.lanes.get_mut(priority::place_of(id.class())?)
+    fn lane_mut(&mut self, id: LaneId) -> Option<&mut LaneState> {
+        self.lanes.get_mut(priority::lane_index_of(id.class())?)
     }
 
     /// Counts a delivery as in flight.
-    fn begins(&mut self, held: &Held) {
+    fn count_started(&mut self, held: &Lease) {
         self.working += 1;
         if !held.lane.class().is_retry() {
-            *self.in_flight.entry(held.shard).or_default() += 1;
+            *self.in_flight_by_shard.entry(held.shard).or_default() += 1;
         }
     }
 
     /// Stops counting a delivery as in flight.
-    fn ends(&mut self, held: &Held) {
+    fn count_stopped(&mut self, held: &Lease) {
         self.working -= 1;
         if !held.lane.class().is_retry()
-            && let Entry::Occupied(mut count) = self.in_flight.entry(held.shard)
+            && let Entry::Occupied(mut count) = self.in_flight_by_shard.entry(held.shard)
         {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
@@ -206,18 +198,18 @@ impl TopicState {
     }
 
     /// Records why a lane still has waiting rows, or clears the cause if it has none.
-    fn note(&mut self, place: usize, cause: Cause) {
+    fn record_wait(&mut self, lane_index: usize, cause: WaitCause) {
         let paused = self.info.settings.paused;
-        let lane = &mut self.lanes[place];
+        let lane = &mut self.lanes[lane_index];
         // A backlog that the executors have caused is still theirs while it waits for its next turn.
-        lane.cause = lane.backlog().then_some(match (lane.cause, cause) {
-            (Some(Cause::NoCredit | Cause::NoExecutor), Cause::Queued) => Cause::NoCredit,
+        lane.cause = lane.has_backlog().then_some(match (lane.cause, cause) {
+            (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
         });
-        lane.is_saturated = cause == Cause::NoCredit && lane.ready > 0;
+        lane.is_saturated = cause == WaitCause::NoCredit && lane.ready > 0;
         let waits_to_fire = paused || lane.marks.released.is_some() && lane.unreleased;
         if lane.cause.is_none() && !waits_to_fire {
-            lane.behind = None;
+            lane.firing_wait = None;
         }
     }
 }
@@ -229,41 +221,25 @@ impl Dispatcher {
         Dispatcher {
             grace_end: now.up.after(config.grace),
             key_grace_end: Some(now.up.after(config.key_grace)),
-            lateness: late::Lateness::new(&config, term, now.time),
+            lateness: late::LatenessRecorder::new(&config, term, now.time),
             config,
             watermark: term.watermark,
             term,
             topics: BTreeMap::new(),
-            names: BTreeMap::new(),
+            topic_ids: BTreeMap::new(),
             namespaces: Vec::new(),
-            turn: Turn::default(),
-            sessions: Sessions::new(),
-            last_session: 0,
+            delivery: DeliveryState::default(),
+            sessions: Sessions::default(),
             leases: Leases::default(),
-            counter: 0,
-            polls: 0,
-            expired_count: 0,
-            proposals: BTreeMap::new(),
-            last_ticket: 0,
-            proposed: Vec::new(),
-            repeats: VecDeque::new(),
-            undecided: 0,
-            results: BTreeMap::new(),
-            unannounced: BTreeSet::new(),
-            touched: BTreeSet::new(),
-            run_lanes: BTreeSet::new(),
-            ended_lanes: BTreeSet::new(),
-            raise_all: false,
+            proposals: Proposals::default(),
+            rate_limiter: RateLimiter::default(),
+            shares: ShareTracker::default(),
+            floors: FloorRaiser::default(),
+            unannounced_topics: BTreeSet::new(),
+            lanes_with_successes: BTreeSet::new(),
             level: 0,
-            limited: BTreeSet::new(),
-            lent: BTreeSet::new(),
-            shares_at: None,
-            share_reports: 0,
-            graced: false,
-            stall_at: None,
             ready_bytes: 0,
-            unleased: BTreeMap::new(),
-            round: 0,
+            unleased_outcomes: BTreeMap::new(),
         }
     }
 
@@ -271,83 +247,84 @@ impl Dispatcher {
     /// reused, and the old topic is forgotten.
     pub fn set_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
-        if limits::rate(&topic.settings).is_some() {
-            self.limited.insert(id);
-        } else {
-            self.limited.remove(&id);
-        }
-        if self
-            .topics
-            .get(&id)
-            .is_some_and(|known| (&known.info.namespace, &known.info.name) != (&topic.namespace, &topic.name))
-        {
+        self.rate_limiter.set_topic(&topic);
+        let is_other_topic =
+            |existing: &TopicState| existing.info.namespace != topic.namespace || existing.info.name != topic.name;
+        if self.topics.get(&id).is_some_and(is_other_topic) {
             self.forget_topic(id);
         }
-        if let Some(known) = self.topics.get_mut(&id) {
-            let (namespace, name) = (known.info.namespace.clone(), known.info.name.clone());
+        if let Some(existing) = self.topics.get_mut(&id) {
+            let namespace = existing.info.namespace.clone();
+            let name = existing.info.name.clone();
             let settings = topic.settings;
-            if known.info.settings.paused && !settings.paused {
-                known.resumed = now.time;
-                if let Some(rate) = limits::rate(&settings).filter(|_| known.rate_part().is_none()) {
-                    known.delivery_bucket.stagger(now.up, rate, self.config.partition);
+            if existing.info.settings.paused && !settings.paused {
+                existing.resumed_at = now.time;
+                if let Some(rate) = even_rate_milli(&settings).filter(|_| existing.rate_share().is_none()) {
+                    existing.delivery_bucket.stagger(now.up, rate, self.config.partition);
                 }
             }
-            for lane in &mut known.lanes {
+            for lane in &mut existing.lanes {
                 // The first deliveries after a pause were delayed by it, however long ago it ended.
                 if settings.paused {
-                    lane.behind = Some(Cause::Paused);
+                    lane.firing_wait = Some(WaitCause::Paused);
                 }
                 lane.unreleased = true;
             }
-            known.info = Arc::new(Topic { id, namespace, name, settings });
-            return;
+            existing.info = Arc::new(Topic { id, namespace, name, settings });
+        } else {
+            self.add_topic(now, topic);
         }
-        let first = (topic.namespace.clone(), Arc::from(""));
-        let neighbour = self.names.range(first..).next().filter(|((namespace, _), _)| *namespace == topic.namespace);
-        let namespace = match neighbour.and_then(|(_, id)| self.topics.get(id)) {
-            Some(known) => known.namespace,
+    }
+
+    fn add_topic(&mut self, now: Now, topic: Topic) {
+        let id = topic.id;
+        let first_key = (topic.namespace.clone(), Arc::from(""));
+        let sibling =
+            self.topic_ids.range(first_key..).next().filter(|((namespace, _), _)| *namespace == topic.namespace);
+        let namespace = match sibling.and_then(|(_, id)| self.topics.get(id)) {
+            Some(existing) => existing.namespace,
             None => {
-                self.namespaces.push(Namespace::default());
+                self.namespaces.push(NamespaceTurns::default());
                 self.namespaces.len() - 1
             }
         };
-        self.names.insert((topic.namespace.clone(), topic.name.clone()), id);
+        self.topic_ids.insert((topic.namespace.clone(), topic.name.clone()), id);
         for session in self.sessions.values_mut() {
-            if session.namespace == topic.namespace && session.names.contains(&topic.name) {
+            if session.namespace == topic.namespace && session.topic_names.contains(&topic.name) {
                 session.topics.push(id);
             }
         }
-        let behind = topic.settings.paused.then_some(Cause::Paused);
+        let firing_wait = topic.settings.paused.then_some(WaitCause::Paused);
         let lane = |class| {
-            let mut lane = Lane::new(LaneId::new(id, class));
-            lane.behind = behind;
+            let mut lane = LaneState::new(LaneId::new(id, class));
+            lane.firing_wait = firing_wait;
             lane
         };
         let state = TopicState {
             info: Arc::new(topic),
-            former_leases: FormerLeases::default(),
+            lease_history: LeaseDurationHistory::default(),
             namespace,
-            shards: assign::Shards::default(),
+            shards: assign::ShardAssignment::default(),
             lanes: Class::DELIVERED.map(lane),
             working: 0,
-            in_flight: BTreeMap::new(),
-            bucket: limits::Bucket::new(now.up),
-            bucket_debts: priority::Debts::default(),
-            delivery_bucket: limits::Bucket::new(now.up),
-            lending: None,
-            drained: [0; 3],
-            resumed: Timestamp::MIN,
+            in_flight_by_shard: BTreeMap::new(),
+            firing_bucket: TokenBucket::new(now.up),
+            firing_debts: priority::RetryDebts::default(),
+            delivery_bucket: TokenBucket::new(now.up),
+            limit_share: None,
+            exhausted_in_poll: [0; 3],
+            resumed_at: Timestamp::MIN,
             minutes: Vec::new(),
             became_due: true,
         };
         self.topics.insert(id, state);
-        self.regroup(id);
+        self.reassign_shards(id);
     }
 
     /// Sets the leases that a topic had before they were lowered. Call it after each [`Self::set_topic`].
-    pub fn set_former_leases(&mut self, id: TopicId, leases: FormerLeases) {
+    pub fn set_lease_history(&mut self, id: TopicId, leases: LeaseDurationHistory) {
         if let Some(topic) = self.topics.get_mut(&id) {
-            topic.former_leases = leases;
+            topic.lease_history = leases;
         }
     }
 
@@ -357,18 +334,18 @@ impl Dispatcher {
             return;
         };
         let name = (topic.info.namespace.clone(), topic.info.name.clone());
-        if self.names.get(&name) == Some(&id) {
-            self.names.remove(&name);
+        if self.topic_ids.get(&name) == Some(&id) {
+            self.topic_ids.remove(&name);
         }
         self.namespaces[topic.namespace].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
             session.topics.retain(|other| *other != id);
         }
         self.ready_bytes -= topic.lanes.iter().map(|lane| lane.ready_bytes).sum::<usize>();
-        self.run_lanes.retain(|lane| lane.topic() != id);
-        self.ended_lanes.retain(|lane| lane.topic() != id);
-        self.unannounced.remove(&id);
-        self.lent.remove(&id);
+        self.lanes_with_successes.retain(|lane| lane.topic() != id);
+        self.floors.forget_topic(id);
+        self.unannounced_topics.remove(&id);
+        self.shares.forget_topic(id);
     }
 
     /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
@@ -386,7 +363,7 @@ impl Dispatcher {
         assert!(watermark >= self.watermark, "watermark {watermark} after {}", self.watermark);
         self.watermark = watermark;
         for lane in lanes {
-            self.newly_due(lane);
+            self.mark_newly_due(lane);
         }
     }
 
@@ -399,29 +376,25 @@ impl Dispatcher {
         for effect in effects {
             match *effect {
                 Effect::Inserted { lane, position } if position.due <= self.watermark => {
-                    self.newly_due(lane);
+                    self.mark_newly_due(lane);
                     if let Some(lane) = self.lane_mut(lane) {
-                        lane.set_back(position);
+                        lane.move_cursor_back(position);
                     }
                 }
                 Effect::Ended { lane: id, position } => {
-                    self.row_left(id, position.generation);
+                    self.record_row_removal(id, position.generation);
                     if self.leases.at(id, position).is_some() {
-                        self.forget(now, position.generation);
+                        self.remove_lease(now, position.generation);
                     }
-                    let mut freed = 0;
-                    if let Some(lane) = self.lane_mut(id) {
-                        let before = lane.ready_bytes;
-                        lane.remove_ready(position);
-                        freed = before - lane.ready_bytes;
-                        lane.note_end(position);
-                        lane.counted = None;
+                    if let Some(lane) = lane_in(&mut self.topics, id) {
+                        self.ready_bytes -= lane.remove_ready(position);
+                        lane.record_end(position);
+                        lane.waiting_count = None;
                     }
-                    self.ready_bytes -= freed;
-                    self.ended_lanes.insert(id);
+                    self.floors.record_ended_rows(id);
                 }
                 Effect::Aborted { lane, position } => self.revoke(lane, position),
-                Effect::Removed { lane, position } => self.row_left(lane, position.generation),
+                Effect::Removed { lane, position } => self.record_row_removal(lane, position.generation),
                 Effect::Inserted { .. }
                 | Effect::LaneChanged { .. }
                 | Effect::NamespaceChanged(_)
@@ -430,18 +403,18 @@ impl Dispatcher {
         }
     }
 
-    fn newly_due(&mut self, id: LaneId) {
+    fn mark_newly_due(&mut self, id: LaneId) {
         let Some(topic) = self.topics.get_mut(&id.topic()) else {
             return;
         };
         topic.became_due = true;
-        let nobody = topic.shards.members().is_empty();
+        let has_no_executor = topic.shards.members().is_empty();
         if let Some(lane) = topic.lane_mut(id) {
             lane.unread = true;
             lane.unreleased = true;
-            lane.counted = None;
-            if nobody {
-                lane.cause = Some(Cause::NoExecutor);
+            lane.waiting_count = None;
+            if has_no_executor {
+                lane.cause = Some(WaitCause::NoExecutor);
             }
         }
     }
@@ -452,19 +425,34 @@ impl Dispatcher {
     /// Returns true if it stopped at the row limit of one poll: start the actions, then call it again. If the source
     /// cannot be read, the actions appended so far are still valid, and no row is lost.
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
-        self.expire(now);
+        self.expire_leases(now);
         self.announce_assignments(actions);
-        let limited = self.update_inherited(now.up, source).and_then(|()| self.release(now.up, source));
-        let delivered = limited.and_then(|()| self.deliver(now, source, actions));
-        self.send(actions);
-        self.merge(now.up);
-        let lent = self.lend(now.up, source);
-        let raised = self.raise(source);
-        actions.append(&mut self.proposed);
-        for (to, results) in std::mem::take(&mut self.results) {
-            actions.push(Action::Results { to, results });
-        }
-        raised.and(lent).and(delivered)
+        let has_more = self.update_limits(now.up, source).and_then(|()| self.deliver(now, source, actions));
+        self.sessions.flush_deliveries(actions);
+        self.propose_runs(now.up);
+        self.repeat_failed_proposals(now.up);
+        let Dispatcher { topics, sessions, leases, proposals, shares, floors, .. } = self;
+        let shares_result = shares.propose_changes(
+            now.up,
+            self.watermark,
+            self.term.epoch,
+            topics,
+            sessions,
+            leases,
+            proposals,
+            source,
+        );
+        let floors_result =
+            floors.propose_removals(self.watermark, self.level, self.config.floor_rows, topics, proposals, source);
+        proposals.flush(actions);
+        sessions.flush_verdicts(actions);
+        floors_result.and(shares_result).and(has_more)
+    }
+
+    fn update_limits(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
+        let topics = &mut self.topics;
+        self.shares.update_unknown_leases(now, &self.config, &self.term, topics, source)?;
+        self.rate_limiter.propose_releases(now, self.watermark, topics, &self.sessions, &mut self.proposals, source)
     }
 
     /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create
@@ -472,34 +460,42 @@ impl Dispatcher {
     pub fn next_wake(&mut self) -> Option<Uptime> {
         let mut lanes = self.topics.values().flat_map(|topic| &topic.lanes);
         let key_grace = self.key_grace_end.filter(|_| lanes.any(|lane| !lane.deferred.is_empty()));
-        let grace = earlier(self.graced.then_some(self.grace_end), key_grace);
-        let moments = [self.leases.next_deadline(), grace, self.stall_at, self.next_repeat(), self.next_release()];
-        moments.into_iter().fold(self.shares_at, earlier)
+        let wake_times = [
+            self.leases.next_deadline(),
+            key_grace,
+            self.delivery.next_wake(self.grace_end),
+            self.next_repeat(),
+            self.rate_limiter.next_release(self.watermark, &self.topics, &self.sessions),
+            self.next_share_change(),
+        ];
+        wake_times.into_iter().flatten().min()
     }
 
     /// Notifies executors whose number of shards has changed.
     fn announce_assignments(&mut self, actions: &mut Vec<Action>) {
-        for id in std::mem::take(&mut self.unannounced) {
+        for id in std::mem::take(&mut self.unannounced_topics) {
             let Some(topic) = self.topics.get_mut(&id) else {
                 continue;
             };
             let version = topic.shards.version;
             for member in topic.shards.members_mut() {
-                if member.announced != Some(member.owned) {
-                    member.announced = Some(member.owned);
-                    let (session, owned, topic) = (member.session, member.owned, topic.info.name.clone());
+                if member.announced_count != Some(member.owned) {
+                    member.announced_count = Some(member.owned);
+                    let session = member.session;
+                    let owned = member.owned;
+                    let topic = topic.info.name.clone();
                     actions.push(Action::Assigned { session, topic, owned, version });
                 }
             }
         }
     }
 
-    fn lane(&self, id: LaneId) -> Option<&Lane> {
-        self.topics.get(&id.topic())?.lanes.get(priority::place_of(id.class())?)
+    fn lane(&self, id: LaneId) -> Option<&LaneState> {
+        self.topics.get(&id.topic())?.lanes.get(priority::lane_index_of(id.class())?)
     }
 
-    fn lane_mut(&mut self, id: LaneId) -> Option<&mut Lane> {
-        self.topics.get_mut(&id.topic())?.lane_mut(id)
+    fn lane_mut(&mut self, id: LaneId) -> Option<&mut LaneState> {
+        lane_in(&mut self.topics, id)
     }
 
     fn namespace_of(&self, lane: LaneId) -> Option<&Arc<str>> {

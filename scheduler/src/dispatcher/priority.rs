@@ -4,22 +4,22 @@
 use crate::lane::Class;
 
 /// Returns the index of a class in a topic's lanes, or `None` for the dead letters.
-pub(super) fn place_of(class: Class) -> Option<usize> {
+pub(super) fn lane_index_of(class: Class) -> Option<usize> {
     Class::DELIVERED.iter().position(|other| *other == class)
 }
 
 /// Lane indexes by priority, highest first. Within a priority, a retry is ordered by its retry time.
-pub(super) const PRIORITIES: [&[usize]; 3] = [&[0, 4], &[1, 3], &[2, 5]];
+pub(super) const LANES_BY_PRIORITY: [&[usize]; 3] = [&[0, 4], &[1, 3], &[2, 5]];
 
 /// The indexes of the retry lanes that have a lower priority below them, by priority.
-pub(super) const YIELDING: [usize; 2] = [PRIORITIES[0][1], PRIORITIES[1][1]];
+pub(super) const YIELDING_LANES: [usize; 2] = [LANES_BY_PRIORITY[0][1], LANES_BY_PRIORITY[1][1]];
 
-/// The debts of the [`YIELDING`] lanes, in that order.
-pub(super) type Debts = [Debt; YIELDING.len()];
+/// The debts of the [`YIELDING_LANES`], in that order.
+pub(super) type RetryDebts = [RetryDebt; YIELDING_LANES.len()];
 
 /// Returns the debt of the lane with this index, if it can have one.
-pub(super) fn debt_of(debts: &mut Debts, place: usize) -> Option<&mut Debt> {
-    YIELDING.into_iter().zip(debts).find_map(|(yielding, debt)| (yielding == place).then_some(debt))
+pub(super) fn debt_of(debts: &mut RetryDebts, index: usize) -> Option<&mut RetryDebt> {
+    YIELDING_LANES.into_iter().zip(debts).find_map(|(yielding, debt)| (yielding == index).then_some(debt))
 }
 
 /// The number of retries for which one delivery of a lower priority goes first.
@@ -29,11 +29,11 @@ const YIELDS_MAX: u32 = 16;
 
 /// Counts the retries of one priority since they last yielded to a lower priority.
 #[derive(Debug, Default)]
-pub(super) struct Debt {
+pub(super) struct RetryDebt {
     retries: u32,
 }
 
-impl Debt {
+impl RetryDebt {
     pub fn add(&mut self, retries: usize) {
         let retries = u32::try_from(retries).unwrap_or(u32::MAX);
         self.retries = self.retries.saturating_add(retries).min(RETRIES_PER_YIELD * YIELDS_MAX);
@@ -57,8 +57,8 @@ mod tests {
 
     #[test]
     fn each_priority_has_its_first_attempts_and_their_retries() {
-        for (class, places) in [Class::High, Class::Normal, Class::Low].into_iter().zip(PRIORITIES) {
-            assert_eq!([class, class.of_retries()].map(|class| place_of(class).unwrap()), places);
+        for (class, places) in [Class::High, Class::Normal, Class::Low].into_iter().zip(LANES_BY_PRIORITY) {
+            assert_eq!([class, class.of_retries()].map(|class| lane_index_of(class).unwrap()), places);
         }
     }
 }

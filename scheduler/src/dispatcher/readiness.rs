@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::deliver::earlier;
-use super::lending::ATTENDED_FOR;
-use super::priority::PRIORITIES;
-use super::types::{Cause, Hello};
+use super::priority::LANES_BY_PRIORITY;
+use super::shares::EXECUTOR_PRESENT_FOR;
+use super::types::{Hello, WaitCause};
 use super::{Dispatcher, TopicState};
 use crate::lane::TopicId;
 use crate::time::Uptime;
@@ -26,20 +26,25 @@ impl Dispatcher {
     /// without an event.
     ///
     /// Waiting polls have no session. Without this record, their topics would seem to wait for an executor.
-    pub fn attend(&mut self, now: Uptime, namespace: &Arc<str>, topics: &[Arc<str>]) -> (Readiness, Option<Uptime>) {
-        let grace = (now < self.grace_end).then_some(Cause::Grace);
+    pub fn record_waiting_polls(
+        &mut self,
+        now: Uptime,
+        namespace: &Arc<str>,
+        topics: &[Arc<str>],
+    ) -> (Readiness, Option<Uptime>) {
+        let grace = (now < self.grace_end).then_some(WaitCause::Grace);
         let mut readiness = Readiness::Empty;
         let mut changes_at = None;
         for name in topics {
-            let id = self.names.get(&(namespace.clone(), name.clone()));
+            let id = self.topic_ids.get(&(namespace.clone(), name.clone()));
             let Some(topic) = id.and_then(|id| self.topics.get_mut(id)) else { continue };
-            if let Some(lending) = &mut topic.lending {
-                lending.attended_until = now.after(ATTENDED_FOR);
+            if let Some(limit_share) = &mut topic.limit_share {
+                limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
             }
             let Some(priority) = topic.waiting_priority() else { continue };
             let (limit, until) = topic.reached_limit(now).unzip();
             if let Some(cause) = limit.or(grace) {
-                (0..topic.lanes.len()).for_each(|place| topic.note(place, cause));
+                (0..topic.lanes.len()).for_each(|index| topic.record_wait(index, cause));
             }
             readiness = readiness.min(limit.map_or(Readiness::Ready(priority as u8), |_| Readiness::Limited));
             changes_at = earlier(changes_at, until.flatten());
@@ -51,14 +56,14 @@ impl Dispatcher {
     /// shares stay, because a share records that workers poll. All stay if lost polls may return their work.
     pub fn omit_idle_topics(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
-            let topic = self.names.get(&(hello.namespace.clone(), name.clone())).and_then(|id| self.topics.get(id));
+            let topic = self.topic_ids.get(&(hello.namespace.clone(), name.clone())).and_then(|id| self.topics.get(id));
             !hello.lost_polls.is_empty()
-                || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.lending.is_some())
+                || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.limit_share.is_some())
         });
     }
 
     /// Returns the limit that allows a topic no delivery now, with the time at which that changes without an event.
-    pub fn reached_limit(&self, now: Uptime, id: TopicId) -> Option<(Cause, Option<Uptime>)> {
+    pub fn reached_limit(&self, now: Uptime, id: TopicId) -> Option<(WaitCause, Option<Uptime>)> {
         self.topics.get(&id)?.reached_limit(now)
     }
 }
@@ -66,19 +71,20 @@ impl Dispatcher {
 impl TopicState {
     /// Returns the highest priority that may have work, unless the topic is paused.
     fn waiting_priority(&self) -> Option<usize> {
-        let priority = PRIORITIES.iter().position(|lanes| lanes.iter().any(|&lane| self.lanes[lane].backlog()));
+        let priority =
+            LANES_BY_PRIORITY.iter().position(|lanes| lanes.iter().any(|&lane| self.lanes[lane].has_backlog()));
         priority.filter(|_| !self.info.settings.paused)
     }
 
-    fn reached_limit(&self, now: Uptime) -> Option<(Cause, Option<Uptime>)> {
+    fn reached_limit(&self, now: Uptime) -> Option<(WaitCause, Option<Uptime>)> {
         if self.slots_free() == Some(0) {
-            return Some((Cause::Concurrency, None));
+            return Some((WaitCause::Concurrency, None));
         }
         let rate = self.rate()?;
         if self.is_rate_closed() {
-            return Some((Cause::RateLimit, None));
+            return Some((WaitCause::RateLimit, None));
         }
         let mut bucket = self.delivery_bucket;
-        (bucket.fill(now, rate) == 0).then(|| (Cause::RateLimit, Some(bucket.ready_at(rate))))
+        (bucket.fill(now, rate) == 0).then(|| (WaitCause::RateLimit, Some(bucket.ready_at(rate))))
     }
 }

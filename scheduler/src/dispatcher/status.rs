@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::leases::{Held, Phase};
-use super::limits::rate;
-use super::types::{Cause, SessionId, WorkProgress};
+use super::leases::Lease;
+use super::rate_limits::even_rate_milli;
+use super::types::{SessionId, WaitCause, WorkProgress};
 use super::{Dispatcher, TopicState};
 use crate::lane::{LaneId, Position};
 use crate::time::{Now, Timestamp};
@@ -23,9 +23,9 @@ pub struct Status {
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
     pub held: usize,
     /// The part of `held` whose executors have lost their stream. They may reconnect soon, or never.
-    pub left: Unattended,
+    pub left: SessionlessWork,
     /// The part of `held` that went to unary polls. The dispatcher cannot see whether it is being worked on.
-    pub polled: Unattended,
+    pub polled: SessionlessWork,
     /// Size of all ready rows.
     pub ready_bytes: usize,
     /// Number of deliveries in this term.
@@ -38,7 +38,7 @@ pub struct Status {
 
 /// Work in flight without a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Unattended {
+pub struct SessionlessWork {
     pub count: usize,
     /// When the first of these leases expires, assuming that replicated time advances normally.
     pub until: Option<Timestamp>,
@@ -85,7 +85,7 @@ pub struct LaneStatus {
     /// The oldest ready row.
     pub waiting: Option<Position>,
     /// Why rows are waiting, if any are.
-    pub cause: Option<Cause>,
+    pub cause: Option<WaitCause>,
     /// The floor in the replicated state.
     pub floor: Position,
 }
@@ -111,68 +111,69 @@ impl Dispatcher {
 
     /// Returns the status for operators. It costs one pass over all topics and sessions.
     pub fn status(&self, now: Now) -> Status {
-        let sessions = self.sessions.iter().map(|(&session, open)| SessionStatus {
+        let sessions = self.sessions.iter().map(|(&session, state)| SessionStatus {
             session,
-            executor: open.executor.clone(),
-            namespace: open.namespace.clone(),
-            topics: open.topics.iter().filter_map(|id| Some(self.topics.get(id)?.info.name.clone())).collect(),
-            subscribed: open.names.clone(),
-            in_flight: open.in_flight,
-            in_flight_max: open.in_flight_max,
-            handlers: vec![open.handlers; open.names.len()],
-            credit: open.credit,
-            draining: open.draining,
-            stalled: open.stalled,
-            delivered: open.delivered,
-            expired: open.expired,
+            executor: state.executor.clone(),
+            namespace: state.namespace.clone(),
+            topics: state.topics.iter().filter_map(|id| Some(self.topics.get(id)?.info.name.clone())).collect(),
+            subscribed: state.topic_names.clone(),
+            in_flight: state.in_flight,
+            in_flight_max: state.in_flight_max,
+            handlers: vec![state.handlers; state.topic_names.len()],
+            credit: state.credit,
+            draining: state.draining,
+            stalled: state.stalled,
+            delivered: state.delivered,
+            expired: state.expired,
         });
-        let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |place| (topic, place)));
+        let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |index| (topic, index)));
         Status {
             in_grace: now.up < self.grace_end,
             sessions: sessions.collect(),
-            lanes: lanes.filter_map(|(topic, place)| topic.lane_status(place)).collect(),
-            undecided: self.undecided,
+            lanes: lanes.filter_map(|(topic, index)| topic.lane_status(index)).collect(),
+            undecided: self.proposals.undecided_outcomes(),
             held: self.leases.len(),
             left: self.unattended(now, false),
             polled: self.unattended(now, true),
             ready_bytes: self.ready_bytes,
-            delivered: self.counter,
-            polls: self.polls,
-            expired: self.expired_count,
+            delivered: self.leases.granted_count(),
+            polls: self.sessions.poll_deliveries(),
+            expired: self.leases.lost_count(),
         }
     }
-}
 
-impl Dispatcher {
-    fn unattended(&self, now: Now, polled: bool) -> Unattended {
+    /// Counts the work in flight whose session is closed: that of polls, or else that of streams.
+    fn unattended(&self, now: Now, polled: bool) -> SessionlessWork {
         let working: u32 = self.topics.values().map(|topic| topic.working).sum();
-        if working == self.sessions.values().map(|session| session.in_flight).sum::<u32>() {
-            return Unattended::default();
+        if working == self.sessions.iter().map(|(_, session)| session.in_flight).sum::<u32>() {
+            return SessionlessWork::default();
         }
-        let of = |held: &Held| {
-            held.phase == Phase::Working && held.poll == polled && !self.sessions.contains_key(&held.session)
-        };
-        let found = self.leases.select(of);
-        let deadline = found.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
-        Unattended { count: found.len(), until: deadline.map(|deadline| now.time.after(deadline.since(now.up))) }
+        let is_unattended =
+            |held: &Lease| held.is_working() && held.is_poll == polled && self.sessions.get(held.session).is_none();
+        let generations = self.leases.select(is_unattended);
+        let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
+        SessionlessWork {
+            count: generations.len(),
+            until: deadline.map(|deadline| now.time.after(deadline.since(now.up))),
+        }
     }
 }
 
 impl TopicState {
-    fn lane_status(&self, place: usize) -> Option<LaneStatus> {
-        let lane = &self.lanes[place];
-        let limited = lane.marks.released.is_some() && lane.unreleased;
-        let firing = match () {
-            () if self.info.settings.paused => Some(Cause::Paused),
-            () if limited && rate(&self.info.settings).is_some() => Some(Cause::RateLimit),
+    fn lane_status(&self, index: usize) -> Option<LaneStatus> {
+        let lane = &self.lanes[index];
+        let has_unreleased = lane.marks.released.is_some() && lane.unreleased;
+        let firing_wait = match () {
+            () if self.info.settings.paused => Some(WaitCause::Paused),
+            () if has_unreleased && even_rate_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
             () => None,
         };
-        let delivery = lane.backlog().then(|| match self.shards.members() {
-            _ if self.info.settings.paused => Cause::Paused,
-            [] => Cause::NoExecutor,
-            _ => lane.cause.unwrap_or(Cause::Queued),
+        let delivery_wait = lane.has_backlog().then(|| match self.shards.members() {
+            _ if self.info.settings.paused => WaitCause::Paused,
+            [] => WaitCause::NoExecutor,
+            _ => lane.cause.unwrap_or(WaitCause::Queued),
         });
-        if !lane.backlog() && lane.held.is_empty() && firing.is_none() {
+        if !lane.has_backlog() && lane.held.is_empty() && firing_wait.is_none() {
             return None;
         }
         Some(LaneStatus {
@@ -184,7 +185,7 @@ impl TopicState {
             held: lane.held.len(),
             oldest: [lane.held.first().copied(), lane.first_ready()].into_iter().flatten().min(),
             waiting: lane.first_ready(),
-            cause: delivery.or(firing),
+            cause: delivery_wait.or(firing_wait),
             floor: lane.marks.floor,
         })
     }

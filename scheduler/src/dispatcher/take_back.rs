@@ -4,9 +4,9 @@
 //! connection that seems to have lost a delivery may still have carried it.
 
 use super::Dispatcher;
-use super::lanes::TakenBack;
-use super::leases::{Held, Phase};
-use super::types::{Cause, SessionId};
+use super::lanes::DeliveryEffect;
+use super::leases::Lease;
+use super::types::{SessionId, WaitCause};
 use crate::lane::Generation;
 use crate::time::{Now, Timestamp};
 
@@ -14,8 +14,8 @@ impl Dispatcher {
     /// Closes the session of a poll whose caller hung up before the response, and takes back all its deliveries.
     pub fn abandon(&mut self, now: Now, session: SessionId) {
         self.close(session);
-        for generation in self.leases.select(|held| held.phase == Phase::Working && held.session == session) {
-            self.take_back(now, generation, TakenBack::InDoubt);
+        for generation in self.leases.select(|held| held.is_working() && held.session == session) {
+            self.take_back(now, generation, DeliveryEffect::InDoubt);
         }
     }
 
@@ -25,36 +25,36 @@ impl Dispatcher {
             return;
         }
         // The node that served such a poll may hang with its session open, which would get the work again.
-        let open = self.sessions.iter().filter(|(_, session)| {
+        let lost_sessions = self.sessions.iter().filter(|(_, session)| {
             let is_own = *session.executor == *executor && *session.namespace == *namespace;
-            is_own && session.poll && session.instance != 0 && polls.contains(&session.instance)
+            is_own && session.is_poll && session.instance != 0 && polls.contains(&session.instance)
         });
-        for session in open.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for session in lost_sessions.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.close(session);
         }
-        let lost = self.leases.select(|held| {
-            held.phase == Phase::Working
-                && held.poll
+        let lost_leases = self.leases.select(|held| {
+            held.is_working()
+                && held.is_poll
                 && held.instance != 0
                 && polls.contains(&held.instance)
                 && *held.executor == *executor
                 && self.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
         });
-        for generation in lost {
-            self.take_back(now, generation, TakenBack::InDoubt);
+        for generation in lost_leases {
+            self.take_back(now, generation, DeliveryEffect::InDoubt);
         }
     }
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
-    pub(super) fn take_back(&mut self, now: Now, generation: Generation, effect: TakenBack) {
-        let Some(&Held { lane: id, position, started, .. }) = self.leases.get(generation) else { return };
-        self.forget(now, generation);
+    pub(super) fn take_back(&mut self, now: Now, generation: Generation, effect: DeliveryEffect) {
+        let Some(&Lease { lane: id, position, started, .. }) = self.leases.get(generation) else { return };
+        self.remove_lease(now, generation);
         if let Some(lane) = self.lane_mut(id) {
-            let freed = lane.ready_bytes;
+            let freed_bytes = lane.ready_bytes;
             let delivered_ms = now.time.as_millis().saturating_sub(now.up.since(started).as_millis());
             lane.rewind(position, effect, Timestamp::from_millis(delivered_ms));
-            lane.cause = Some(Cause::NoCredit);
-            self.ready_bytes -= freed;
+            lane.cause = Some(WaitCause::NoCredit);
+            self.ready_bytes -= freed_bytes;
         }
     }
 }

@@ -112,7 +112,7 @@ pub struct Topic {
 }
 
 /// The marks of a lane, as stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
     /// The first position that may not have ended.
     pub floor: Position,
@@ -149,6 +149,11 @@ pub struct Row {
 }
 
 impl Row {
+    pub(super) fn location(&self, lane: LaneId) -> RowLocation {
+        let Row { position, shard, attempt, fired, .. } = *self;
+        RowLocation { lane, position, shard, attempt, ended_token: None, fired }
+    }
+
     pub(super) fn is_last_attempt(&self, topic: &Topic) -> bool {
         match self.max_attempts {
             0 => topic.settings.retry.is_some_and(|policy| self.attempt >= policy.max_attempts),
@@ -162,7 +167,7 @@ impl Row {
     }
 
     /// Returns the number that selects the executor of a retry. Snoozes count, so snoozed work changes executors too.
-    pub(super) fn turn(&self) -> u32 {
+    pub(super) fn rotation_number(&self) -> u32 {
         self.attempt.saturating_add(self.snoozes)
     }
 
@@ -176,7 +181,7 @@ impl Row {
 
 /// How far a read got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Scanned {
+pub struct ScanProgress {
     /// The last position scanned, even if its row has ended. `None` if the range was empty.
     pub last: Option<Position>,
     /// False if the range has no rows after `last`.
@@ -185,7 +190,7 @@ pub struct Scanned {
 
 /// The location of a trigger that has fired and not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Located {
+pub struct RowLocation {
     pub lane: LaneId,
     pub position: Position,
     pub shard: u16,
@@ -210,7 +215,7 @@ pub trait RowSource {
         rows_max: usize,
         bytes_max: usize,
         rows: &mut Vec<Row>,
-    ) -> Result<Scanned, StoreError>;
+    ) -> Result<ScanProgress, StoreError>;
 
     /// Counts up to `count_max` rows with `from <= position <= to`, from their keys alone. Returns the last position
     /// counted and the count. It includes rows that have not fired, and rows that have ended but were not removed yet.
@@ -225,7 +230,7 @@ pub trait RowSource {
     /// Locates triggers of a namespace, in the given order. Returns `None` for one that has not fired, has ended, is a
     /// dead letter or has another generation. This must be fast: there may be tens of thousands, and all deliveries
     /// wait meanwhile.
-    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<Located>>, StoreError>;
+    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError>;
 }
 
 /// An executor's request to open a session.
@@ -297,7 +302,7 @@ pub struct Welcome {
 
 /// The response to a lease extension.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extended {
+pub struct ExtendResult {
     /// Leases that were renewed from now.
     pub extended: Vec<HeldLease>,
     /// Leases that the executor no longer holds.
@@ -319,12 +324,12 @@ pub struct Outcome {
     /// Echoed in the verdict.
     pub sequence: u64,
     pub lease: HeldLease,
-    pub result: Done,
+    pub result: WorkResult,
 }
 
 /// The result of a delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum WorkResult {
     /// The work succeeded.
     Success {
         /// A business command to apply atomically with the completion, or empty.
@@ -343,7 +348,7 @@ pub enum Done {
         error: String,
         /// Overrides the policy's backoff unless zero.
         after: Delay,
-        hints: Hints,
+        hints: RetryHints,
     },
     /// The work has not started: dispatch it again, with the same attempt number.
     Release {
@@ -351,26 +356,26 @@ pub enum Done {
         no_effect: bool,
     },
     /// Postpone the work without using an attempt.
-    Snooze { reason: String, after: Delay, hints: Hints },
+    Snooze { reason: String, after: Delay, hints: RetryHints },
     /// The work failed permanently.
     Fail { error: String },
 }
 
-impl Done {
+impl WorkResult {
     /// Returns a success without an output. `business` may be empty.
     pub fn success(business: Bytes) -> Self {
-        Done::Success { business, output: Bytes::new() }
+        WorkResult::Success { business, output: Bytes::new() }
     }
 
     /// Returns a failure that is retried after the policy's backoff.
     pub fn retry(error: String) -> Self {
-        Done::Retry { error, after: Delay::ZERO, hints: Hints::default() }
+        WorkResult::Retry { error, after: Delay::ZERO, hints: RetryHints::default() }
     }
 }
 
 /// The optional flags of a retry or a snooze.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hints {
+pub struct RetryHints {
     /// The delay can only lengthen the policy's backoff.
     pub at_least: bool,
     /// The work was interrupted, and needs no delay.
@@ -413,7 +418,7 @@ pub struct Delivery {
     /// How long the executor may work on it, counted from receipt.
     pub lease: Delay,
     /// The latest reason why its lane had to wait. `None` if it was dispatched at once.
-    pub waited: Option<Cause>,
+    pub waited: Option<WaitCause>,
     /// True if this is certainly the first delivery: it is the first attempt, and the trigger was created in this term.
     pub first: bool,
     /// True if an earlier delivery of the row, in its present lane, may have had an effect.
@@ -446,14 +451,14 @@ impl Delivery {
 
     /// Returns true only if the change of leader is the sole reason why an earlier delivery may have had an effect.
     pub fn is_inherited(&self, progress: Option<&Progress>) -> bool {
-        let has_doubtful_attempt = self.lane.class().is_retry() && !progress.is_some_and(|it| it.no_effect);
+        let has_doubtful_attempt = self.lane.class().is_retry() && !progress.is_some_and(|progress| progress.no_effect);
         !(self.first || self.has_no_earlier_effect(progress) || self.in_doubt_from_this_term || has_doubtful_attempt)
     }
 }
 
 /// The reason why rows are waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Cause {
+pub enum WaitCause {
     /// No executor subscribes to the topic.
     NoExecutor,
     /// The topic's executors are busy, or the one that owns the shard is.
@@ -473,7 +478,7 @@ pub enum Cause {
 
 /// Identifies a proposal until it is decided. Never reused within a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ticket(pub u64);
+pub struct ProposalTicket(pub u64);
 
 /// An action that the caller must perform for the dispatcher.
 #[derive(Clone, Debug, PartialEq)]
@@ -482,7 +487,7 @@ pub enum Action {
     /// Send deliveries to an executor, in order.
     Deliver { session: SessionId, deliveries: Vec<Delivery> },
     /// Propose a command, then call [`decided`](super::Dispatcher::decided) once with the ticket.
-    Propose { ticket: Ticket, command: Kind },
+    Propose { ticket: ProposalTicket, command: Kind },
     /// Send verdicts. Drop them if the origin is gone.
     Results { to: Origin, results: Vec<OutcomeResult> },
     /// Notify an executor that its work was aborted.

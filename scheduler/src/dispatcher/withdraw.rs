@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Dispatcher;
 use super::types::RowSource;
-use crate::command::{Complete, Kind, Report};
+use crate::command::{Complete, DeliveryRef, Kind};
 use crate::lane::Generation;
 use crate::store::StoreError;
 
@@ -39,8 +39,10 @@ impl Dispatcher {
         let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();
         let Some(row) = located.filter(|row| self.is_undelivered(row)) else { return Ok(false) };
         self.withhold(&id, row);
-        let (attempt, executor) = (row.attempt, EXECUTOR.to_owned());
-        let report = Some(Report { namespace, id, generation: generation.number(), token: None, attempt, executor });
+        let attempt = row.attempt;
+        let executor = EXECUTOR.to_owned();
+        let report =
+            Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
         let command = Complete { report, business, output: Bytes::new() };
         self.propose_single(Kind::Complete(command), Some(generation), None);
         Ok(true)

@@ -52,9 +52,9 @@ fn entry_at_level(level: u32, time: u64, kinds: Vec<Kind>) -> Bytes {
     Bytes::from(Entry { time, commands, level }.encode_to_vec())
 }
 
-fn report(id: &str, generation: u64, attempt: u32) -> Option<Report> {
+fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
     let token = Some(Token { epoch: 1, term: 1, counter: 7 });
-    Some(Report { namespace: "shop".into(), id: id.into(), generation, token, attempt, executor: "e-1".into() })
+    Some(DeliveryRef { namespace: "shop".into(), id: id.into(), generation, token, attempt, executor: "e-1".into() })
 }
 
 /// Returns a log that uses each basic command, in a topic with these settings.

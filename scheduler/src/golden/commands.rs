@@ -4,7 +4,7 @@ use super::*;
 
 pub(super) fn of_every_kind(golden: &mut Golden) {
     let (namespace, id, request) = ("shop".to_owned(), "order-1".to_owned(), Bytes::from_static(&[7; 16]));
-    let report = Some(Report {
+    let report = Some(DeliveryRef {
         namespace: namespace.clone(),
         id: id.clone(),
         generation: 4_097,

@@ -356,7 +356,7 @@ fn control(golden: &mut Golden) {
 }
 
 fn shares(golden: &mut Golden) {
-    use crate::shares::{Assignment, Grants, Report, State, Usage};
+    use crate::shares::{Assignment, Grants, Report, ShareState, Usage};
     let (assignment, slots, rate) =
         (AssignmentId { term: 5, sequence: 6 }, Part { granted: 1, owned: 2 }, Part { granted: 3, owned: 4 });
     let executors = vec!["e-1".to_owned()];
@@ -390,7 +390,7 @@ fn shares(golden: &mut Golden) {
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
 
     let (slots, rate) = (Usage { total: 12, part: slots, wanted: 10 }, Usage { total: 13, part: rate, wanted: 11 });
-    let state = State { version: 4, assignment, slots, rate, has_delivered: true, has_executor: true };
+    let state = ShareState { version: 4, assignment, slots, rate, has_delivered: true, has_executor: true };
     let report =
         Report { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
     golden.value("share-report", report, Report::encode_to_vec, |kept: Bytes| Report::decode(kept).unwrap());

@@ -3,7 +3,7 @@
 //! Most functions are named for the field that they validate, as in `check::namespace`. `level` is the feature level in
 //! force, and a constant such as `LEVEL_0_2` is the level that release 0.2.0 introduced.
 
-use crate::command::{Label, Links, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When, sealed};
+use crate::command::{DeliveryRef, Label, Links, LocalTime, RetryPolicy, Schedule, TopicSettings, When, sealed};
 use crate::lane::Class;
 use crate::reply::Refusal;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
@@ -153,7 +153,7 @@ pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
 }
 
 /// Validates the part of an outcome that identifies its delivery and its executor.
-pub(super) fn report(report: Option<Report>) -> Result<Report, Refusal> {
+pub(super) fn report(report: Option<DeliveryRef>) -> Result<DeliveryRef, Refusal> {
     let report = report.ok_or(Refusal::Invalid { field: "report", expected: "present" })?;
     require(report.attempt >= 1, "attempt", "counted from 1")?;
     executor(&report.executor)?;

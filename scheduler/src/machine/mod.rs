@@ -25,7 +25,7 @@ mod writer;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::command::{Cancel, Command, Kind, Report, Reschedule, RunNow};
+use crate::command::{Cancel, Command, DeliveryRef, Kind, Reschedule, RunNow};
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
 use crate::overlay::Overlay;
@@ -90,7 +90,7 @@ pub struct Applied {
     pub effects: Vec<Effect>,
     /// Whether the sweep or the moves of linked triggers are unfinished. Further entries continue them, even empty
     /// ones.
-    pub owed: bool,
+    pub has_unfinished_work: bool,
 }
 
 /// The replica must stop, because it cannot interpret an entry or a row and must not skip it.
@@ -173,7 +173,7 @@ impl<D: Domain> Machine<D> {
     /// Reloads the state from a store, after a start, a snapshot or a [`Halt`]. Fails if the rows cannot be read, or
     /// need a higher feature level than this build supports.
     pub fn restored(&mut self, store: &dyn Read) -> Result<(), StoreError> {
-        let meta = crate::read::status(store)?;
+        let meta = crate::read::meta(store)?;
         if meta.feature_level > self.supported_level {
             return Err(StoreError(format!(
                 "the rows need feature level {}, this build has {}",
@@ -243,8 +243,8 @@ impl<D: Domain> Machine<D> {
 
         self.topics.commit();
         overlay.put(&keys::meta(), self.meta.to_value());
-        let owed = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
-        Ok(Applied { index, watermark: now, level, replies, effects, owed })
+        let has_unfinished_work = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
+        Ok(Applied { index, watermark: now, level, replies, effects, has_unfinished_work })
     }
 
     /// Advances the applied index, the watermark and the feature level to those of an entry. This fires what is due.
@@ -491,7 +491,7 @@ fn apply_command(
 }
 
 /// Returns the namespace and id of the trigger that a report refers to.
-fn reported_trigger(report: Option<&Report>) -> Option<(String, String)> {
+fn reported_trigger(report: Option<&DeliveryRef>) -> Option<(String, String)> {
     report.map(|report| (report.namespace.clone(), report.id.clone()))
 }
 

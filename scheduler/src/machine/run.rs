@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::command::run_codec::{self, DecodedSuccess};
-use crate::command::{Complete, CompleteRun, Report};
+use crate::command::{Complete, CompleteRun, DeliveryRef};
 use crate::keys;
 use crate::lane::{Generation, LaneId, Position};
 use crate::planted;
@@ -253,7 +253,7 @@ fn read_existing_runs(
 }
 
 fn individual_completion(namespace: &str, id: &str, success: &DecodedSuccess<'_>) -> Complete {
-    let report = Report {
+    let report = DeliveryRef {
         namespace: namespace.to_owned(),
         id: id.to_owned(),
         generation: success.position.generation.number(),

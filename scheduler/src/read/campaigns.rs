@@ -44,7 +44,7 @@ pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(Top
         }
         from = topic_end;
     }
-    let watermark = super::status(store)?.watermark();
+    let watermark = super::meta(store)?.watermark();
     let decode = |(key, value): &(Vec<u8>, Vec<u8>)| {
         let [_, topic, name] = keys::campaign_names(key).ok_or_else(|| corrupt("campaign"))?;
         let campaign = Some(Campaign::from_value(value)?).filter(|campaign| campaign.is_visible(watermark));

@@ -11,7 +11,7 @@ use crate::store::{Read, StoreError, break_if, scan_table, try_scan};
 use crate::time::Timestamp;
 
 use super::dispatch::{completed_in_runs, first_positions};
-use super::{lane as lane_marks, status};
+use super::{lane as lane_marks, meta};
 
 /// Number of rows read in one batch.
 const ROWS_AT_ONCE: usize = 4_096;
@@ -57,7 +57,7 @@ pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result
 
 /// Like [`minute_counts`], for the minutes that overlap `from..to`.
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
-    let from = keys::minute_counter(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());
+    let from = keys::minute_counter(keys::minute_of(meta(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
     try_scan(store, &from, &[keys::MINUTE_COUNT + 1], |key, value| {
         let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt("count"))?;
@@ -154,7 +154,7 @@ pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreEr
 
 /// Counts a topic's triggers by state. It scans the triggers that have fired and not ended.
 pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, StoreError> {
-    let watermark = status(store)?.watermark();
+    let watermark = meta(store)?.watermark();
     let mut counts = TopicCounts::default();
     for class in [Class::High, Class::Normal, Class::Low] {
         let lane = LaneId::new(topic, class);

@@ -7,7 +7,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
 
-use crate::dispatcher::{Row, Scanned, shard_of};
+use crate::dispatcher::{Row, ScanProgress, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{Run, Trigger, TriggerRef, corrupt, decode_trigger, trigger_id};
@@ -16,7 +16,7 @@ use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::{Delay, HORIZON, Timestamp};
 
-use super::{lane as lane_marks, sparse, status, topics};
+use super::{lane as lane_marks, meta, sparse, topics};
 
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,7 +73,7 @@ pub fn rows_to_deliver(
     rows_max: usize,
     bytes_max: usize,
     rows: &mut Vec<Row>,
-) -> Result<Scanned, StoreError> {
+) -> Result<ScanProgress, StoreError> {
     let (matches, scanned) = unfinished_rows(store, lane, range, rows_max, bytes_max, dispatcher_row)?;
     let mut fire_records = FireRecordReader::new(lane);
     rows.reserve(matches.len());
@@ -116,10 +116,10 @@ fn unfinished_rows<T>(
     rows_max: usize,
     bytes_max: usize,
     read: impl Fn(Position, &[u8]) -> Result<T, StoreError>,
-) -> Result<(Vec<(Position, T)>, Scanned), StoreError> {
+) -> Result<(Vec<(Position, T)>, ScanProgress), StoreError> {
     let marks = lane_marks(store, lane)?;
     let from = marks.floor.max(*range.start());
-    let up_to = marks.fired_up_to(status(store)?.watermark()).min(*range.end());
+    let up_to = marks.fired_up_to(meta(store)?.watermark()).min(*range.end());
     let mut matches = Vec::new();
     let mut bytes = 0;
     let mut more = false;
@@ -138,7 +138,7 @@ fn unfinished_rows<T>(
     let positions: Vec<_> = matches.iter().map(|&(position, _)| position).collect();
     let mut completed = completed_in_runs(store, lane, &positions)?.into_iter();
     matches.retain(|_| completed.next() == Some(false));
-    Ok((matches, Scanned { last: positions.last().copied(), more }))
+    Ok((matches, ScanProgress { last: positions.last().copied(), more }))
 }
 
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
@@ -207,7 +207,7 @@ pub fn pending_with_prefix(
     namespace: &str,
     prefix: &str,
 ) -> Result<Vec<(String, Generation)>, StoreError> {
-    let due = Position::end_of(status(store)?.watermark());
+    let due = Position::end_of(meta(store)?.watermark());
     let mut matches = Vec::new();
     for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
         for class in Class::DELIVERED {

@@ -7,7 +7,7 @@ use crate::state::trigger_state::FireRecordReader;
 use crate::store::{Read, StoreError};
 
 use super::dispatch::{DueRow, completed_in_runs, due_row};
-use super::{lane as lane_marks, sparse, status};
+use super::{lane as lane_marks, meta, sparse};
 
 /// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;
@@ -23,7 +23,7 @@ pub fn held_rows(
     held: &[(&str, Generation)],
     mut visit: impl FnMut(usize, &DueRow),
 ) -> Result<(), StoreError> {
-    let watermark = status(store)?.watermark();
+    let watermark = meta(store)?.watermark();
     let locations = locate(store, namespace, held)?;
     for lane_locations in locations.chunk_by(|(one, ..), (next, ..)| one == next) {
         let lane = lane_locations[0].0;

@@ -10,7 +10,7 @@ use crate::state::topics::Topics;
 use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::Timestamp;
 
-use super::{Cursor, status};
+use super::{Cursor, meta};
 
 /// A trigger that has not fired, and has a local time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub fn local_triggers(
     rows_max: usize,
 ) -> Result<(Vec<LocalTrigger>, Option<Cursor>), StoreError> {
     let topics = Topics::load(store)?;
-    let watermark = status(store)?.watermark();
+    let watermark = meta(store)?.watermark();
     let mut triggers = Vec::new();
     let mut rows_read = 0;
     let mut cursor = None;

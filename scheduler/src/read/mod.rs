@@ -52,7 +52,7 @@ pub use view::{TriggerView, first_reply, get, get_at, has_fingerprint};
 pub use waits::{first_blocked, open_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.
-pub fn status(store: &dyn Read) -> Result<Meta, StoreError> {
+pub fn meta(store: &dyn Read) -> Result<Meta, StoreError> {
     store.get(&keys::meta())?.map_or_else(|| Ok(Meta::first()), |value| Meta::from_value(&value))
 }
 

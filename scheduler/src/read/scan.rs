@@ -23,7 +23,7 @@ use crate::time::{Delay, Timestamp};
 use super::counts::unfinished_in_lane;
 use super::dispatch::{completed_in_runs, positions_of};
 use super::list::ListQuery;
-use super::status;
+use super::meta;
 use super::view::{TriggerView, assemble_view, get};
 
 /// The most rows that are read from each table at a time.
@@ -91,7 +91,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
 impl<'a> LaneScan<'a> {
     /// Returns a scan of each lane in which triggers may match.
     pub fn all(store: &dyn Read, topics: &'a Topics, query: &'a ListQuery) -> Result<Vec<LaneScan<'a>>, StoreError> {
-        let watermark = status(store)?.watermark();
+        let watermark = meta(store)?.watermark();
         let from = Position::MIN;
         let to = Position::start_of(Timestamp::MAX);
         let oldest = oldest_ended(store, query)?;

@@ -11,8 +11,8 @@ use crate::store::{Read, StoreError, break_if};
 use crate::time::{Delay, Timestamp};
 
 use super::list::ListQuery;
+use super::meta;
 use super::scan::{CHUNK_ROWS, LaneScan};
-use super::status;
 use super::view::TriggerView;
 
 /// The number of counters that may be read in place of one trigger.
@@ -41,8 +41,7 @@ pub fn total(
     let wants_scheduled = query.has_state(Outcome::Scheduled);
     let wants_fired = query.has_state(Outcome::Fired);
     // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links.
-    let earliest =
-        status(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
+    let earliest = meta(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
     let first_minute = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
     let end_minute = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));
     let mut sum = Total::default();

@@ -12,7 +12,7 @@ use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
 use super::links::{self, Obstacles};
-use super::{lane, status, topic};
+use super::{lane, meta, topic};
 
 /// A trigger as a reader sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -110,7 +110,7 @@ pub fn get_at(
 ) -> Result<Option<TriggerView>, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
     let partition =
-        PartitionState { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, cache: None };
+        PartitionState { watermark: meta(store)?.watermark(), lane: lane(store, record.lane)?, cache: None };
     let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
     if state.has_ended()
         && present > partition.watermark

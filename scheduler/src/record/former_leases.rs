@@ -11,13 +11,13 @@ const LEASES_MAX: usize = 8;
 /// that duration, and must not expire the lease too early. Work is delivered only after it is due, so its due time
 /// shows which durations it may have got.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FormerLeases(
+pub struct LeaseDurationHistory(
     /// From the oldest, which is the longest, to the newest.
-    pub(super) Vec<FormerLease>,
+    pub(super) Vec<FormerLeaseDuration>,
 );
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(super) struct FormerLease {
+pub(super) struct FormerLeaseDuration {
     #[prost(uint64, tag = "1")]
     lease_ms: u64,
     /// The time at which it was lowered.
@@ -25,14 +25,14 @@ pub(super) struct FormerLease {
     until_ms: u64,
 }
 
-impl FormerLeases {
+impl LeaseDurationHistory {
     /// Records a change of the lease, if it is a reduction.
     pub(crate) fn record(&mut self, old_ms: u64, new_ms: u64, now: Timestamp) {
         if new_ms >= old_ms {
             return;
         }
         self.0.retain(|former| former.lease_ms > old_ms);
-        self.0.push(FormerLease { lease_ms: old_ms, until_ms: now.as_millis() });
+        self.0.push(FormerLeaseDuration { lease_ms: old_ms, until_ms: now.as_millis() });
         if self.0.len() > LEASES_MAX {
             let oldest = self.0.remove(0);
             self.0[0].lease_ms = oldest.lease_ms;
@@ -59,7 +59,7 @@ mod tests {
             (&[30, 5, 60, 5], &[60, 60, 60, 0]),
             (&[11, 10, 9, 8, 7, 6, 5, 4, 3, 2], &[11, 11, 9, 8, 7, 6, 5, 4, 3, 0]),
         ] {
-            let mut leases = FormerLeases::default();
+            let mut leases = LeaseDurationHistory::default();
             for (now, change) in (0..).zip(changes.windows(2)) {
                 leases.record(change[0], change[1], Timestamp::from_millis(now));
             }

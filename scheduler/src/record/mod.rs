@@ -18,7 +18,7 @@ mod trigger;
 mod trigger_ref;
 
 pub use error_group::error_group;
-pub use former_leases::FormerLeases;
+pub use former_leases::LeaseDurationHistory;
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequest, Stage};
 pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{decode_erased, decode_fired, decode_release, encode_erased, encode_fired, encode_release};

@@ -6,7 +6,7 @@ use crate::planted;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::former_leases::{FormerLease, FormerLeases};
+use super::former_leases::{FormerLeaseDuration, LeaseDurationHistory};
 use super::{ALERT_TOPIC, FORMAT, FieldReader, corrupt, decode_message, encode_message, encode_u64};
 
 /// A topic of this partition.
@@ -29,7 +29,7 @@ pub struct Topic {
     pub namespace_paused: bool,
     /// This partition's share of the limits. Absent unless the topic has had a limit at feature level 3.
     pub share: Option<Box<Share>>,
-    pub former_leases: FormerLeases,
+    pub former_leases: LeaseDurationHistory,
     /// Indexed by class.
     pub lanes: [LaneMarks; Class::COUNT],
 }
@@ -64,7 +64,7 @@ struct TopicRow {
     #[prost(bool, tag = "8")]
     deleted: bool,
     #[prost(message, repeated, tag = "9")]
-    former_leases: Vec<FormerLease>,
+    former_leases: Vec<FormerLeaseDuration>,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
@@ -163,7 +163,7 @@ impl Topic {
             deleted: row.deleted,
             namespace_paused: row.namespace_paused,
             share: row.share,
-            former_leases: FormerLeases(row.former_leases),
+            former_leases: LeaseDurationHistory(row.former_leases),
             lanes: Default::default(),
         })
     }

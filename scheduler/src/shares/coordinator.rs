@@ -15,7 +15,7 @@ use crate::command::AssignmentId;
 use crate::time::{Delay, Uptime};
 
 use super::allocation::{Claim, divide};
-use super::{Assignment, Grants, Report, State, Usage};
+use super::{Assignment, Grants, Report, ShareState, Usage};
 
 /// How long a partition that delivers keeps a share for which others wait. It is much longer than a move of the share,
 /// which takes a few commits.
@@ -58,7 +58,7 @@ struct TopicDivision {
 struct PartitionView {
     /// The term and sequence number of its latest report.
     last_report: (u64, u64),
-    state: Option<State>,
+    state: Option<ShareState>,
     /// Its latest assignment, until a report confirms it.
     unconfirmed: Option<(AssignmentId, Option<Grants>)>,
     turn_began: Uptime,
@@ -128,7 +128,7 @@ impl Coordinator {
 impl TopicDivision {
     /// Gives an assignment with this id to each partition whose share must change.
     fn plan(&mut self, now: Uptime, id: AssignmentId) {
-        let Some(states) = self.partitions.iter().map(|view| view.state).collect::<Option<Vec<State>>>() else {
+        let Some(states) = self.partitions.iter().map(|view| view.state).collect::<Option<Vec<ShareState>>>() else {
             return;
         };
         let Some(fence) = self.fence else {
@@ -159,7 +159,7 @@ impl TopicDivision {
     }
 
     /// Returns each partition's new grant of one limit.
-    fn divide_limit(&self, now: Uptime, states: &[State], limit: usize) -> Vec<u32> {
+    fn divide_limit(&self, now: Uptime, states: &[ShareState], limit: usize) -> Vec<u32> {
         let partitions = || self.partitions.iter().zip(states);
         // An unused share moves only to a partition that has an executor. Otherwise it would circulate forever.
         let is_awaited = partitions().any(|(view, state)| view.starved_since[limit].is_some() && state.has_executor);
@@ -185,7 +185,7 @@ impl TopicDivision {
 
 impl PartitionView {
     /// Returns its claim to one limit. `is_awaited` means that a partition with an executor is starved of that limit.
-    fn claim(&self, now: Uptime, state: &State, limit: usize, is_awaited: bool) -> Claim {
+    fn claim(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> Claim {
         let Usage { part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
@@ -204,7 +204,7 @@ impl PartitionView {
         }
     }
 
-    fn update(&mut self, now: Uptime, state: State) {
+    fn update(&mut self, now: Uptime, state: ShareState) {
         for limit in [SLOTS, RATE] {
             let Usage { part, wanted, .. } = usage(&state, limit);
             if part.granted > 0 && self.state.is_none_or(|old_state| usage(&old_state, limit).part.granted == 0) {
@@ -218,20 +218,20 @@ impl PartitionView {
     }
 }
 
-fn usage(state: &State, limit: usize) -> Usage {
+fn usage(state: &ShareState, limit: usize) -> Usage {
     [state.slots, state.rate][limit]
 }
 
-fn total(states: &[State], limit: usize) -> u32 {
+fn total(states: &[ShareState], limit: usize) -> u32 {
     states.first().map_or(0, |state| usage(state, limit).total)
 }
 
-fn owns_any(state: &State) -> bool {
+fn owns_any(state: &ShareState) -> bool {
     state.slots.part.owned > 0 || state.rate.part.owned > 0
 }
 
 /// Returns whether a part of the limit is not granted, or a partition wants more than it has.
-fn needs_assignments(states: &[State], limit: usize) -> bool {
+fn needs_assignments(states: &[ShareState], limit: usize) -> bool {
     let mut usages = states.iter().map(|state| usage(state, limit));
     let granted: u64 = usages.clone().map(|usage| u64::from(usage.part.granted)).sum();
     granted != u64::from(total(states, limit)) || usages.any(|usage| usage.wanted > usage.part.granted)

@@ -62,12 +62,12 @@ pub struct Report {
     #[prost(uint64, tag = "5")]
     pub sequence: u64,
     #[prost(message, required, tag = "6")]
-    pub state: State,
+    pub state: ShareState,
 }
 
 /// A partition's share of a topic's limits, and its demand.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct State {
+pub struct ShareState {
     /// The version of the topic's settings.
     #[prost(uint64, tag = "1")]
     pub version: u64,

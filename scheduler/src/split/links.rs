@@ -39,7 +39,7 @@ impl Split<'_> {
             follow_up_counts[child] += 1;
             split.put(child, &keys::follow_up(follow_up_counts[child] - 1), value)
         })?;
-        let meta = read::status(self.parent)?;
+        let meta = read::meta(self.parent)?;
         for (child, follow_ups_end) in follow_up_counts.into_iter().enumerate().filter(|_| meta.follow_ups_end > 0) {
             self.put(child, &keys::meta(), &Meta { follow_ups_start: 0, follow_ups_end, ..meta }.to_value())?;
         }

@@ -42,7 +42,7 @@ impl TriggerDivider {
         Ok(TriggerDivider {
             topics: read::topics(parent)?,
             marks: retention::marks(parent)?,
-            watermark: read::status(parent)?.watermark(),
+            watermark: read::meta(parent)?.watermark(),
             ids_found: 0,
             ids_moved: 0,
             campaigns: CampaignDivider::default(),

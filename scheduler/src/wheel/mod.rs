@@ -43,6 +43,8 @@
 //! totals include that slot's fired triggers until the split.
 
 pub mod forecast;
+#[cfg(any(test, feature = "invariant-checks"))]
+mod invariants;
 mod recount;
 mod slot;
 mod slots;

@@ -1,7 +1,7 @@
 //! Tests of Abort: what the receipt may claim, and how the executor is notified.
 
 use scheduler::command::Abort;
-use scheduler::dispatcher::{Config, Done, Origin};
+use scheduler::dispatcher::{Config, Origin, WorkResult};
 use scheduler::lane::{Class, Generation};
 
 use super::world::{World, held, ids, of};
@@ -66,7 +66,7 @@ fn released_work_may_have_run() {
     let session = w.open("e", "shop", &["send"], 1);
     let delivered = w.poll();
     assert_eq!(ids(&delivered), ["a"]);
-    w.report(session, &of(&delivered, session), Done::Release { no_effect: false });
+    w.report(session, &of(&delivered, session), WorkResult::Release { no_effect: false });
     abort(&mut w, generation);
     w.settle();
     assert!(!is_never_delivered(&w));

@@ -1,6 +1,6 @@
 //! Tests of how the dispatcher counts the work of each topic.
 
-use scheduler::dispatcher::{Done, Hints, Minute};
+use scheduler::dispatcher::{MinuteActivity, RetryHints, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
@@ -16,7 +16,7 @@ fn with_due(count: usize) -> World {
     w
 }
 
-fn minutes(w: &mut World) -> Vec<Minute> {
+fn minutes(w: &mut World) -> Vec<MinuteActivity> {
     w.d.take_activity().into_iter().flat_map(|(_, minutes)| minutes).collect()
 }
 
@@ -27,8 +27,9 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     let jobs = of(&w.settle(), a);
     assert_eq!(w.d.holders("shop", "send").into_iter().collect::<Vec<_>>(), [("a".into(), 6)]);
     w.wait(2_500);
-    let snooze = Done::Snooze { reason: "later".into(), after: Delay::from_secs(600), hints: Hints::default() };
-    let fail = |order: u64| Done::Fail { error: format!("no order {order}") };
+    let snooze =
+        WorkResult::Snooze { reason: "later".into(), after: Delay::from_secs(600), hints: RetryHints::default() };
+    let fail = |order: u64| WorkResult::Fail { error: format!("no order {order}") };
     for (job, result) in jobs.iter().zip([success(), success(), snooze, fail(1_234_567), fail(7_654_321)]) {
         w.report(a, std::slice::from_ref(job), result);
     }

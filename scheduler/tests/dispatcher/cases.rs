@@ -3,7 +3,7 @@
 use super::store::Store;
 use super::world::*;
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Action, Cause, Config, Hello, Located, Row, RowSource, Scanned, Topic};
+use scheduler::dispatcher::{Action, Config, Hello, Row, RowLocation, RowSource, ScanProgress, Topic, WaitCause};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::store::StoreError;
 use scheduler::time::Delay;
@@ -20,7 +20,7 @@ impl RowSource for WithoutRetries<'_> {
         rows_max: usize,
         bytes_max: usize,
         rows: &mut Vec<Row>,
-    ) -> Result<Scanned, StoreError> {
+    ) -> Result<ScanProgress, StoreError> {
         if lane.class() == Class::Retry {
             return Err(StoreError("broken".into()));
         }
@@ -31,7 +31,7 @@ impl RowSource for WithoutRetries<'_> {
         Ok(None)
     }
 
-    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<Located>>, StoreError> {
+    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
         Ok(vec![None; held.len()])
     }
 }
@@ -76,10 +76,10 @@ fn a_topic_without_executors_delays_no_other() {
     assert!(ids(&delivered).is_sorted(), "in due order");
     let status = w.status();
     let cause = |topic| status.lanes.iter().find(|l| l.lane == LaneId::new(topic, Class::Normal)).unwrap().cause;
-    assert_eq!((cause(dead), cause(busy)), (Some(Cause::NoExecutor), Some(Cause::NoCredit)));
+    assert_eq!((cause(dead), cause(busy)), (Some(WaitCause::NoExecutor), Some(WaitCause::NoCredit)));
     // When an executor arrives, its delivery shows what the row waited for.
     w.open("b", "shop", &["dead"], 1);
-    assert_eq!(w.poll()[0].1.waited, Some(Cause::NoExecutor));
+    assert_eq!(w.poll()[0].1.waited, Some(WaitCause::NoExecutor));
 }
 
 /// Fails if `Turn::took` does not move on to the next candidate.
@@ -148,7 +148,7 @@ fn a_rate_limit_holds_and_waiting_triggers_can_still_be_cancelled() {
     // Three seconds' worth, plus a burst of at most a tenth of a second.
     assert!((300..=311).contains(&delivered.len()), "{} in 3 s", delivered.len());
     assert!(ids(&delivered).is_sorted());
-    assert_eq!(delivered[200].1.waited, Some(Cause::RateLimit));
+    assert_eq!(delivered[200].1.waited, Some(WaitCause::RateLimit));
     // Without an executor, at most one bucket is released.
     w.d.drain(a);
     for _ in 0..100 {
@@ -247,10 +247,10 @@ fn a_paused_topic_does_not_even_deliver_fired_triggers() {
     w.pause(topic, true);
     w.advance(3_000);
     assert!(w.settle().is_empty());
-    assert_eq!(w.status().lanes[0].cause, Some(Cause::Paused));
+    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Paused));
     w.pause(topic, false);
     let delivered = w.settle();
-    assert_eq!((ids(&delivered), delivered[0].1.waited), (vec!["before", "after"], Some(Cause::Paused)));
+    assert_eq!((ids(&delivered), delivered[0].1.waited), (vec!["before", "after"], Some(WaitCause::Paused)));
 }
 
 /// Fails if `deliver_topic` leaves `concurrency` out of `max`.
@@ -267,7 +267,7 @@ fn deliveries_in_flight_stay_within_the_concurrency_limit() {
     w.advance(2_000);
     let delivered = w.settle();
     assert!(distinct(&delivered).iter().eq(["0", "1", "2"]));
-    assert_eq!(w.status().lanes[0].cause, Some(Cause::Concurrency));
+    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Concurrency));
     let session = if of(&delivered, a).is_empty() { b } else { a };
     let done = of(&delivered, session);
     w.complete(session, &done);
@@ -452,7 +452,7 @@ fn nothing_is_delivered_while_too_much_is_undecided() {
         w.complete(a, &delivered);
     }
     assert_eq!(total, 80, "the bound and what was under way when it was reached");
-    assert_eq!(w.status().lanes[0].cause, Some(Cause::Undecided));
+    assert_eq!(w.status().lanes[0].cause, Some(WaitCause::Undecided));
     w.apply();
     assert_eq!(w.poll().len(), 40);
 }

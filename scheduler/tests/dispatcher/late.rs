@@ -2,7 +2,7 @@
 
 use super::world::*;
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Config, Done, Late, LateCause, Noted};
+use scheduler::dispatcher::{Config, LateCause, LateTrigger, LatenessEvents, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
@@ -17,11 +17,11 @@ fn world() -> World {
     world
 }
 
-fn noted(w: &mut World) -> Noted {
-    w.d.take_noted().unwrap_or_default()
+fn noted(w: &mut World) -> LatenessEvents {
+    w.d.take_lateness_events().unwrap_or_default()
 }
 
-fn seen(late: &Late) -> (&str, LateCause, &'static str, u64) {
+fn seen(late: &LateTrigger) -> (&str, LateCause, &'static str, u64) {
     (&late.id, late.cause, late.detail, late.until.since(late.due).as_millis())
 }
 
@@ -37,7 +37,7 @@ fn punctual_triggers_are_not_recorded() {
     let delivered = w.settle();
     w.complete(a, &of(&delivered, a));
     w.settle();
-    assert_eq!(w.d.take_noted(), None);
+    assert_eq!(w.d.take_lateness_events(), None);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_backlog_of_busy_executors_is_theirs_and_returned_work_counts_once() {
     for is_returned in [true, true, false, false] {
         let jobs = of(&w.settle(), a);
         w.wait(1_500);
-        w.report(a, &jobs, if is_returned { Done::Release { no_effect: true } } else { success() });
+        w.report(a, &jobs, if is_returned { WorkResult::Release { no_effect: true } } else { success() });
         w.d.credit(w.now(), a, 40);
     }
     w.settle();
@@ -85,7 +85,7 @@ fn late_without_an_executor_or_without_credit() {
     let expected = [("a", LateCause::NoCredit, "no executor", 1_500), ("b", LateCause::NoCredit, "busy", 3_000)];
     assert_eq!(late, expected);
     assert_eq!((noted.late_counts, &*noted.late[0].topic.name), ([0, 0, 0, 0, 2, 0], "send"));
-    assert_eq!(w.d.take_noted(), None, "told once");
+    assert_eq!(w.d.take_lateness_events(), None, "told once");
 }
 
 /// Fails if the start of the term is not recorded.
@@ -238,7 +238,7 @@ fn a_burst_in_time_costs_no_memory() {
     let delivered = of(&w.settle(), a);
     w.complete(a, &delivered);
     w.settle();
-    assert_eq!((delivered.len(), w.d.take_noted()), (20_000, None));
+    assert_eq!((delivered.len(), w.d.take_lateness_events()), (20_000, None));
 }
 
 /// Fails if a topic that is paused from the start is not recorded as paused, or if an idle log before a new term counts

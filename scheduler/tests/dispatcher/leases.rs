@@ -4,7 +4,7 @@ use super::store::REFUSED;
 use super::world::*;
 use bytes::Bytes;
 use scheduler::command::{Kind, TopicSettings};
-use scheduler::dispatcher::{Done, Origin, SessionId, Verdict};
+use scheduler::dispatcher::{Origin, SessionId, Verdict, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp, Uptime};
 
@@ -299,7 +299,7 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
     w.advance(2_000);
     let delivered = of(&w.poll(), a);
     let business = Bytes::from_static(b"paid");
-    w.report(a, &delivered, Done::success(business.clone()));
+    w.report(a, &delivered, WorkResult::success(business.clone()));
     w.poll();
     assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business == business));
 }
@@ -448,12 +448,12 @@ fn a_success_whose_business_command_is_rejected_stays_with_its_executor() {
     w.advance(2_000);
     let delivered = of(&w.settle(), a);
     w.wait(10_000);
-    w.report(a, &delivered, Done::success(Bytes::from_static(REFUSED)));
+    w.report(a, &delivered, WorkResult::success(Bytes::from_static(REFUSED)));
     assert!(w.settle().is_empty());
     assert!(matches!(w.results.pop().unwrap().1.verdict, Verdict::Refused(_)));
     let session = w.status().sessions.remove(0);
     assert_eq!((session.in_flight, w.d.next_wake()), (1, Some(Uptime::from_millis(42_000))));
-    w.report(a, &delivered, Done::Fail { error: "no such order".into() });
+    w.report(a, &delivered, WorkResult::Fail { error: "no such order".into() });
     w.settle();
     assert_eq!((w.results.pop().unwrap().1.verdict, w.store.dead.len()), (Verdict::Accepted, 1));
     assert_eq!(w.status().sessions.remove(0).in_flight, 0);
@@ -469,7 +469,7 @@ fn a_row_that_the_log_did_not_end_is_delivered_again() {
     w.advance(2_000);
     let first = of(&w.settle(), a);
     let error = String::from_utf8(REFUSED.to_vec()).unwrap();
-    w.report(a, &first[..1], Done::retry(error));
+    w.report(a, &first[..1], WorkResult::retry(error));
     let again = of(&w.settle(), a);
     assert_eq!((again.len(), &*again[0].row.id, again[0].row.attempt), (1, "x", 1));
     assert!(again[0].token > first[1].token);

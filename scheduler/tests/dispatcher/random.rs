@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::world::*;
 use proptest::prelude::*;
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Config, Delivery, Done, SessionId, Topic};
+use scheduler::dispatcher::{Config, Delivery, SessionId, Topic, WorkResult};
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::time::{Delay, Uptime};
 
@@ -343,8 +343,8 @@ impl Run {
         let (session, place) = (*session, place % working.len());
         let result = match what {
             0 => retry(),
-            1 => Done::Fail { error: "never".into() },
-            2 => Done::success(bytes::Bytes::from_static(b"x")),
+            1 => WorkResult::Fail { error: "never".into() },
+            2 => WorkResult::success(bytes::Bytes::from_static(b"x")),
             _ => success(),
         };
         let delivery = if what == 3 { working[place].clone() } else { working.swap_remove(place) };

@@ -1,14 +1,14 @@
 //! The dispatcher reports whether a new session would receive work.
 
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Cause, Config, Hello, Readiness};
+use scheduler::dispatcher::{Config, Hello, Readiness, WaitCause};
 use scheduler::lane::Class;
 
 use super::world::{World, of};
 
 fn readiness(w: &mut World) -> Readiness {
     let now = w.now().up;
-    w.d.attend(now, &"shop".into(), &["unknown".into(), "send".into()]).0
+    w.d.record_waiting_polls(now, &"shop".into(), &["unknown".into(), "send".into()]).0
 }
 
 /// Polls for `max` deliveries, as a session that ends at once.
@@ -51,7 +51,7 @@ fn work_behind_a_concurrency_limit_is_limited() {
     w.complete(session, &taken);
     w.settle();
     assert_eq!(readiness(&mut w), Readiness::Ready(1));
-    assert_eq!(take(&mut w, 2)[0].waited, Some(Cause::Concurrency), "a worker was polling all the time");
+    assert_eq!(take(&mut w, 2)[0].waited, Some(WaitCause::Concurrency), "a worker was polling all the time");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scheduler::command::Kind;
-use scheduler::dispatcher::{Delivery, Done, HeldLease, Hello, Verdict, WorkProgress};
+use scheduler::dispatcher::{Delivery, HeldLease, Hello, Verdict, WorkProgress, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
@@ -28,7 +28,7 @@ fn only_successes_without_an_output_are_merged() {
     }
     w.advance(2_000);
     let delivered = of(&w.poll(), session);
-    w.report(session, &delivered[..1], Done::Success { business: Bytes::new(), output: "42".into() });
+    w.report(session, &delivered[..1], WorkResult::Success { business: Bytes::new(), output: "42".into() });
     w.report(session, &delivered[1..], success());
     w.poll();
     let [(_, Kind::Complete(single)), (_, Kind::CompleteRun(run))] = &w.proposals[..] else {
@@ -82,6 +82,6 @@ fn the_late_policy_counts_blocked_time() {
         assert_eq!(ids(&w.poll()), delivered);
         let skipped = w.proposals.iter().filter(|(_, command)| matches!(command, Kind::SkipLate(_)));
         assert_eq!(skipped.count(), 4 - delivered.len());
-        assert!(w.d.take_noted().is_none_or(|noted| noted.late.is_empty()), "blocked time is no lateness");
+        assert!(w.d.take_lateness_events().is_none_or(|noted| noted.late.is_empty()), "blocked time is no lateness");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::world::*;
 use scheduler::command::{Kind, Token, TopicSettings};
-use scheduler::dispatcher::{Config, Delivery, Done, Hints, SessionId};
+use scheduler::dispatcher::{Config, Delivery, RetryHints, SessionId, WorkResult};
 use scheduler::lane::{Class, TopicId};
 use scheduler::record::Progress;
 use scheduler::time::Delay;
@@ -91,8 +91,12 @@ fn they_also_leave_a_share_to_other_topics_and_get_everything_if_nothing_else_wa
 }
 
 fn proposes_no_effect(w: &mut World, session: SessionId, delivery: &Delivery) -> bool {
-    let hints = Hints { no_effect: true, ..Hints::default() };
-    w.report(session, std::slice::from_ref(delivery), Done::Retry { error: "no".into(), after: Delay::ZERO, hints });
+    let hints = RetryHints { no_effect: true, ..RetryHints::default() };
+    w.report(
+        session,
+        std::slice::from_ref(delivery),
+        WorkResult::Retry { error: "no".into(), after: Delay::ZERO, hints },
+    );
     w.poll();
     matches!(w.proposals.last(), Some((_, Kind::Retry(retry))) if retry.no_effect)
 }
@@ -116,10 +120,10 @@ fn no_effect_is_believed_only_from_the_holder_and_in_its_term() {
     assert!(!retried[0].has_no_earlier_effect(Some(&Progress { no_effect: false, ..progress.clone() })));
     let earlier_term = Some(Token { term: first[0].token.term - 1, ..first[0].token });
     assert!(!retried[0].has_no_earlier_effect(Some(&Progress { token: earlier_term, ..progress.clone() })));
-    w.report(a, &retried, Done::Release { no_effect: true });
+    w.report(a, &retried, WorkResult::Release { no_effect: true });
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));
-    w.report(a, &retried, Done::Release { no_effect: false });
+    w.report(a, &retried, WorkResult::Release { no_effect: false });
     assert!(!of(&w.settle(), a)[0].has_no_earlier_effect(Some(&progress)));
 
     w.new_term();

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scheduler::command::run_codec;
-use scheduler::command::{Kind, Report};
-use scheduler::dispatcher::{Located, Marks, Row, RowSource, Scanned, Topic};
+use scheduler::command::{DeliveryRef, Kind};
+use scheduler::dispatcher::{Marks, Row, RowLocation, RowSource, ScanProgress, Topic};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::reply::{self, Effect, Fired, Receipt, Refusal, Reply};
 use scheduler::store::StoreError;
@@ -85,7 +85,7 @@ impl Store {
         self.marks[&lane].released.unwrap_or(end()).min(Position::end_of(self.watermark))
     }
 
-    fn find(&self, report: &Report) -> Option<(LaneId, Position)> {
+    fn find(&self, report: &DeliveryRef) -> Option<(LaneId, Position)> {
         let same = |live: &Live| *live.namespace == *report.namespace && *live.id == *report.id;
         let mut found = self.rows.iter().filter(|((_, p), l)| p.generation.number() == report.generation && same(l));
         found.next().map(|(&key, _)| key)
@@ -103,7 +103,7 @@ impl Store {
         few
     }
 
-    fn receipt(&self, position: Position, outcome: reply::Outcome, report: &Report) -> Receipt {
+    fn receipt(&self, position: Position, outcome: reply::Outcome, report: &DeliveryRef) -> Receipt {
         Receipt {
             log_index: self.index,
             generation: position.generation,
@@ -117,7 +117,7 @@ impl Store {
         }
     }
 
-    fn ended(&self, report: &Report) -> Reply {
+    fn ended(&self, report: &DeliveryRef) -> Reply {
         let generation = Generation::from_number(report.generation);
         let outcome = match () {
             () if self.completed.contains(&generation) => reply::Outcome::Completed,
@@ -127,7 +127,7 @@ impl Store {
         Reply::AlreadyDecided(self.receipt(Position::end_of(self.watermark), outcome, report))
     }
 
-    fn failed(&mut self, report: &Report, last: bool, effects: &mut Vec<Effect>) -> Reply {
+    fn failed(&mut self, report: &DeliveryRef, last: bool, effects: &mut Vec<Effect>) -> Reply {
         let Some((lane, position)) = self.find(report) else {
             return self.ended(report);
         };
@@ -223,11 +223,11 @@ impl Store {
                 Reply::Done
             }
             Kind::SkipLate(skip) => {
-                let report = Report {
+                let report = DeliveryRef {
                     namespace: skip.namespace.clone(),
                     id: skip.id.clone(),
                     generation: skip.generation,
-                    ..Report::default()
+                    ..DeliveryRef::default()
                 };
                 let Some((lane, position)) = self.find(&report) else {
                     return self.ended(&report);
@@ -246,7 +246,7 @@ impl Store {
                 Reply::Decided(self.receipt(
                     position,
                     reply::Outcome::Aborted,
-                    &Report { attempt, ..Report::default() },
+                    &DeliveryRef { attempt, ..DeliveryRef::default() },
                 ))
             }
             other => panic!("the dispatcher proposed {other:?}"),
@@ -272,7 +272,7 @@ impl RowSource for Store {
         rows_max: usize,
         bytes_max: usize,
         rows: &mut Vec<Row>,
-    ) -> Result<Scanned, StoreError> {
+    ) -> Result<ScanProgress, StoreError> {
         self.reads.set(self.reads.get() + 1);
         if self.failures.get() > 0 {
             self.failures.set(self.failures.get() - 1);
@@ -286,7 +286,7 @@ impl RowSource for Store {
             let first = ended.next_if(|row| live.peek().is_none_or(|(live, _)| row < live));
             let Some(&(_, position)) = first.or_else(|| live.peek().map(|(row, _)| *row)) else { break };
             if passed == rows_max || bytes >= bytes_max {
-                return Ok(Scanned { last, more: true });
+                return Ok(ScanProgress { last, more: true });
             }
             passed += 1;
             self.passed.set(self.passed.get() + 1);
@@ -309,7 +309,7 @@ impl RowSource for Store {
                 value: Bytes::from(vec![0; live.bytes]),
             });
         }
-        Ok(Scanned { last, more: false })
+        Ok(ScanProgress { last, more: false })
     }
 
     fn count(
@@ -326,18 +326,18 @@ impl RowSource for Store {
         Ok(found.into_iter().take(count_max).next_back().map(|last| (last, count)))
     }
 
-    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<Located>>, StoreError> {
+    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
         let one = |&(id, generation): &(&str, Generation)| {
-            let report = Report {
+            let report = DeliveryRef {
                 namespace: namespace.to_owned(),
                 id: id.to_owned(),
                 generation: generation.number(),
-                ..Report::default()
+                ..DeliveryRef::default()
             };
             let (lane, position) = self.find(&report).filter(|&(lane, position)| position <= self.fired_to(lane))?;
             let live = &self.rows[&(lane, position)];
             let (shard, attempt) = (live.shard, live.attempt + 1);
-            Some(Located { lane, position, shard, attempt, ended_token: None, fired: self.fired(lane, position) })
+            Some(RowLocation { lane, position, shard, attempt, ended_token: None, fired: self.fired(lane, position) })
         };
         Ok(held.iter().map(one).collect())
     }

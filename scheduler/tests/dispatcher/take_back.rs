@@ -1,6 +1,6 @@
 //! Work that never started goes back without using an attempt.
 
-use scheduler::dispatcher::{Config, Delivery, Done, Hello, SessionId, Verdict};
+use scheduler::dispatcher::{Config, Delivery, Hello, SessionId, Verdict, WorkResult};
 use scheduler::lane::{Class, LaneId};
 use scheduler::record::Progress;
 
@@ -57,13 +57,13 @@ fn only_a_release_without_the_guarantee_leaves_its_row_in_doubt() {
     let mut w = backlog();
     let session = w.open("e", "shop", &["send"], 5);
     let mut delivered = of(&w.poll(), session);
-    w.report(session, &[delivered.remove(3)], Done::Release { no_effect: false });
+    w.report(session, &[delivered.remove(3)], WorkResult::Release { no_effect: false });
     for _ in 0..2 {
         delivered = release_all(&mut w, session, &delivered);
         assert_eq!((delivered.len(), in_doubt(&delivered)), (5, vec!["d"]));
         assert!(delivered.iter().all(|delivery| !delivery.first));
     }
-    w.report(session, &delivered[..1], Done::Fail { error: "never".into() });
+    w.report(session, &delivered[..1], WorkResult::Fail { error: "never".into() });
     w.complete(session, &delivered[1..]);
     w.settle();
     assert!(!format!("{:?}", w.d).contains("NoEffect"), "ended rows are forgotten");
@@ -95,7 +95,7 @@ fn work_is_inherited_until_this_leader_has_a_doubt_of_its_own() {
     w.wait(500);
     let session = w.open("e", "shop", &["send"], 5);
     let mut delivered = of(&w.poll(), session);
-    w.report(session, &[delivered.remove(3)], Done::Release { no_effect: false });
+    w.report(session, &[delivered.remove(3)], WorkResult::Release { no_effect: false });
     let again = release_all(&mut w, session, &delivered);
     let inherited: Vec<bool> = again.iter().map(|delivery| delivery.is_inherited(None)).collect();
     assert_eq!(inherited, [true, true, true, false, true]);

@@ -1,6 +1,6 @@
 //! Only work that no executor can have received may be withdrawn.
 
-use scheduler::dispatcher::{Config, Done, Withdrawal};
+use scheduler::dispatcher::{Config, Withdrawal, WorkResult};
 use scheduler::lane::{Class, Generation};
 
 use super::store::REFUSED;
@@ -34,7 +34,7 @@ fn undelivered_work_is_withheld_until_the_log_has_completed_it() {
 
 #[test]
 fn work_that_was_ever_delivered_is_not_withdrawn() {
-    for outcome in [None, Some(Done::Release { no_effect: false }), Some(retry())] {
+    for outcome in [None, Some(WorkResult::Release { no_effect: false }), Some(retry())] {
         let (mut w, generation) = fired();
         let session = w.open("e", "shop", &["pay"], 1);
         let delivered = of(&w.poll(), session);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scheduler::command::{Kind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, Dispatcher, Done, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
-    SessionId, Status, Term, Ticket, Topic, Welcome, shard_of,
+    Action, Config, Decision, Delivery, Dispatcher, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
+    ProposalTicket, SessionId, Status, Term, Topic, Welcome, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::reply::Effect;
@@ -27,9 +27,9 @@ pub struct World {
     /// The monotonic clock. It equals `now` unless a test changes one of them.
     pub up: Uptime,
     /// Proposals that the log has not decided.
-    pub proposals: Vec<(Ticket, Kind)>,
+    pub proposals: Vec<(ProposalTicket, Kind)>,
     /// Decisions that the dispatcher has not received.
-    pub decisions: Vec<(Ticket, Decision)>,
+    pub decisions: Vec<(ProposalTicket, Decision)>,
     /// The verdicts sent, in order.
     pub results: Vec<(Origin, OutcomeResult)>,
     /// The shard assignments sent, in order.
@@ -203,6 +203,8 @@ impl World {
     pub fn poll_once(&mut self) -> (Vec<(SessionId, Delivery)>, bool) {
         let mut actions = Vec::new();
         let more = self.d.poll(self.now(), &self.store, &mut actions).unwrap();
+        #[cfg(feature = "invariant-checks")]
+        self.d.check_invariants(self.up, &actions, more);
         let mut delivered = Vec::new();
         for action in actions {
             match action {
@@ -287,7 +289,7 @@ impl World {
     }
 
     /// Reports on deliveries of a session.
-    pub fn report(&mut self, session: SessionId, deliveries: &[Delivery], result: Done) {
+    pub fn report(&mut self, session: SessionId, deliveries: &[Delivery], result: WorkResult) {
         let executor: Arc<str> = format!("by-{}", session.0).into();
         let outcomes = deliveries.iter().map(|delivery| outcome(delivery, result.clone())).collect();
         self.d.report(self.now(), Origin::Session(session), &executor, outcomes);
@@ -312,21 +314,21 @@ pub fn with_topic() -> (World, TopicId) {
     (world, topic)
 }
 
-pub fn success() -> Done {
-    Done::success(Bytes::new())
+pub fn success() -> WorkResult {
+    WorkResult::success(Bytes::new())
 }
 
-pub fn nothing() -> Done {
-    Done::Nothing { business: Bytes::from_static(b"not reached") }
+pub fn nothing() -> WorkResult {
+    WorkResult::Nothing { business: Bytes::from_static(b"not reached") }
 }
 
 /// Returns the release of an executor that guarantees that the work has not started.
-pub fn release() -> Done {
-    Done::Release { no_effect: true }
+pub fn release() -> WorkResult {
+    WorkResult::Release { no_effect: true }
 }
 
-pub fn retry() -> Done {
-    Done::retry("no".into())
+pub fn retry() -> WorkResult {
+    WorkResult::retry("no".into())
 }
 
 pub fn held(delivery: &Delivery) -> HeldLease {
@@ -340,7 +342,7 @@ pub fn held(delivery: &Delivery) -> HeldLease {
     }
 }
 
-pub fn outcome(delivery: &Delivery, result: Done) -> Outcome {
+pub fn outcome(delivery: &Delivery, result: WorkResult) -> Outcome {
     Outcome { sequence: delivery.token.counter, lease: held(delivery), result }
 }
 

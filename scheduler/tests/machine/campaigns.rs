@@ -104,7 +104,7 @@ fn successes_stay_in_one_run_and_every_row_is_swept() {
     assert_eq!(counts(&replica, "c999"), [0, 0, 1, 0, 0]);
     replica.at(7_000, Vec::new());
     assert_eq!((campaigns(&replica.store).len(), rows_of(&replica, &[keys::CAMPAIGN])), (0, 1_000));
-    while replica.apply_bytes(replica.machine.applied() + 1, entry(60_000, Vec::new())).unwrap().owed {}
+    while replica.apply_bytes(replica.machine.applied() + 1, entry(60_000, Vec::new())).unwrap().has_unfinished_work {}
     assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY]), 0);
 }
 

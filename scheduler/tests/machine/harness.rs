@@ -93,8 +93,8 @@ pub fn token(counter: u64) -> Option<Token> {
     Some(Token { epoch: 1, term: 1, counter })
 }
 
-pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Report> {
-    Some(Report {
+pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<DeliveryRef> {
+    Some(DeliveryRef {
         namespace: NAMESPACE.into(),
         id: id.into(),
         generation: generation.number(),

@@ -440,7 +440,7 @@ fn wild_command() -> impl Strategy<Value = Kind> {
     let report = (text(), text(), number(), any::<u32>(), any::<bool>())
         .prop_map(|(namespace, id, generation, attempt, has)| {
             let token = if has { token(generation) } else { None };
-            has.then_some(Report { namespace, id, generation, token, attempt, executor: "e".into() })
+            has.then_some(DeliveryRef { namespace, id, generation, token, attempt, executor: "e".into() })
         })
         .boxed();
     let request = || {

@@ -345,7 +345,7 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
         let now = rows(&replica);
         assert!(left - now <= 256, "{} in one entry", left - now);
         left = now;
-        if !applied.owed {
+        if !applied.has_unfinished_work {
             break;
         }
     }
@@ -375,7 +375,7 @@ fn the_sweep_of_runs_continues_where_it_stopped() {
     assert_eq!(runs(&replica), 6_000);
     let owed = |replica: &mut Partition| {
         let index = replica.machine.applied() + 1;
-        replica.apply_bytes(index, entry(61_000, vec![])).unwrap().owed
+        replica.apply_bytes(index, entry(61_000, vec![])).unwrap().has_unfinished_work
     };
     assert!(owed(&mut replica));
     assert!((1..6_000).contains(&runs(&replica)));
@@ -447,7 +447,7 @@ fn empty_topics_give_their_number_to_others() {
     replica.at(3_000, vec![run(lane(0).number(), &[position]), complete("id-1", Generation::new(1, 1), 1)]);
     replica.at(3_000, vec![Kind::RaiseFloor(raise)]);
     let later = |replica: &mut Partition, time| {
-        while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().owed {}
+        while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().has_unfinished_work {}
     };
     later(&mut replica, 6 * day);
     assert_eq!(replica.one(6 * day, in_topic(1_024, 30 * day)), refused, "what ended is still known");

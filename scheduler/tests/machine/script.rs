@@ -215,8 +215,8 @@ impl<'t> Words<'t> {
         self.bare.get(1).unwrap_or_else(|| panic!("line {}: no id", self.line)).to_string()
     }
 
-    fn report(&self) -> Option<Report> {
-        Some(Report {
+    fn report(&self) -> Option<DeliveryRef> {
+        Some(DeliveryRef {
             namespace: NAMESPACE.into(),
             id: self.id(),
             generation: self.expected_generation(),

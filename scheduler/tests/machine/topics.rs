@@ -36,7 +36,7 @@ fn stored(replica: &Partition, name: &str) -> Option<Topic> {
 }
 
 fn sweep(replica: &mut Partition, time: u64) {
-    while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().owed {}
+    while replica.apply_bytes(replica.machine.applied() + 1, entry(time, vec![])).unwrap().has_unfinished_work {}
 }
 
 fn assert_verified(replica: &Partition) {

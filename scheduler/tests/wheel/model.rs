@@ -218,6 +218,8 @@ impl World {
 
     /// Checks the properties that always hold.
     fn check(&self, (width, cells, after): (usize, u64, u64)) {
+        #[cfg(feature = "invariant-checks")]
+        self.wheel.check_invariants();
         self.check_next_due(self.now);
         self.check_next_due(self.now + after);
         let whole = |split: Split| split.from.as_millis() > self.now;

@@ -69,7 +69,7 @@ pub fn unfired(replica: &Replica) -> u64 {
         if !crate::bulk::has_blocked(rows, |_| true)? {
             return Ok(0);
         }
-        let counts = read::count_dues(rows, Timestamp::MIN, read::status(rows)?.watermark().after(UNBLOCK_DELAY))?;
+        let counts = read::count_dues(rows, Timestamp::MIN, read::meta(rows)?.watermark().after(UNBLOCK_DELAY))?;
         Ok(counts.into_iter().filter(|(_, lane, _)| lane.class() == Class::Blocked).map(|(.., count)| count).sum())
     };
     replica.feed().pending() + replica.read_local(overdue).unwrap_or(0)

@@ -55,7 +55,7 @@ impl Query for ExecutorsQuery {
         let mut index_by_process = HashMap::<_, usize>::new();
         for session in sessions {
             let pool = ExecutorStatus {
-                executor: process::name_of(&session.executor, &session.subscribed).to_owned(),
+                executor: process::process_name(&session.executor, &session.subscribed).to_owned(),
                 partition: replica.number(),
                 topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
                 subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),

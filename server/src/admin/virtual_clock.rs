@@ -18,7 +18,7 @@ use node::partition::{Replica, backlog};
 use node::validate::Violations;
 use node::wire::{self, Range};
 use proto::admin::v1;
-use scheduler::dispatcher::{Cause, Status, Unattended};
+use scheduler::dispatcher::{SessionlessWork, Status, WaitCause};
 use scheduler::time::{Delay, Timestamp};
 use scheduling::unblocking;
 
@@ -160,12 +160,12 @@ fn next_stop(
         match next {
             NextEntry::At(at) => stops.push(at),
             // The partition needs an entry now, so its next due time is unknown.
-            NextEntry::Owed => is_idle = false,
+            NextEntry::Soon => is_idle = false,
             NextEntry::Never => {}
         }
         // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
         // delivered than the rate allows.
-        if dispatcher.status.lanes.iter().any(|lane| lane.cause == Some(Cause::RateLimit)) {
+        if dispatcher.status.lanes.iter().any(|lane| lane.cause == Some(WaitCause::RateLimit)) {
             stops.extend(dispatcher.wake);
         }
         is_idle &= !dispatcher.is_proposing && dispatcher.status.undecided == 0;
@@ -176,9 +176,9 @@ fn next_stop(
     is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
-        Some(Cause::NoExecutor | Cause::Paused | Cause::RateLimit | Cause::Grace) => true,
+        Some(WaitCause::NoExecutor | WaitCause::Paused | WaitCause::RateLimit | WaitCause::Grace) => true,
         // No work is running, so the slots are held by workers that have disappeared, or by another partition.
-        Some(Cause::Concurrency) => true,
+        Some(WaitCause::Concurrency) => true,
         _ => lane.ready == 0 && !lane.unread,
     });
     let next = stops.into_iter().chain(abandoned.until).min();
@@ -202,7 +202,7 @@ impl AbsentExecutors {
         renewals: u64,
         now: Timestamp,
         real_elapsed: Duration,
-    ) -> Unattended {
+    ) -> SessionlessWork {
         let disconnected = sum(statuses.iter().map(|status| status.left));
         let polled = sum(statuses.iter().map(|status| status.polled));
         self.disconnected.observe(disconnected.count as u64, now, real_elapsed);
@@ -241,8 +241,8 @@ impl ChangeTracker {
     }
 }
 
-fn sum(parts: impl Iterator<Item = Unattended>) -> Unattended {
-    parts.fold(Unattended::default(), |sum, part| Unattended {
+fn sum(parts: impl Iterator<Item = SessionlessWork>) -> SessionlessWork {
+    parts.fold(SessionlessWork::default(), |sum, part| SessionlessWork {
         count: sum.count + part.count,
         until: sum.until.into_iter().chain(part.until).min(),
     })
@@ -261,8 +261,8 @@ mod tests {
             lanes: Vec::new(),
             undecided: 0,
             held: left + polled,
-            left: Unattended { count: left, until: until(left) },
-            polled: Unattended { count: polled, until: until(polled) },
+            left: SessionlessWork { count: left, until: until(left) },
+            polled: SessionlessWork { count: polled, until: until(polled) },
             ready_bytes: 0,
             in_grace: false,
             delivered: 99,
@@ -298,7 +298,7 @@ mod tests {
         assert_eq!(abandoned_work(6, NOW, 21).count, 0);
         assert_eq!(abandoned_work(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
         let until = Timestamp::from_millis(1_030_000);
-        assert_eq!(abandoned_work(6, NOW, 51), Unattended { count: 2, until: Some(until) });
+        assert_eq!(abandoned_work(6, NOW, 51), SessionlessWork { count: 2, until: Some(until) });
         assert_eq!(abandoned_work(6, until, 52).count, 0, "the dispatcher ends it now");
     }
 
@@ -337,7 +337,7 @@ mod tests {
         };
         let later = NOW.after(Delay::from_secs(2));
         assert_eq!(stop([NextEntry::Never, NextEntry::At(later)]), ClockMove::UpTo(Some(later)));
-        assert_eq!(stop([NextEntry::Owed, NextEntry::At(later)]), ClockMove::NotYet);
+        assert_eq!(stop([NextEntry::Soon, NextEntry::At(later)]), ClockMove::NotYet);
         assert_eq!(stop([NextEntry::At(NOW), NextEntry::At(later)]), ClockMove::NotYet);
     }
 }

@@ -145,7 +145,7 @@ struct LocalCheckpoint {
 
 impl LocalCheckpoint {
     fn describe(&self) -> anyhow::Result<CheckpointResponse> {
-        let meta = scheduler::read::status(&Rows(&self.checkpoint.open()?))?;
+        let meta = scheduler::read::meta(&Rows(&self.checkpoint.open()?))?;
         let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             path.metadata().map(|metadata| File { name, bytes: metadata.len() })

@@ -23,7 +23,7 @@ use scheduler::reply::{Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
 use scheduler::wheel::forecast::Grid;
 use scheduling::convert;
-use scheduling::executors::service::hello_of;
+use scheduling::executors::service::parse_hello;
 use scheduling::triggers::dead_letters::{decode_position, encode_position};
 use scheduling::triggers::list::{PageToken, filter_to_query};
 use scheduling::triggers::watch::{cursor_text, parse_cursor};
@@ -94,11 +94,12 @@ pub(super) fn writes(input: &[u8]) -> bool {
         5 => message(bytes).and_then(|request| accepted_value(convert::drop_letter(request)).map(Kind::Drop)),
         6 => message::<v1::UpdateTopicRequest>(bytes).and_then(topic),
         7 => return message::<v1::CompleteRequest>(bytes).is_some_and(complete),
-        8 => return message::<v1::Hello>(bytes).is_some_and(|hello| accepted_value(hello_of(hello)).is_some()),
+        8 => return message::<v1::Hello>(bytes).is_some_and(|hello| accepted_value(parse_hello(hello)).is_some()),
         9 => {
             return message::<v1::HeldLease>(bytes).is_some_and(|lease| {
-                let Some(held) = accepted_value(convert::held_of(lease, "held[0]")) else { return false };
-                let round_trip = convert::held_of(convert::lease(held.clone()), "").expect("what was accepted");
+                let Some(held) = accepted_value(convert::parse_lease(lease, "held[0]")) else { return false };
+                let round_trip =
+                    convert::parse_lease(convert::lease_message(held.clone()), "").expect("what was accepted");
                 // Responses have no progress.
                 assert_eq!(round_trip, scheduler::dispatcher::HeldLease { progress: None, ..held });
                 true
@@ -141,7 +142,7 @@ fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
 fn complete(request: v1::CompleteRequest) -> bool {
     let mut accepted = false;
     for (index, outcome) in request.outcomes.into_iter().take(16).enumerate() {
-        accepted |= accepted_value(convert::outcome_of(outcome, index as u64)).is_some();
+        accepted |= accepted_value(convert::parse_outcome(outcome, index as u64)).is_some();
     }
     accepted
 }

@@ -73,7 +73,7 @@ impl RestoredReplica {
     }
 
     pub fn level(&self) -> Result<u32, Error> {
-        Ok(scheduler::read::status(&self.rows())?.feature_level)
+        Ok(scheduler::read::meta(&self.rows())?.feature_level)
     }
 
     /// Sets the epoch. The next entry follows `index`.
@@ -81,7 +81,7 @@ impl RestoredReplica {
         if self.is_read_only {
             return Ok(());
         }
-        let meta = Meta { epoch, ..scheduler::read::status(&self.rows())? };
+        let meta = Meta { epoch, ..scheduler::read::meta(&self.rows())? };
         let mut batch = Batch::default();
         batch.put(&scheduler::keys::meta(), &meta.to_value());
         self.write(batch)?;

@@ -80,7 +80,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let mut newer_build_error = None;
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If this record is unreadable, the check of the rows reports it.
-        let level = scheduler::read::status(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
+        let level = scheduler::read::meta(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > build_level() {
             newer_build_error = Some(Error::Newer { dir: dir.to_owned(), level });
         } else {

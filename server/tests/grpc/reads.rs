@@ -134,7 +134,7 @@ impl AnyNodeHandler<v1::ForecastRequest> for Endless {
         let read = self.0.settings_replica()?.read_local(|rows| {
             self.1.send("begun").unwrap();
             while begun.elapsed() < PATIENCE {
-                read::status(rows)?;
+                read::meta(rows)?;
             }
             Ok(Default::default())
         });

@@ -174,7 +174,7 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     let applied = || {
         let replicas =
             three.cluster.servers().iter().filter_map(|one| one.node().partition_of("default", "job").local());
-        replicas.map(|replica| replica.read_local(scheduler::read::status).expect("read").applied).max()
+        replicas.map(|replica| replica.read_local(scheduler::read::meta).expect("read").applied).max()
     };
     let before = applied();
     let rule = PreviewSeriesRequest {

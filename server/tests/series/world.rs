@@ -6,7 +6,7 @@ use domain::{BusinessCommand, Domains, Refusal};
 use node::time::zones::Zones;
 use prost::Message;
 use proto::series::v1;
-use scheduler::command::{self, Business, Complete, Entry, Kind as Proposed, Report};
+use scheduler::command::{self, Business, Complete, DeliveryRef, Entry, Kind as Proposed};
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
@@ -38,9 +38,9 @@ pub fn at(time: &str) -> u64 {
     ms(&format!("{}{time}+09:00", if time.contains('-') { "" } else { "2027-02-" }))
 }
 
-pub fn report(trigger: &TriggerView) -> Option<Report> {
+pub fn report(trigger: &TriggerView) -> Option<DeliveryRef> {
     let (namespace, id, generation) = (NAMESPACE.to_owned(), trigger.id.clone(), trigger.generation.number());
-    Some(Report { namespace, id, generation, attempt: 1, ..Report::default() })
+    Some(DeliveryRef { namespace, id, generation, attempt: 1, ..DeliveryRef::default() })
 }
 
 fn body(kind: Kind) -> bytes::Bytes {

@@ -19,7 +19,7 @@ fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
 }
 
 /// Returns the next entry on a node whose rounds begin at once.
-fn entry(queue: &mut Queue<usize>, in_flight: usize) -> Option<Vec<Waiting<usize>>> {
+fn entry(queue: &mut Queue<usize>, in_flight: usize) -> Option<Vec<QueuedCommands<usize>>> {
     queue.next(ms(0), in_flight).or_else(|| {
         queue.joins();
         queue.admit();
@@ -48,7 +48,8 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
     let mut queue = queue(1_024);
     push(&mut queue, 200);
     let entries: Vec<_> = std::iter::from_fn(|| entry(&mut queue, 0)).collect();
-    let bytes = |entry: &Vec<Waiting<usize>>| entry.iter().map(|waiting| waiting.commands.bytes()).sum::<usize>();
+    let bytes =
+        |entry: &Vec<QueuedCommands<usize>>| entry.iter().map(|waiting| waiting.commands.bytes()).sum::<usize>();
     assert_eq!(entries.iter().map(bytes).collect::<Vec<_>>(), [1_020, 1_020, 360]);
     assert!(entries.iter().flatten().map(|waiting| waiting.reply).eq(1..=200));
     assert_eq!(queue.bytes(), 0);

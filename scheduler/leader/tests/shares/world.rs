@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use leader::driver::{Driver, Proposal};
-use leader::dues::Fed;
-use leader::rows::Source;
+use leader::dues::AppliedEntry;
+use leader::rows::StoreRows;
 use prost::Message as _;
 use scheduler::command::{Command, Entry, Kind, Schedule, SetTopic, Share, TopicSettings, When};
-use scheduler::dispatcher::{Action, Config, Decision, Done, HeldLease, Hello, Origin, Outcome, SessionId, Term};
+use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Hello, Origin, Outcome, SessionId, Term, WorkResult};
 use scheduler::domain::NoDomain;
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::machine::Machine;
@@ -90,8 +90,8 @@ impl Partition {
         let (index, entry) = (self.machine.applied() + 1, Entry { time: now, commands, level }.encode_to_vec());
         let applied = self.store.apply(&mut self.machine, index, entry.into()).unwrap();
         let lanes = vec![LaneId::new(TOPIC, Class::Retry)];
-        let fed = Fed { index, watermark: applied.watermark, lanes, effects: applied.effects };
-        self.driver.take_in(at(now), fed, |id| read::topic(&self.store, id)).unwrap();
+        let fed = AppliedEntry { index, watermark: applied.watermark, lanes, effects: applied.effects };
+        self.driver.handle_entry(at(now), fed, |id| read::topic(&self.store, id)).unwrap();
         self.is_touched = true;
         applied.replies
     }
@@ -382,7 +382,7 @@ impl World {
         let now = self.now;
         for job in self.jobs.extract_if(.., |job| job.ends_at <= now) {
             let Partition { driver, store, stream, is_touched, .. } = &mut self.partitions[job.partition];
-            let outcomes = vec![Outcome { sequence: 0, lease: job.lease, result: Done::success(Bytes::new()) }];
+            let outcomes = vec![Outcome { sequence: 0, lease: job.lease, result: WorkResult::success(Bytes::new()) }];
             let executor = executor(job.is_polled);
             match stream.filter(|_| !job.is_polled) {
                 Some(session) => driver.dispatcher.credit(at(now), session, 1),
@@ -435,7 +435,7 @@ impl World {
     fn dispatch(&mut self, number: usize) {
         let accepts_offers = self.idle_after_ms.is_some();
         let (now, partition) = (at(self.now), &mut self.partitions[number]);
-        let (dispatcher, source) = (&mut partition.driver.dispatcher, Source(&partition.store));
+        let (dispatcher, source) = (&mut partition.driver.dispatcher, StoreRows(&partition.store));
         if self.has_stream && partition.stream.is_none() && partition.hello_at <= self.now {
             let is_own = |job: &Job| job.partition == number && !job.is_polled;
             let held = self.jobs.iter().filter(|&job| is_own(job)).map(|job| job.lease.clone()).collect();
@@ -447,7 +447,9 @@ impl World {
         let poll = polls.then(|| dispatcher.open(now, hello(true, accepts_offers), &source).unwrap().session);
         let mut actions = Vec::new();
         if std::mem::take(&mut partition.is_touched) || polls || dispatcher.next_wake().is_some_and(|at| at <= now.up) {
-            partition.is_touched = dispatcher.poll(now, &source, &mut actions).unwrap() || polls;
+            let has_more = dispatcher.poll(now, &source, &mut actions).unwrap();
+            dispatcher.check_invariants(now.up, &actions, has_more);
+            partition.is_touched = has_more || polls;
         }
         if let Some(session) = poll {
             dispatcher.close(session);

@@ -8,41 +8,58 @@
 mod topic;
 
 use super::Dispatcher;
-use super::priority::{Debts, PRIORITIES, YIELDING};
-use super::types::{Action, Cause, RowSource};
+use super::priority::{LANES_BY_PRIORITY, RetryDebts, YIELDING_LANES};
+use super::types::{Action, RowSource, WaitCause};
 use crate::lane::TopicId;
 use crate::store::StoreError;
 use crate::time::{Now, Uptime};
 
+/// The state that delivery keeps from one poll to the next.
+#[derive(Debug, Default)]
+pub(super) struct DeliveryState {
+    namespace_turn: RoundRobin,
+    poll_number: u64,
+    /// Whether the last poll held rows back until the end of the grace period.
+    waits_for_grace: bool,
+    /// When delivery must run again without an event, for example because a rate limit allows the next row.
+    wake_at: Option<Uptime>,
+}
+
+impl DeliveryState {
+    pub fn next_wake(&self, grace_end: Uptime) -> Option<Uptime> {
+        earlier(self.wake_at, self.waits_for_grace.then_some(grace_end))
+    }
+}
+
 /// The round-robin state of one namespace.
 #[derive(Debug, Default)]
-pub(super) struct Namespace {
+pub(super) struct NamespaceTurns {
     /// Its topics that have executors, sorted.
     pub topics: Vec<TopicId>,
-    turns: [Turn; PRIORITIES.len()],
-    debts: Debts,
+    turns: [RoundRobin; LANES_BY_PRIORITY.len()],
+    debts: RetryDebts,
 }
 
 /// A round-robin cursor: whose turn it is, and how many rows of the quantum are used. It persists between polls.
 /// Otherwise a small credit would always go to the first candidate.
 #[derive(Debug, Default)]
-pub(super) struct Turn {
-    place: usize,
+struct RoundRobin {
+    index: usize,
     used: u32,
 }
 
-impl Turn {
+impl RoundRobin {
     /// Returns the index of the current candidate out of `count`, and how many rows to offer it.
-    fn next(&self, count: usize, quantum: u32, left: usize) -> (usize, usize) {
+    fn next(&self, count: usize, quantum: u32, rows_left: usize) -> (usize, usize) {
         // Offer at least one row, even if the quantum has shrunk. A candidate that takes nothing counts as idle.
-        (self.place % count, left.min(quantum.saturating_sub(self.used).max(1) as usize))
+        (self.index % count, rows_left.min(quantum.saturating_sub(self.used).max(1) as usize))
     }
 
     /// Records how many of the offered rows were taken, and moves to the next candidate if the turn is over.
-    fn took(&mut self, offered: usize, taken: usize, quantum: u32) {
+    fn record_taken(&mut self, offered: usize, taken: usize, quantum: u32) {
         self.used = self.used.saturating_add(taken as u32);
         if taken < offered || self.used >= quantum.max(1) {
-            *self = Turn { place: self.place.wrapping_add(1), used: 0 };
+            *self = RoundRobin { index: self.index.wrapping_add(1), used: 0 };
         }
     }
 }
@@ -65,56 +82,57 @@ impl Dispatcher {
         source: &dyn RowSource,
         actions: &mut Vec<Action>,
     ) -> Result<bool, StoreError> {
-        self.stall_at = None;
-        self.graced = false;
+        self.delivery.wake_at = None;
+        self.delivery.waits_for_grace = false;
         if self.key_grace_end.take_if(|end| *end <= now.up).is_some() {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
         }
-        if self.undecided >= self.config.undecided_max {
-            self.record_cause(Cause::Undecided);
+        if self.proposals.undecided_outcomes() >= self.config.undecided_max {
+            self.record_cause(WaitCause::Undecided);
             return Ok(false);
         }
-        self.round += 1;
+        self.delivery.poll_number += 1;
         let max = self.config.poll_rows_max.max(1);
-        let (count, quantum) = (self.namespaces.len(), self.config.namespace_quantum);
-        let (mut left, mut idle) = (max, 0);
-        while left > 0 && idle < count {
-            let (place, offered) = self.turn.next(count, quantum, left);
-            let taken = self.deliver_namespace(now, place, offered, source, actions)?;
-            self.turn.took(offered, taken, quantum);
-            left -= taken;
-            idle = if taken == 0 { idle + 1 } else { 0 };
+        let count = self.namespaces.len();
+        let quantum = self.config.namespace_quantum;
+        let mut rows_left = max;
+        let mut idle_turns = 0;
+        while rows_left > 0 && idle_turns < count {
+            let (namespace_index, offered) = self.delivery.namespace_turn.next(count, quantum, rows_left);
+            let taken = self.deliver_namespace(now, namespace_index, offered, source, actions)?;
+            self.delivery.namespace_turn.record_taken(offered, taken, quantum);
+            rows_left -= taken;
+            idle_turns = if taken == 0 { idle_turns + 1 } else { 0 };
         }
-        Ok(left == 0)
+        Ok(rows_left == 0)
     }
 
     fn deliver_namespace(
         &mut self,
         now: Now,
-        place: usize,
+        namespace_index: usize,
         max: usize,
         source: &dyn RowSource,
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
         let mut yielded = 0;
         // The lowest priority comes first, because what a higher one yields may again go to retries.
-        for (priority, lane) in YIELDING.into_iter().enumerate().rev() {
-            if self.namespaces[place].debts[priority].is_due() && self.can_deliver(place, lane) {
-                let owed = (max - yielded).min(self.namespaces[place].debts[priority].settle() as usize);
-                yielded += self.deliver_priorities(now, place, priority + 1, owed, source, actions)?;
+        for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
+            if self.namespaces[namespace_index].debts[priority].is_due() && self.can_deliver(namespace_index, lane) {
+                let rows_owed = (max - yielded).min(self.namespaces[namespace_index].debts[priority].settle() as usize);
+                yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
             }
         }
-        Ok(yielded + self.deliver_priorities(now, place, 0, max - yielded, source, actions)?)
+        Ok(yielded + self.deliver_priorities(now, namespace_index, 0, max - yielded, source, actions)?)
     }
 
     /// Returns whether a topic of the namespace has rows in this lane, and an executor with credit for them.
-    fn can_deliver(&self, place: usize, lane: usize) -> bool {
-        let has_room = |session| self.sessions.get(session).is_some_and(|session| session.room() > 0);
-        self.namespaces[place].topics.iter().filter_map(|id| self.topics.get(id)).any(|topic| {
-            topic.lanes[lane].backlog()
+    fn can_deliver(&self, namespace_index: usize, lane: usize) -> bool {
+        self.namespaces[namespace_index].topics.iter().filter_map(|id| self.topics.get(id)).any(|topic| {
+            topic.lanes[lane].has_backlog()
                 && !topic.info.settings.paused
                 && topic.slots_free() != Some(0)
-                && topic.shards.members().iter().any(|member| has_room(&member.session))
+                && topic.shards.members().iter().any(|member| self.sessions.free_credit(member.session) > 0)
         })
     }
 
@@ -122,51 +140,39 @@ impl Dispatcher {
     fn deliver_priorities(
         &mut self,
         now: Now,
-        place: usize,
+        namespace_index: usize,
         highest: usize,
         max: usize,
         source: &dyn RowSource,
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
-        let mut left = max;
-        for (priority, lanes) in PRIORITIES.into_iter().enumerate().skip(highest) {
-            let mut idle = 0;
-            while left > 0 {
-                let namespace = &self.namespaces[place];
+        let mut rows_left = max;
+        for (priority, lanes) in LANES_BY_PRIORITY.into_iter().enumerate().skip(highest) {
+            let mut idle_turns = 0;
+            while rows_left > 0 {
+                let namespace = &self.namespaces[namespace_index];
                 let count = namespace.topics.len();
-                if idle >= count {
+                if idle_turns >= count {
                     break;
                 }
                 // A single topic has no other topic to yield to.
                 let quantum = if count == 1 { u32::MAX } else { self.config.topic_quantum };
-                let (turn, offered) = namespace.turns[priority].next(count, quantum, left);
+                let (topic_index, offered) = namespace.turns[priority].next(count, quantum, rows_left);
                 let visit = Visit { now, priority, lanes, max: offered, source };
-                let taken = self.deliver_topic(namespace.topics[turn], &visit, actions)?;
-                self.namespaces[place].turns[priority].took(offered, taken, quantum);
-                left -= taken;
-                idle = if taken == 0 { idle + 1 } else { 0 };
+                let taken = self.deliver_topic(namespace.topics[topic_index], &visit, actions)?;
+                self.namespaces[namespace_index].turns[priority].record_taken(offered, taken, quantum);
+                rows_left -= taken;
+                idle_turns = if taken == 0 { idle_turns + 1 } else { 0 };
             }
         }
-        Ok(max - left)
+        Ok(max - rows_left)
     }
 
     /// Records on every lane why nothing was delivered.
-    fn record_cause(&mut self, cause: Cause) {
+    fn record_cause(&mut self, cause: WaitCause) {
         for topic in self.topics.values_mut() {
-            for place in 0..topic.lanes.len() {
-                topic.note(place, cause);
-            }
-        }
-    }
-
-    /// Sends the deliveries that have accumulated in the outboxes.
-    pub(super) fn send(&mut self, actions: &mut Vec<Action>) {
-        for session in std::mem::take(&mut self.touched) {
-            if let Some(open) = self.sessions.get_mut(&session)
-                && !open.outbox.is_empty()
-            {
-                open.outbox_bytes = 0;
-                actions.push(Action::Deliver { session, deliveries: std::mem::take(&mut open.outbox) });
+            for lane_index in 0..topic.lanes.len() {
+                topic.record_wait(lane_index, cause);
             }
         }
     }

@@ -1,12 +1,12 @@
 //! Outcomes of single triggers: Complete, Retry and Fail from executors, and SkipLate and Skip, which dead-letter a
 //! trigger without an attempt.
 //!
-//! A [`Report`] identifies the delivery that an outcome is about. A **snooze** is a Retry by which a handler postpones
-//! its work without using an attempt.
+//! A [`DeliveryRef`] identifies the delivery that an outcome is about. A **snooze** is a Retry by which a handler
+//! postpones its work without using an attempt.
 
 use bytes::Bytes;
 
-use crate::command::{Complete, Fail, Report, Retry, Skip, SkipLate, Token};
+use crate::command::{Complete, DeliveryRef, Fail, Retry, Skip, SkipLate, Token};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
@@ -307,7 +307,7 @@ impl ApplyContext<'_, '_> {
 /// Finds the trigger if the report is about its current attempt. Answers a duplicate or outdated report.
 fn find_current_attempt(
     partition: &PartitionWriter<'_, '_>,
-    report: &Report,
+    report: &DeliveryRef,
 ) -> Result<Precheck<IdLookup, Reply>, CommandError> {
     let lookup = partition.require_trigger(&report.namespace, &report.id)?;
     let position = lookup.record.position;

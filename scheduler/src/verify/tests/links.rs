@@ -55,7 +55,7 @@ fn trigger(store: &MemoryStore, id: &str, change: impl FnOnce(&mut Option<Box<Tr
 }
 
 fn follow_ups(store: &MemoryStore, start: u64, end: u64) -> Write {
-    let meta = Meta { follow_ups_start: start, follow_ups_end: end, ..read::status(store).unwrap() };
+    let meta = Meta { follow_ups_start: start, follow_ups_end: end, ..read::meta(store).unwrap() };
     put(&keys::meta(), meta.to_value())
 }
 

@@ -47,8 +47,8 @@ fn schedule(id: &str, topic: &str, due: u64) -> Kind {
     })
 }
 
-fn report(id: &str, position: Position) -> Option<Report> {
-    Some(Report {
+fn report(id: &str, position: Position) -> Option<DeliveryRef> {
+    Some(DeliveryRef {
         namespace: "shop".into(),
         id: id.into(),
         generation: position.generation.number(),

@@ -95,11 +95,11 @@ fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
 /// Applies empty entries while moves are owed, each after a restart. Returns their number.
 fn finish(store: MemoryStore) -> (Partition, usize) {
     let (mut partition, mut entries) = (Partition::of(store), 0);
-    while read::status(&partition.store).unwrap().follow_ups_end > 0 {
+    while read::meta(&partition.store).unwrap().follow_ups_end > 0 {
         assert_verified(&partition.store);
         let (index, time) = (partition.machine.applied() + 1, partition.machine.watermark().as_millis());
-        let owed = partition.apply_bytes(index, entry(time, Vec::new())).unwrap().owed;
-        assert_eq!(owed, read::status(&partition.store).unwrap().follow_ups_end > 0);
+        let owed = partition.apply_bytes(index, entry(time, Vec::new())).unwrap().has_unfinished_work;
+        assert_eq!(owed, read::meta(&partition.store).unwrap().follow_ups_end > 0);
         (partition, entries) = (Partition::of(partition.store), entries + 1);
     }
     assert_verified(&partition.store);
@@ -149,7 +149,7 @@ fn commands_do_not_pass_stored_follow_ups() {
     linked.entry(vec![run(firsts[0].lane.number(), &positions), fail, close("{p}")]);
     assert_eq!(linked.states("{1023}second {1024}second {d}c {p}"), "Scheduled Blocked Blocked Blocked");
     for child in split::divide(&linked.partition.store) {
-        assert!(read::status(&child).unwrap().follow_ups_end > 0);
+        assert!(read::meta(&child).unwrap().follow_ups_end > 0);
         finish(child);
     }
 

@@ -81,7 +81,7 @@ impl Linked {
         self.get(id).content.unwrap().links.unwrap().dependencies
     }
 
-    fn report(&self, id: &str) -> Option<Report> {
+    fn report(&self, id: &str) -> Option<DeliveryRef> {
         let view = self.get(id);
         report(id, view.generation, view.attempt + 1)
     }

@@ -217,8 +217,9 @@ impl World {
         Vec::from_iter(BTreeSet::from_iter(wanted))
     }
 
-    fn report(&mut self, job: &Job) -> Option<Report> {
-        report(&job.id, job.generation, job.failed + 1).map(|report| Report { token: token(self.next()), ..report })
+    fn report(&mut self, job: &Job) -> Option<DeliveryRef> {
+        report(&job.id, job.generation, job.failed + 1)
+            .map(|report| DeliveryRef { token: token(self.next()), ..report })
     }
 
     fn complete(&mut self) -> Option<Kind> {

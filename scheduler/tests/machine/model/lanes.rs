@@ -45,8 +45,12 @@ impl Model {
                 Some((id, trigger)) if matches!(trigger.state, State::Fired(_)) => {
                     let first = command.token.unwrap();
                     let token = Some(Token { counter: first.counter + item as u64, ..first });
-                    let report =
-                        Report { token, attempt: 1, executor: command.executors[0].clone(), ..Report::default() };
+                    let report = DeliveryRef {
+                        token,
+                        attempt: 1,
+                        executor: command.executors[0].clone(),
+                        ..DeliveryRef::default()
+                    };
                     self.end(&id, trigger, Outcome::Completed, Some(&report))?;
                 }
                 _ => rejected.push(position),

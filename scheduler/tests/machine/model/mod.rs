@@ -265,7 +265,7 @@ impl Model {
                 if trigger.skip == 0 || self.now - trigger.due <= trigger.skip {
                     return Err(invalid());
                 }
-                let report = Report { id: command.id.clone(), ..Report::default() };
+                let report = DeliveryRef { id: command.id.clone(), ..DeliveryRef::default() };
                 self.fail(&report, trigger, Class::Dead, self.now).map(Reply::Ended)
             }
             Kind::CompleteRun(command) => self.complete_run(command),
@@ -474,7 +474,7 @@ impl Model {
         id: &str,
         mut trigger: Trigger,
         outcome: Outcome,
-        report: Option<&Report>,
+        report: Option<&DeliveryRef>,
     ) -> Result<Receipt, Refusal> {
         let receipt = Receipt {
             log_index: self.index,
@@ -497,7 +497,7 @@ impl Model {
         Ok(receipt)
     }
 
-    fn complete(&mut self, report: &Report) -> Answer {
+    fn complete(&mut self, report: &DeliveryRef) -> Answer {
         let trigger = self.get(&report.id).cloned().ok_or(Refusal::NotFound)?;
         if trigger.generation.number() != report.generation {
             return Ok(Reply::Superseded);
@@ -512,7 +512,7 @@ impl Model {
     }
 
     /// Returns the trigger if the report is about its current attempt.
-    fn awaiting(&self, report: &Report) -> Result<Option<Trigger>, Refusal> {
+    fn awaiting(&self, report: &DeliveryRef) -> Result<Option<Trigger>, Refusal> {
         let trigger = self.get(&report.id).cloned().ok_or(Refusal::NotFound)?;
         let waits = match trigger.state {
             State::Fired(_) => report.attempt == 1,
@@ -522,7 +522,7 @@ impl Model {
         Ok(Some(trigger).filter(|trigger| waits && trigger.generation.number() == report.generation))
     }
 
-    fn not_awaited(&self, report: &Report) -> Answer {
+    fn not_awaited(&self, report: &DeliveryRef) -> Answer {
         let trigger = self.get(&report.id).ok_or(Refusal::NotFound)?;
         if trigger.generation.number() != report.generation {
             return Ok(Reply::Superseded);
@@ -538,7 +538,7 @@ impl Model {
         }
     }
 
-    fn fail(&mut self, report: &Report, mut trigger: Trigger, class: Class, due: u64) -> Result<Receipt, Refusal> {
+    fn fail(&mut self, report: &DeliveryRef, mut trigger: Trigger, class: Class, due: u64) -> Result<Receipt, Refusal> {
         let outcome = if class == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
         let failure = Receipt {
             log_index: self.index,

@@ -34,7 +34,7 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         let token = link::parse_token(vault, namespace, &message.token)?;
         let stored = partition.read(|rows| {
             let gift = gift::by_link(rows, namespace, &token.hash)?;
-            Ok((gift, scheduler::read::status(rows)?.watermark()))
+            Ok((gift, scheduler::read::meta(rows)?.watermark()))
         });
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The caller has the link, so it was sent. Accepting or transferring the gift records that.

@@ -115,5 +115,5 @@ pub(super) async fn record_lost_use(
 }
 
 fn is_restored(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(scheduler::read::status(rows)?.epoch > 1)
+    Ok(scheduler::read::meta(rows)?.epoch > 1)
 }

@@ -115,7 +115,7 @@ impl GiftHandler {
             let (stored, now) = partition
                 .read(|rows| {
                     let stored = shop::terminal(rows, namespace, shop, terminal)?;
-                    Ok((stored, scheduler::read::status(rows)?.watermark()))
+                    Ok((stored, scheduler::read::meta(rows)?.watermark()))
                 })
                 .await?;
             if let Some(stored) = stored.filter(|stored| stored.is_proven_by(&secret)) {

@@ -49,7 +49,7 @@ impl LeaderHandler<v1::GetShopRequest> for ShopHandler {
         let stored = leader.partition.read(|rows| {
             let stored = shop::get(rows, leader.namespace, &message.id)?;
             let terminals = shop::terminals(rows, leader.namespace, &message.id)?;
-            Ok((stored, terminals, scheduler::read::status(rows)?.watermark()))
+            Ok((stored, terminals, scheduler::read::meta(rows)?.watermark()))
         });
         let (stored, terminals, now) = stored.await?;
         let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "shop"))?;

@@ -20,7 +20,7 @@ use node::partition::{Partition, Replica, commands};
 use prost::Message;
 use proto::admin::v1::{RunStepRequest, RunStepResponse};
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::store::Read;
 
@@ -48,8 +48,10 @@ pub async fn run(handler: StepHandler, partition: Partition) {
     partition.execute(REMOTE, work).await;
 }
 
-async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
-    let Some(step) = Step::of(&trigger_id, &payload) else { return Done::Fail { error: "it is no step".to_owned() } };
+async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> WorkResult {
+    let Some(step) = Step::of(&trigger_id, &payload) else {
+        return WorkResult::Fail { error: "it is no step".to_owned() };
+    };
     let request =
         RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
     let call = Call::within(ATTEMPT_TIMEOUT);
@@ -64,11 +66,11 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
         }
     };
     let Ok(reply) = tokio::time::timeout(ATTEMPT_TIMEOUT, call_until_success).await else {
-        return Done::retry(node::validate::kept(error));
+        return WorkResult::retry(node::validate::kept(error));
     };
     match Reply::decode(reply).and_then(|reply| step.result(reply)) {
-        Ok(result) => Done::success(commands::encode(result)),
-        Err(error) => Done::Fail { error: error.to_string() },
+        Ok(result) => WorkResult::success(commands::encode(result)),
+        Err(error) => WorkResult::Fail { error: error.to_string() },
     }
 }
 

@@ -80,5 +80,5 @@ impl UserHandler {
 
 /// Returns the cluster epoch.
 fn epoch(partition: &Replica) -> Result<u64, Error> {
-    Ok(partition.find_local(scheduler::read::status)?.epoch)
+    Ok(partition.find_local(scheduler::read::meta)?.epoch)
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use prost::Message;
-use scheduler::dispatcher::{Delivery, Done, HeldLease, Hello, Outcome, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, HeldLease, Hello, Outcome, OutcomeResult, Verdict, WorkResult};
 use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
@@ -31,13 +31,13 @@ pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option
 }
 
 /// Completes a trigger at once, with a business command unless `business` is empty.
-pub(super) async fn succeed(business: Bytes) -> Done {
-    Done::success(business)
+pub(super) async fn succeed(business: Bytes) -> WorkResult {
+    WorkResult::success(business)
 }
 
 /// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `work` receives the
 /// namespace, the id and the payload.
-pub async fn execute<F: Future<Output = Done>>(
+pub async fn execute<F: Future<Output = WorkResult>>(
     partition: u32,
     feed: &Feed,
     dispatcher: watch::Receiver<Option<Handle>>,
@@ -92,7 +92,7 @@ pub(super) struct Executor {
 
 impl Executor {
     /// Runs `work` for each delivery and `decided` for each verdict, and reopens the session whenever it ends.
-    pub async fn serve<F: Future<Output = Done>>(
+    pub async fn serve<F: Future<Output = WorkResult>>(
         self,
         mut dispatcher: watch::Receiver<Option<Handle>>,
         work: &impl Fn(Arc<str>, String, Bytes) -> F,
@@ -110,7 +110,7 @@ impl Executor {
         }
     }
 
-    async fn session<F: Future<Output = Done>>(
+    async fn session<F: Future<Output = WorkResult>>(
         &self,
         dispatcher: &Handle,
         work: &impl Fn(Arc<str>, String, Bytes) -> F,
@@ -156,14 +156,14 @@ impl Executor {
     }
 }
 
-async fn outcome<F: Future<Output = Done>>(
+async fn outcome<F: Future<Output = WorkResult>>(
     delivery: Delivery,
     work: &impl Fn(Arc<str>, String, Bytes) -> F,
 ) -> Outcome {
     let (row, namespace) = (delivery.row, delivery.topic.namespace.clone());
     let result = match Trigger::decode(row.value.clone()) {
         Ok(trigger) => work(namespace.clone(), row.id.to_string(), trigger.payload).await,
-        Err(error) => Done::Fail { error: error.to_string() },
+        Err(error) => WorkResult::Fail { error: error.to_string() },
     };
     let generation = row.position.generation;
     let lease =

@@ -4,17 +4,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use scheduler::dispatcher::Late;
+use scheduler::dispatcher::LateTrigger;
 
 pub const REMEMBERED_MAX: usize = 1_000;
 
 /// The recent late triggers, each with its partition. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct LateTriggers(Arc<Mutex<VecDeque<(u32, Late)>>>);
+pub struct LateTriggers(Arc<Mutex<VecDeque<(u32, LateTrigger)>>>);
 
 impl LateTriggers {
     /// Adds triggers of a partition, given oldest first. Beyond the limit, the oldest are dropped.
-    pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = Late>) {
+    pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = LateTrigger>) {
         let mut remembered = self.0.lock();
         for one in late {
             if remembered.len() == REMEMBERED_MAX {
@@ -25,7 +25,7 @@ impl LateTriggers {
     }
 
     /// Returns the newest triggers with their partitions, newest first.
-    pub fn newest(&self, limit: usize) -> Vec<(u32, Late)> {
+    pub fn newest(&self, limit: usize) -> Vec<(u32, LateTrigger)> {
         self.0.lock().iter().rev().take(limit).cloned().collect()
     }
 }
@@ -44,7 +44,7 @@ mod tests {
         let settings = TopicSettings::default();
         let topic = Arc::new(Topic { id: TopicId(0), namespace: "n".into(), name: "t".into(), settings });
         let at = Timestamp::from_millis(5);
-        let late = |number: usize| Late {
+        let late = |number: usize| LateTrigger {
             topic: topic.clone(),
             id: number.to_string().into(),
             due: at,

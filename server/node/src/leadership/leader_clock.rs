@@ -1,7 +1,7 @@
 //! The clock that gives a partition's log entries their timestamps. It applies [`leader::time_rules`] to the node's
 //! clocks.
 
-use leader::time_rules::{Sample, TimeRules};
+use leader::time_rules::{ClockSample, TimeRules};
 use parking_lot::Mutex;
 use scheduler::time::{Delay, Timestamp};
 
@@ -60,7 +60,7 @@ impl LeaderClock {
     }
 
     /// Records a sample of another node's clock, if that clock counts.
-    pub fn sample(&self, node: u64, sample: Sample) {
+    pub fn sample(&self, node: u64, sample: ClockSample) {
         let mut inner = self.inner.lock();
         if inner.voters.contains(&node) {
             inner.rules.sample(node, sample);
@@ -124,7 +124,7 @@ mod tests {
         let leader = LeaderClock::new(0, clock.clone(), an_hour_ago, vec![1, 2, 3]);
         let agrees = || {
             let now = clock.read();
-            Sample { wall: now.wall, mono: now.mono }
+            ClockSample { wall: now.wall, mono: now.mono }
         };
         leader.sample(4, agrees());
         leader.now();

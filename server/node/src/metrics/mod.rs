@@ -17,7 +17,7 @@ use metrics::{
     Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use scheduler::dispatcher::{Delivery, LateCause, Noted, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, LateCause, LatenessEvents, OutcomeResult, Verdict};
 use scheduler::reply::Outcome;
 use scheduler::time::Timestamp;
 
@@ -262,7 +262,7 @@ pub fn canaries_completed(results: &[OutcomeResult]) {
 }
 
 /// Counts the late triggers and expired leases that a dispatcher has noted.
-pub fn noted(noted: &Noted) {
+pub fn noted(noted: &LatenessEvents) {
     for (cause, count) in LateCause::ALL.into_iter().zip(noted.late_counts).filter(|(_, count)| *count > 0) {
         counter!(LATE, "cause" => cause.name()).increment(count);
     }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use scheduler::dispatcher::{self, Cause, LaneStatus};
+use scheduler::dispatcher::{self, LaneStatus, WaitCause};
 use scheduler::lane::Position;
 use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
@@ -52,7 +52,7 @@ impl Backlog {
             let first = first.map(due);
             backlog.oldest = backlog.oldest.max(lane.overdue(now)).max(first);
             let Some(cause) = lane.cause else { continue };
-            if !matches!(cause, Cause::Paused | Cause::RateLimit | Cause::Concurrency) {
+            if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit | WaitCause::Concurrency) {
                 backlog.oldest_waiting = backlog.oldest_waiting.max(first);
             }
         }
@@ -97,7 +97,7 @@ mod tests {
         Position { due: Timestamp::from_millis(ms), generation: Generation::new(1, 0) }
     }
 
-    fn lane(cause: Cause) -> LaneStatus {
+    fn lane(cause: WaitCause) -> LaneStatus {
         LaneStatus {
             lane: LaneId::new(TopicId(1), Class::Normal),
             namespace: "shop".into(),
@@ -121,22 +121,23 @@ mod tests {
     /// an alarm.
     #[test]
     fn a_topic_without_executors_waits_only_with_due_triggers() {
-        let idle = backlog(vec![lane(Cause::NoExecutor)], None);
+        let idle = backlog(vec![lane(WaitCause::NoExecutor)], None);
         assert_eq!((idle.oldest, idle.oldest_waiting), (None, None));
-        let due = backlog(vec![lane(Cause::NoExecutor)], Some(at(4_000)));
+        let due = backlog(vec![lane(WaitCause::NoExecutor)], Some(at(4_000)));
         let late = Some(Delay::from_millis(6_000));
         assert_eq!((due.oldest, due.oldest_waiting), (late, late));
     }
 
     #[test]
     fn long_jobs_and_held_back_triggers_do_not_count_as_waiting() {
-        let works = LaneStatus { unread: false, held: 1, oldest: Some(at(1_000)), cause: None, ..lane(Cause::Queued) };
+        let works =
+            LaneStatus { unread: false, held: 1, oldest: Some(at(1_000)), cause: None, ..lane(WaitCause::Queued) };
         let limited = LaneStatus {
             unread: false,
             ready: 3,
             waiting: Some(at(2_000)),
             oldest: Some(at(2_000)),
-            ..lane(Cause::RateLimit)
+            ..lane(WaitCause::RateLimit)
         };
         let found = backlog(vec![works, limited], None);
         assert_eq!(found.held, 1);
@@ -150,7 +151,7 @@ mod tests {
             held: 2,
             ready: 2,
             oldest: Some(at(1)),
-            ..lane(Cause::NoCredit)
+            ..lane(WaitCause::NoCredit)
         };
         assert_eq!(backlog(vec![own], Some(at(1))), Backlog::default());
     }

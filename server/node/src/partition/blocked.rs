@@ -35,8 +35,8 @@ impl Replica {
         let (partition, now): (&Partition, _) = (self, self.estimated_present());
         let marks = &partition.0.blocked_marks;
         let from = marks.with(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
-        let (first, watermark) = self
-            .read_local(|rows| Ok((read::first_blocked(rows, topic, from, now)?, read::status(rows)?.watermark())))?;
+        let (first, watermark) =
+            self.read_local(|rows| Ok((read::first_blocked(rows, topic, from, now)?, read::meta(rows)?.watermark())))?;
         // New triggers are not due before the watermark.
         let next = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
         marks.with(|marks| marks.insert(topic, next));

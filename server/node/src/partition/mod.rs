@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leader::time_rules::Sample;
+use leader::time_rules::ClockSample;
 use parking_lot::Mutex;
 use scheduler::time::Timestamp;
 use tokio::sync::watch;
@@ -67,7 +67,7 @@ struct Shared {
     late: LateTriggers,
     activity: History,
     /// The latest sample of each other node's clock.
-    samples: Mutex<BTreeMap<u64, Sample>>,
+    samples: Mutex<BTreeMap<u64, ClockSample>>,
     /// The members of the cluster that respond, including this node. Empty until it has joined.
     responding: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
@@ -326,7 +326,7 @@ impl Partition {
     }
 
     /// Records a sample of another node's clock, and refreshes the list of the clocks that count.
-    pub fn sample(&self, node: u64, sample: Sample) {
+    pub fn sample(&self, node: u64, sample: ClockSample) {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
         self.0.samples.lock().insert(node, sample);
         if let Some(clock) = self.leader_clock() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::build_level;
@@ -73,8 +73,9 @@ impl Partition {
         }
     }
 
-    /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See [`internal_executor::execute`].
-    pub async fn execute<F: Future<Output = Done>>(
+    /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See
+    /// [`internal_executor::execute`].
+    pub async fn execute<F: Future<Output = WorkResult>>(
         &self,
         topic: &'static str,
         work: impl Fn(Arc<str>, String, Bytes) -> F,
@@ -109,7 +110,7 @@ impl Partition {
                 }
             }
         };
-        let status = match self.replica().and_then(|replica| replica.read_local(read::status)) {
+        let status = match self.replica().and_then(|replica| replica.read_local(read::meta)) {
             Ok(status) => status,
             Err(error) => {
                 tracing::error!(partition = self.0.number, term, %error, "cannot lead");

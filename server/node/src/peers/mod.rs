@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use leader::time_rules::Sample;
+use leader::time_rules::ClockSample;
 use scheduler::time::Delay;
 use scheduler::upgrade::build_level;
 
@@ -110,7 +110,7 @@ pub async fn ask(node: Node) {
                 if round_trip > ROUND_TRIP_MAX || clock.is_virtual() {
                     return;
                 }
-                let sample = Sample { wall: report.wall, mono: before + round_trip / 2 };
+                let sample = ClockSample { wall: report.wall, mono: before + round_trip / 2 };
                 for (partition, age) in report.canaries {
                     if let Some(partition) = partitions.get(partition as usize) {
                         partition.record_canary(age, sample.mono);

@@ -1,6 +1,6 @@
 //! The queue of applied entries for the leader's dispatcher. Entries that give it nothing to do do not wake it.
 
-use leader::dues::Fed;
+use leader::dues::AppliedEntry;
 use tokio::sync::{mpsc, watch};
 
 /// The number of entries and effects that may wait for the dispatcher's next wake-up.
@@ -8,7 +8,7 @@ const WAITING_MAX: usize = 1_024;
 
 /// The feed's end of the queue.
 pub(crate) struct Sender {
-    entries: mpsc::UnboundedSender<Vec<Fed>>,
+    entries: mpsc::UnboundedSender<Vec<AppliedEntry>>,
     wake: watch::Sender<()>,
     /// The number of entries and effects that were sent since the last wake-up.
     waiting: usize,
@@ -16,7 +16,7 @@ pub(crate) struct Sender {
 
 /// The dispatcher's end of the queue.
 pub(crate) struct Receiver {
-    entries: mpsc::UnboundedReceiver<Vec<Fed>>,
+    entries: mpsc::UnboundedReceiver<Vec<AppliedEntry>>,
     wake: watch::Receiver<()>,
 }
 
@@ -27,9 +27,9 @@ pub(crate) fn channel() -> (Sender, Receiver) {
 
 impl Sender {
     /// Queues entries, and wakes the dispatcher if they need it or `is_urgent`. Returns false if it has ended.
-    pub fn send(&mut self, entries: Vec<Fed>, is_urgent: bool) -> bool {
+    pub fn send(&mut self, entries: Vec<AppliedEntry>, is_urgent: bool) -> bool {
         self.waiting += entries.iter().map(|fed| 1 + fed.effects.len()).sum::<usize>();
-        let wakes = is_urgent || self.waiting > WAITING_MAX || !entries.iter().all(Fed::can_wait);
+        let wakes = is_urgent || self.waiting > WAITING_MAX || !entries.iter().all(AppliedEntry::can_wait);
         let is_open = self.entries.send(entries).is_ok();
         if wakes {
             self.waiting = 0;
@@ -46,7 +46,7 @@ impl Receiver {
     }
 
     /// Takes all queued entries. Call it before handling any other input, which may depend on them.
-    pub fn take(&mut self) -> Vec<Fed> {
+    pub fn take(&mut self) -> Vec<AppliedEntry> {
         self.wake.mark_unchanged();
         std::iter::from_fn(|| self.entries.try_recv().ok()).flatten().collect()
     }
@@ -62,16 +62,16 @@ mod tests {
     use super::*;
 
     /// Returns an entry with the time 1,000 that inserts a row.
-    fn inserting(class: Class, due_ms: u64) -> Fed {
+    fn inserting(class: Class, due_ms: u64) -> AppliedEntry {
         let position = Position { due: Timestamp::from_millis(due_ms), ..Position::default() };
         let effects = vec![Effect::Inserted { lane: LaneId::new(TopicId(0), class), position }];
-        Fed { index: 1, watermark: Timestamp::from_millis(1_000), lanes: Vec::new(), effects }
+        AppliedEntry { index: 1, watermark: Timestamp::from_millis(1_000), lanes: Vec::new(), effects }
     }
 
     #[test]
     fn only_work_or_a_full_queue_wakes_the_dispatcher() {
         let (mut sender, mut receiver) = channel();
-        let mut wakes = |fed: Fed, is_urgent: bool| {
+        let mut wakes = |fed: AppliedEntry, is_urgent: bool| {
             assert!(sender.send(vec![fed], is_urgent));
             receiver.woken().now_or_never().map(|_| receiver.take().len())
         };
@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(wakes(later(), false), None);
         assert_eq!(wakes(inserting(Class::Normal, 1_000), false), Some(2));
         assert_eq!(wakes(inserting(Class::Dead, 1_001), false), Some(1));
-        assert_eq!(wakes(Fed { lanes: vec![LaneId::default()], ..later() }, false), Some(1));
+        assert_eq!(wakes(AppliedEntry { lanes: vec![LaneId::default()], ..later() }, false), Some(1));
         assert_eq!(wakes(later(), true), Some(1));
         assert_eq!((0..WAITING_MAX).find_map(|_| wakes(later(), false)), Some(WAITING_MAX / 2 + 1));
         drop(sender);

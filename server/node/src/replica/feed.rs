@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use leader::dues::{Counting, Counts, Dues, Fed, NextEntry};
+use leader::dues::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
 use scheduler::Topics;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::{Applied, Machine};
@@ -48,7 +48,7 @@ pub struct Feed {
 }
 
 struct Inner {
-    dues: Dues,
+    dues: DueTracker,
     /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
     applying: bool,
     dispatcher: Option<dispatcher_queue::Sender>,
@@ -62,7 +62,7 @@ impl Feed {
         Arc::new(Feed {
             partition,
             inner: Mutex::new(Inner {
-                dues: Dues::default(),
+                dues: DueTracker::default(),
                 applying: false,
                 dispatcher: None,
                 topics: Arc::default(),
@@ -153,7 +153,7 @@ impl Feed {
                 }
             }
         }
-        let fed: Vec<Fed> = applied.drain(..).map(|one| inner.take_in(one)).collect();
+        let fed: Vec<AppliedEntry> = applied.drain(..).map(|one| inner.take_in(one)).collect();
         for (lane, after) in released {
             inner.changes.push(Change { index: progress.index, what: Changed::Released { lane, after } });
         }
@@ -289,7 +289,7 @@ impl Feed {
     }
 
     /// Finishes a split of the wheel whose rows have been counted.
-    pub(crate) fn finish_split(self: &Arc<Self>, counting: Counting, counts: Counts, store: &raft::Store) {
+    pub(crate) fn finish_split(self: &Arc<Self>, counting: SplitTask, counts: DueCounts, store: &raft::Store) {
         let mut inner = self.lock();
         let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
         if !drift.0.is_empty() {
@@ -319,9 +319,9 @@ impl Feed {
 }
 
 impl Inner {
-    fn take_in(&mut self, applied: Applied) -> Fed {
+    fn take_in(&mut self, applied: Applied) -> AppliedEntry {
         let index = applied.index;
-        self.dues.take_in(applied, |namespace, id| {
+        self.dues.handle_entry(applied, |namespace, id| {
             // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {
                 self.changes.push(Change { index, what: Changed::Trigger { namespace, id } });

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, mpsc};
 
-use leader::dues::Counting;
+use leader::dues::SplitTask;
 
 use super::feed::Feed;
 use super::machine::Rows;
@@ -11,7 +11,7 @@ use super::machine::Rows;
 pub struct Recount {
     /// The feed that receives the result.
     pub feed: Arc<Feed>,
-    pub counting: Counting,
+    pub counting: SplitTask,
     /// The rows as they were when the split began.
     pub snapshot: raft::Snapshot,
     /// The current rows, for further splits.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use leader::time_rules::Reading;
+use leader::time_rules::ClockReading;
 use parking_lot::Mutex;
 use scheduler::time::{Delay, Timestamp};
 use tokio::sync::watch;
@@ -34,7 +34,7 @@ struct Real {
 
 #[derive(Debug)]
 struct Virtual {
-    now: Mutex<Reading>,
+    now: Mutex<ClockReading>,
     /// The real time of the last advance.
     moved_at: Mutex<Instant>,
     moved: watch::Sender<()>,
@@ -60,7 +60,7 @@ impl Clock {
 
     /// Returns a virtual clock that shows `start` until it is advanced. Its monotonic time advances with its wall time.
     pub fn standing_at(start: Timestamp) -> Clock {
-        let now = Mutex::new(Reading { wall: start, mono: Duration::ZERO });
+        let now = Mutex::new(ClockReading { wall: start, mono: Duration::ZERO });
         let moved_at = Mutex::new(Instant::now());
         Clock(Source::Virtual(Arc::new(Virtual { now, moved_at, moved: watch::Sender::new(()) })))
     }
@@ -100,9 +100,9 @@ impl Clock {
     }
 
     /// Reads the wall time and the monotonic time.
-    pub fn read(&self) -> Reading {
+    pub fn read(&self) -> ClockReading {
         match &self.0 {
-            Source::Real(clock) => Reading { wall: clock.wall(), mono: clock.started.elapsed() },
+            Source::Real(clock) => ClockReading { wall: clock.wall(), mono: clock.started.elapsed() },
             Source::Virtual(clock) => *clock.now.lock(),
         }
     }
@@ -128,7 +128,7 @@ impl Clock {
         {
             let mut now = clock.now.lock();
             let by = to.since(now.wall);
-            *now = Reading { wall: now.wall.after(by), mono: now.mono + Duration::from_millis(by.as_millis()) };
+            *now = ClockReading { wall: now.wall.after(by), mono: now.mono + Duration::from_millis(by.as_millis()) };
             if by > Delay::ZERO {
                 *clock.moved_at.lock() = Instant::now();
             }
@@ -214,7 +214,7 @@ mod tests {
     async fn a_virtual_clock_moves_both_sides_and_only_forward() {
         let clock = Clock::standing_at(Timestamp::from_millis(1_000));
         assert!(clock.advance_to(Timestamp::from_millis(5_000)));
-        assert_eq!(clock.read(), Reading { wall: Timestamp::from_millis(5_000), mono: Duration::from_secs(4) });
+        assert_eq!(clock.read(), ClockReading { wall: Timestamp::from_millis(5_000), mono: Duration::from_secs(4) });
         clock.advance_to(Timestamp::from_millis(2_000));
         assert_eq!(clock.wall().as_millis(), 5_000);
         assert!(!Clock::real().advance_to(Timestamp::MAX));

@@ -5,7 +5,7 @@ use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
 use proto::v1;
 use scheduler::command;
-use scheduler::dispatcher::{Late, LateCause, WorkProgress};
+use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
 use scheduler::record::links::Dependency;
 use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 
@@ -46,7 +46,7 @@ pub fn dependency(dependency: Dependency) -> v1::Dependency {
 }
 
 /// Converts a trigger that was late in a partition that this node led.
-pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigger {
+pub fn late_trigger(node: u64, partition: u32, late: &LateTrigger) -> admin::LateTrigger {
     let cause = match late.cause {
         LateCause::NoLeader => admin::LateCause::NoLeader,
         LateCause::Consensus => admin::LateCause::Consensus,

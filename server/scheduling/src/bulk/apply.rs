@@ -11,7 +11,7 @@ use node::partition::Replica;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::command::Abort;
-use scheduler::dispatcher::Cause;
+use scheduler::dispatcher::WaitCause;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
@@ -200,7 +200,7 @@ impl BulkHandler {
                     .status
                     .lanes
                     .iter()
-                    .any(|lane| lane.lane == view.lane && lane.cause == Some(Cause::Paused))
+                    .any(|lane| lane.lane == view.lane && lane.cause == Some(WaitCause::Paused))
             };
             if crate::topics::backlog::knows_leases(&self.node, &dispatch_state) && views.iter().all(is_stopped) {
                 break;

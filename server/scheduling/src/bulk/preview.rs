@@ -61,7 +61,7 @@ impl BulkHandler {
         let _permit = self.acquire_page_permit()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
         let (status, page) =
-            partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, progress.cursor())?))).await?;
+            partition.read(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?))).await?;
         if progress.marks.len() == progress.partition as usize {
             progress.marks.push(PreviewMark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
         }

@@ -8,7 +8,9 @@ use node::validate::{self, Violations};
 use node::wire::{Range, child_counts, delay, delay_of, dependency, moment, receipt, status, token, token_of};
 use prost::Message;
 use proto::v1;
-use scheduler::dispatcher::{Delivery, Done, HeldLease, Hints, Outcome, OutcomeResult, Verdict, WorkProgress};
+use scheduler::dispatcher::{
+    Delivery, HeldLease, Outcome, OutcomeResult, RetryHints, Verdict, WorkProgress, WorkResult,
+};
 use scheduler::lane::Generation;
 use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
@@ -71,7 +73,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
 }
 
 /// Validates a lease that an executor sent. `field` is its path in the request.
-pub fn held_of(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
+pub fn parse_lease(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
     check_lease(lease).map_err(|error| prefix_fields(&format!("{field}."), error))
 }
 
@@ -96,7 +98,7 @@ fn progress_of(v1::Progress { done, total, message }: v1::Progress) -> Arc<WorkP
 }
 
 /// Converts a lease to its message in a response, which has no progress.
-pub fn lease(lease: HeldLease) -> v1::HeldLease {
+pub fn lease_message(lease: HeldLease) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -108,7 +110,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
 }
 
 /// Validates an outcome that an executor reported. `sequence` replaces the executor's own number.
-pub fn outcome_of(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
+pub fn parse_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
     let reported_sequence = outcome.sequence;
     check_outcome(outcome, sequence).map_err(|error| prefix_fields(&format!("outcomes[{reported_sequence}]."), error))
 }
@@ -138,20 +140,20 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             let keeps_output = !success.output.is_empty() && domain::triggers::TriggerOwner::of(&lease.id).is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.payload("success.output", &output);
-            done.unwrap_or(Done::Success { business: Bytes::new(), output })
+            done.unwrap_or(WorkResult::Success { business: Bytes::new(), output })
         }
         Some(ProtoOutcome::Retry(failure)) => {
             let after =
                 failure.retry_after.map(|duration| delay_of(&mut v, "retry.retry_after", &duration, Range(0, DAY_MS)));
-            let hints = Hints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
-            Done::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO), hints }
+            let hints = RetryHints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
+            WorkResult::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO), hints }
         }
-        Some(ProtoOutcome::Fail(failure)) => Done::Fail { error: validate::kept(failure.error) },
-        Some(ProtoOutcome::Release(release)) => Done::Release { no_effect: release.no_effect },
+        Some(ProtoOutcome::Fail(failure)) => WorkResult::Fail { error: validate::kept(failure.error) },
+        Some(ProtoOutcome::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(ProtoOutcome::Snooze(snooze)) => {
             let after = delay_of(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), Range(1, DAY_MS));
             let cause = snooze.cause();
-            let hints = Hints {
+            let hints = RetryHints {
                 at_least: cause == v1::SnoozeCause::Throttled,
                 at_once: cause == v1::SnoozeCause::Interrupted,
                 no_effect: snooze.no_effect,
@@ -159,13 +161,13 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             let reason = if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::kept(snooze.reason) };
             match domain::triggers::TriggerOwner::of(&lease.id) {
                 // Older handlers of gifts and orders, which give no cause, detect a possible duplicate by the attempt.
-                Some(_) if cause == v1::SnoozeCause::Unspecified => Done::Retry { error: reason, after, hints },
-                _ => Done::Snooze { reason, after, hints },
+                Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
+                _ => WorkResult::Snooze { reason, after, hints },
             }
         }
         None => {
             v.push("outcome", "expected one of success, retry, fail, release, snooze, got none");
-            Done::Fail { error: String::new() }
+            WorkResult::Fail { error: String::new() }
         }
     };
     let result = domain::results::to_approval_decision(&lease.id, result);

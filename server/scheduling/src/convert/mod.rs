@@ -15,7 +15,7 @@ pub(crate) mod transact;
 use node::error::Error;
 
 pub use debounce::debounce;
-pub use deliveries::{deliveries, held_of, lease, outcome_failed, outcome_of, outcome_results};
+pub use deliveries::{deliveries, lease_message, outcome_failed, outcome_results, parse_lease, parse_outcome};
 pub use requests::{
     ValidatedSchedule, cancel, close_children, drop_letter, requeue, reschedule, run_now, schedule, topic_settings,
     when_of,

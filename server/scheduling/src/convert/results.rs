@@ -10,7 +10,7 @@ use prost_types::Any;
 use proto::gift::v1;
 use proto::notification::v1 as notification;
 use proto::payment::v1 as payment;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 
 /// The message types that are accepted as results.
 const RESULTS: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
@@ -22,7 +22,7 @@ const RESULT_BYTES_MAX: usize = 128 << 10;
 
 /// Converts the result of a trigger, which must be about the same gift as the trigger. The error states what was
 /// expected.
-pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
+pub(crate) fn done(trigger: &str, result: &Any) -> Result<WorkResult, String> {
     if result.value.len() > RESULT_BYTES_MAX {
         return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
     }
@@ -148,7 +148,7 @@ mod tests {
     fn a_notification_result_belongs_to_its_trigger() {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
         let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
-        let Ok(Done::Success { business, .. }) = done(&trigger("g"), &result) else { panic!("a command") };
+        let Ok(WorkResult::Success { business, .. }) = done(&trigger("g"), &result) else { panic!("a command") };
         let expected = NotificationReport {
             gift: "g".into(),
             number: 7,

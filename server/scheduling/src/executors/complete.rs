@@ -24,10 +24,10 @@ impl ExecutorHandler {
         caller: &Caller,
         mut call: Call,
     ) -> Result<v1::CompleteResponse, Error> {
-        let mut v = Violations::new();
-        v.executor("executor", &message.executor);
-        v.batch("outcomes", message.outcomes.len());
-        v.finish(())?;
+        let mut violations = Violations::new();
+        violations.executor("executor", &message.executor);
+        violations.batch("outcomes", message.outcomes.len());
+        violations.finish(())?;
         if !call.forwarded {
             call.can_wait = message.outcomes.len() == 1 && self.watches.has_idle_workers(&message.executor);
         }
@@ -38,17 +38,17 @@ impl ExecutorHandler {
             false => vec![None; message.outcomes.len()],
         };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
-        let mut of_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
-        for (place, outcome) in message.outcomes.into_iter().enumerate() {
-            if results[place].is_none() {
-                of_partition.entry(outcome.partition).or_default().push((place, outcome));
+        let mut by_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
+        for (index, outcome) in message.outcomes.into_iter().enumerate() {
+            if results[index].is_none() {
+                by_partition.entry(outcome.partition).or_default().push((index, outcome));
             }
         }
-        let parts = of_partition
-            .into_iter()
-            .map(|(partition, outcomes)| self.complete_in(partition, &executor, outcomes, omit_receipts, call));
-        for (place, result) in futures::future::join_all(parts).await.into_iter().flatten() {
-            results[place] = Some(result);
+        let parts = by_partition.into_iter().map(|(partition, outcomes)| {
+            self.complete_in_partition(partition, &executor, outcomes, omit_receipts, call)
+        });
+        for (index, result) in futures::future::join_all(parts).await.into_iter().flatten() {
+            results[index] = Some(result);
         }
         let results = results.into_iter().zip(sequences).map(|(result, sequence)| {
             let missing = || Error::OutcomeUnknown { reason: "no result in time".into() };
@@ -62,7 +62,7 @@ impl ExecutorHandler {
         Ok(v1::CompleteResponse { results })
     }
 
-    pub(super) async fn complete_in(
+    pub(super) async fn complete_in_partition(
         &self,
         partition: u32,
         executor: &Arc<str>,
@@ -70,52 +70,55 @@ impl ExecutorHandler {
         omit_receipts: bool,
         call: Call,
     ) -> Vec<(usize, v1::OutcomeResult)> {
-        let places: Vec<(usize, u64)> = outcomes.iter().map(|(place, one)| (*place, one.sequence)).collect();
-        let fail = |error: Error| -> Vec<(usize, v1::OutcomeResult)> {
-            places.iter().map(|(place, sequence)| (*place, convert::outcome_failed(*sequence, error.clone()))).collect()
+        let indexes: Vec<(usize, u64)> = outcomes.iter().map(|(index, outcome)| (*index, outcome.sequence)).collect();
+        let fail_all = |error: Error| -> Vec<(usize, v1::OutcomeResult)> {
+            indexes
+                .iter()
+                .map(|(index, sequence)| (*index, convert::outcome_failed(*sequence, error.clone())))
+                .collect()
         };
         let partition = match self.node.partition(partition) {
             Ok(partition) => partition,
-            Err(error) => return fail(error),
+            Err(error) => return fail_all(error),
         };
         if !partition.proposer().is_leading() {
             let error = partition.not_leader();
-            let Some(leader) = call.pass_on_to(&error) else { return fail(error) };
+            let Some(leader) = call.pass_on_to(&error) else { return fail_all(error) };
             let channel = match self.node.forwarder().channel(&leader) {
                 Ok(channel) => channel,
-                Err(error) => return fail(error),
+                Err(error) => return fail_all(error),
             };
-            let (places, outcomes): (Vec<usize>, Vec<_>) = outcomes.into_iter().unzip();
+            let (indexes, outcomes): (Vec<usize>, Vec<_>) = outcomes.into_iter().unzip();
             let message = v1::CompleteRequest { executor: executor.to_string(), outcomes, omit_receipts };
             let mut client = ExecutorServiceClient::new(channel);
-            let answer = client.complete(call.passed_on(message)).map_err(forward::failed).boxed();
-            return match self.node.await_leader(partition, answer).await {
-                Ok(answer) => places.into_iter().zip(answer.into_inner().results).collect(),
-                Err(error) => fail(error),
+            let response = client.complete(call.passed_on(message)).map_err(forward::failed).boxed();
+            return match self.node.await_leader(partition, response).await {
+                Ok(response) => indexes.into_iter().zip(response.into_inner().results).collect(),
+                Err(error) => fail_all(error),
             };
         }
         let mut results = Vec::new();
-        let mut valid = Vec::new();
-        for (place, outcome) in outcomes {
+        let mut valid_outcomes = Vec::new();
+        for (index, outcome) in outcomes {
             let sequence = outcome.sequence;
             // Use the index as the sequence number, because a caller may send the same number twice.
-            match convert::outcome_of(outcome, place as u64) {
-                Ok(outcome) => valid.push(outcome),
-                Err(error) => results.push((place, convert::outcome_failed(sequence, error))),
+            match convert::parse_outcome(outcome, index as u64) {
+                Ok(outcome) => valid_outcomes.push(outcome),
+                Err(error) => results.push((index, convert::outcome_failed(sequence, error))),
             }
         }
-        let refused = self.admit_outputs(partition.number(), &mut valid).await;
-        results.extend(refused.into_iter().map(|result| (result.sequence as usize, result)));
-        if valid.is_empty() {
+        let rejections = self.admit_outputs(partition.number(), &mut valid_outcomes).await;
+        results.extend(rejections.into_iter().map(|result| (result.sequence as usize, result)));
+        if valid_outcomes.is_empty() {
             return results;
         }
         let decided = async {
             let dispatcher = partition.ready().await?;
-            let (reply, answer) = oneshot::channel();
+            let (reply, response) = oneshot::channel();
             let executor = executor.clone();
-            let report = Event::Call { executor, outcomes: valid, can_wait: call.can_wait, reply };
+            let report = Event::Call { executor, outcomes: valid_outcomes, can_wait: call.can_wait, reply };
             dispatcher.send(partition.number(), report).await?;
-            answer.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
+            response.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
         };
         match decided.await {
             Ok(decided) => {
@@ -125,7 +128,7 @@ impl ExecutorHandler {
             }
             // Later results replace earlier ones, so an invalid outcome keeps its own error and does not look
             // retryable.
-            Err(error) => fail(error).into_iter().chain(results).collect(),
+            Err(error) => fail_all(error).into_iter().chain(results).collect(),
         }
     }
 }

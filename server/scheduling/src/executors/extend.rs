@@ -21,7 +21,7 @@ use super::ExecutorHandler;
 use crate::convert;
 
 /// The timeout of a call that only reports a worker's presence to another node.
-const PRESENCE_WITHIN: Duration = Duration::from_secs(1);
+const PRESENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ExecutorHandler {
     pub(crate) async fn extend_all(
@@ -31,69 +31,72 @@ impl ExecutorHandler {
         call: Call,
     ) -> Result<v1::ExtendLeasesResponse, Error> {
         caller.check_namespace(&message.namespace)?;
-        let mut v = Violations::new();
-        v.executor("executor", &message.executor);
-        let namespace = v.namespace("namespace", message.namespace);
-        v.not_reserved_namespace("namespace", &namespace);
-        v.batch("leases", message.leases.len());
-        v.finish(())?;
-        let mut answer = v1::ExtendLeasesResponse::default();
-        let mut of_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
-        let (mut leases, mut held) = (message.leases, Vec::new());
-        for (place, lease) in leases.iter_mut().enumerate() {
-            let field = format!("leases[{place}]");
+        let mut violations = Violations::new();
+        violations.executor("executor", &message.executor);
+        let namespace = violations.namespace("namespace", message.namespace);
+        violations.not_reserved_namespace("namespace", &namespace);
+        violations.batch("leases", message.leases.len());
+        violations.finish(())?;
+        let mut response = v1::ExtendLeasesResponse::default();
+        let mut by_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
+        let mut leases = message.leases;
+        let mut held = Vec::new();
+        for (index, lease) in leases.iter_mut().enumerate() {
+            let field = format!("leases[{index}]");
             if !lease.namespace.is_empty() && lease.namespace != namespace {
                 return Err(Error::invalid(format!("{field}.namespace"), format!("expected {namespace:?} or nothing")));
             }
             lease.namespace.clone_from(&namespace);
-            held.push(convert::held_of(lease.clone(), &field)?);
+            held.push(convert::parse_lease(lease.clone(), &field)?);
         }
         let allowed = self.may_hold(caller, &leases).await;
         for ((lease, held), allowed) in leases.into_iter().zip(held).zip(allowed) {
             match allowed {
                 Ok(true) => {
-                    of_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
+                    by_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
                 }
-                Ok(false) => answer.lost.push(convert::lease(held)),
+                Ok(false) => response.lost.push(convert::lease_message(held)),
                 // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }
         }
-        if let Some(lease) = of_partition.values().flatten().next() {
+        if let Some(lease) = by_partition.values().flatten().next() {
             let name = PollerName { namespace: lease.namespace.clone(), executor: message.executor.as_str().into() };
             self.report_presence_here(&name, lease);
             if !call.is_forwarded() {
                 self.report_presence_elsewhere(
                     &name,
-                    &convert::lease(lease.clone()),
+                    &convert::lease_message(lease.clone()),
                     message.not_started,
-                    of_partition.keys().copied(),
+                    by_partition.keys().copied(),
                 );
             }
         }
         // One partition that does not respond must not make the whole call time out.
-        let parts = of_partition.into_iter().map(|(partition, leases)| {
+        let parts = by_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
                 call.left() / 2,
-                self.extend_in(partition, &message.executor, &namespace, leases, message.not_started, call),
+                self.extend_in_partition(partition, &message.executor, &namespace, leases, message.not_started, call),
             )
             .map(move |part| (partition, part))
         });
         for (partition, part) in futures::future::join_all(parts).await {
             if let Ok(Some(part)) = part {
-                answer.extended.extend(part.extended);
-                answer.lost.extend(part.lost);
+                response.extended.extend(part.extended);
+                response.lost.extend(part.lost);
             } else if self.node.is_cut_off_from(self.node.partition(partition)?) {
                 return Err(Error::LeaderUnreachable { partition });
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Reports a worker to all partitions that this node leads. A worker serves every partition, but a call of it may
     /// reach only one.
     fn report_presence_here(&self, name: &PollerName, lease: &HeldLease) {
-        let (handler, name, lease) = (self.clone(), name.clone(), lease.clone());
+        let handler = self.clone();
+        let name = name.clone();
+        let lease = lease.clone();
         // In the background, because the topic may have to come from another node.
         tokio::spawn(async move {
             let dispatchers: Vec<_> = handler.node.led().iter().filter_map(|replica| replica.dispatcher()).collect();
@@ -106,7 +109,7 @@ impl ExecutorHandler {
         });
     }
 
-    /// Reports a worker to the other nodes that lead a partition outside `reached`, in the background.
+    /// Reports a worker to the other nodes that lead a partition outside `reached_partitions`, in the background.
     ///
     /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
     /// that does not lead the lease's partition changes nothing. It repeats `not_started`, so that it claims no offer.
@@ -115,11 +118,13 @@ impl ExecutorHandler {
         name: &PollerName,
         lease: &v1::HeldLease,
         not_started: bool,
-        reached: impl IntoIterator<Item = u32>,
+        reached_partitions: impl IntoIterator<Item = u32>,
     ) {
-        let (call, reached) = (Call::within(PRESENCE_WITHIN), BTreeSet::from_iter(reached));
-        let missed = self.node.partitions().iter().filter(|partition| !reached.contains(&partition.number()));
-        let leaders = missed.filter_map(|partition| partition.group().leadership().borrow().leader.clone());
+        let call = Call::within(PRESENCE_TIMEOUT);
+        let reached_partitions = BTreeSet::from_iter(reached_partitions);
+        let other_partitions =
+            self.node.partitions().iter().filter(|partition| !reached_partitions.contains(&partition.number()));
+        let leaders = other_partitions.filter_map(|partition| partition.group().leadership().borrow().leader.clone());
         let others = leaders.filter(|leader| leader.node != self.node.raft().id());
         for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
             let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
@@ -129,7 +134,7 @@ impl ExecutorHandler {
                 leases: vec![lease.clone()],
                 not_started,
             });
-            tokio::spawn(tokio::time::timeout(PRESENCE_WITHIN, async move {
+            tokio::spawn(tokio::time::timeout(PRESENCE_TIMEOUT, async move {
                 drop(ExecutorServiceClient::new(channel).extend_leases(request).await);
             }));
         }
@@ -137,18 +142,20 @@ impl ExecutorHandler {
 
     /// Returns the topic of a lease. This node may never have seen a poll of its worker.
     async fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
-        let (namespace, id) = (&*lease.namespace, &*lease.id);
+        let namespace = &*lease.namespace;
+        let id = &*lease.id;
         if let Some(replica) = self.node.partition_of(namespace, id).local() {
             let trigger = replica.find_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
-        let trigger = Box::pin(self.triggers.call_leader(request, Call::within(PRESENCE_WITHIN))).await.ok()?.trigger?;
+        let trigger =
+            Box::pin(self.triggers.call_leader(request, Call::within(PRESENCE_TIMEOUT))).await.ok()?.trigger?;
         (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 
     /// Renews the leases of one partition. Returns `None` if no leader responds.
-    async fn extend_in(
+    async fn extend_in_partition(
         &self,
         number: u32,
         executor: &str,
@@ -157,11 +164,12 @@ impl ExecutorHandler {
         not_started: bool,
         call: Call,
     ) -> Option<v1::ExtendLeasesResponse> {
-        let named = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease).collect() };
+        let to_messages =
+            |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease_message).collect() };
         let partition = self.node.partition(number).ok()?;
         match partition.ready().await {
             Ok(dispatcher) => {
-                let (reply, answer) = oneshot::channel();
+                let (reply, response) = oneshot::channel();
                 let event = Event::ExtendByCall {
                     executor: executor.into(),
                     namespace: namespace.into(),
@@ -170,14 +178,17 @@ impl ExecutorHandler {
                     reply,
                 };
                 dispatcher.send(number, event).await.ok()?;
-                let answer = answer.await.ok()?;
-                Some(v1::ExtendLeasesResponse { extended: named(answer.extended), lost: named(answer.lost) })
+                let response = response.await.ok()?;
+                Some(v1::ExtendLeasesResponse {
+                    extended: to_messages(response.extended),
+                    lost: to_messages(response.lost),
+                })
             }
             Err(error) => {
                 let channel = self.node.forwarder().channel(&call.pass_on_to(&error)?).ok()?;
                 let with_progress = |lease: HeldLease| v1::HeldLease {
                     progress: lease.progress.as_deref().map(node::wire::progress),
-                    ..convert::lease(lease)
+                    ..convert::lease_message(lease)
                 };
                 let message = v1::ExtendLeasesRequest {
                     executor: executor.into(),
@@ -186,8 +197,8 @@ impl ExecutorHandler {
                     not_started,
                 };
                 let mut client = ExecutorServiceClient::new(channel);
-                let answer = client.extend_leases(call.passed_on(message)).map_err(forward::failed).boxed();
-                Some(self.node.await_leader(partition, answer).await.ok()?.into_inner())
+                let response = client.extend_leases(call.passed_on(message)).map_err(forward::failed).boxed();
+                Some(self.node.await_leader(partition, response).await.ok()?.into_inner())
             }
         }
     }

@@ -1,6 +1,6 @@
 //! `/v1/namespaces/{namespace}/work`: the unary calls of executors.
 //!
-//! They are not declared calls, because a poll may exceed the call timeout, and all three check the topics of the
+//! Their routes are written by hand, because a poll may exceed the call timeout, and all three check the topics of the
 //! caller's key.
 
 use axum::extract::State;
@@ -27,12 +27,12 @@ pub(crate) async fn poll(
     take_from_path(&mut message.namespace, &namespace, "namespace")?;
     caller.check_subscription(&namespace, &message.topics)?;
     let revoked = api.gateway.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
-    let answer = tokio::select! {
+    let response = tokio::select! {
         biased;
         error = revoked => Err(error),
-        answer = api.handler.poll_all(message) => answer,
+        response = api.handler.poll_all(message) => response,
     };
-    JsonResponse::of(&answer?)
+    JsonResponse::of(&response?)
 }
 
 /// Renews leases.
@@ -58,28 +58,28 @@ pub(crate) async fn complete(
     Path(namespace): Path<String>,
     body: Json,
 ) -> Result<JsonResponse, Problem> {
-    let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
+    let namespace = Violations::check(|violations| violations.namespace("namespace", namespace))?;
     let mut message: v1::CompleteRequest = body.message()?;
-    for (place, outcome) in message.outcomes.iter_mut().enumerate() {
-        take_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{place}].namespace"))?;
+    for (index, outcome) in message.outcomes.iter_mut().enumerate() {
+        take_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
     }
     let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
-    let mut answer = api.call("Complete", deadline, message, handle).await?;
-    if answer.results.iter().all(|result| result.error.is_none()) {
-        return JsonResponse::of(&answer);
+    let mut response = api.call("Complete", deadline, message, handle).await?;
+    if response.results.iter().all(|result| result.error.is_none()) {
+        return JsonResponse::of(&response);
     }
     // Write the error of an item as a problem, like any other error.
-    let errors: Vec<_> = answer.results.iter_mut().map(|result| result.error.take()).collect();
-    let mut answer = protojson::response(&answer)?;
-    for (place, error) in errors.into_iter().enumerate() {
+    let errors: Vec<_> = response.results.iter_mut().map(|result| result.error.take()).collect();
+    let mut response = protojson::response(&response)?;
+    for (index, error) in errors.into_iter().enumerate() {
         let Some(error) = error else { continue };
         // The protocol identifies an outcome by its sequence number, which HTTP callers omit. Use the index instead.
-        let by_place = |field: &str| match field.strip_prefix("outcomes[").and_then(|rest| rest.split_once(']')) {
-            Some((_, rest)) => format!("outcomes[{place}]{rest}"),
+        let indexed_field = |field: &str| match field.strip_prefix("outcomes[").and_then(|rest| rest.split_once(']')) {
+            Some((_, rest)) => format!("outcomes[{index}]{rest}"),
             None => field.to_owned(),
         };
-        answer["results"][place]["error"] =
-            json!(Problem::from(error).with_fields(by_place).for_request(uri.path(), ""));
+        response["results"][index]["error"] =
+            json!(Problem::from(error).with_fields(indexed_field).for_request(uri.path(), ""));
     }
-    Ok(JsonResponse(answer.to_string().into_bytes()))
+    Ok(JsonResponse(response.to_string().into_bytes()))
 }

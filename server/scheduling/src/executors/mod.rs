@@ -1,7 +1,12 @@
 //! The calls of executors: the stream of work, polls, outcomes and lease renewals.
+//!
+//! - Streams: `service` runs them, `relay` forwards them to a leader, and `responses` encodes their messages.
+//! - Polls: `poll` uses `watch` and `selection` to find the partitions with work, and `poller` to take it.
+//! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
+//! - `scope` restricts all of them to the topics of the caller's key.
 
 mod complete;
-mod deflector;
+mod cut_off;
 mod extend;
 pub(crate) mod http;
 mod outputs;
@@ -21,29 +26,29 @@ mod watch;
 use node::Node;
 
 use crate::triggers::TriggerHandler;
-use deflector::Deflector;
+use cut_off::CutOffRejector;
 
-/// Answers the calls of executors. None of them is declared.
+/// Handles the calls of executors. Their routes are written by hand, and not generated from the protocol.
 #[derive(Clone)]
 pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
-    watches: watch::Watches,
-    outputs: outputs::Outputs,
-    poll_deflector: Deflector,
-    lookup_deflector: Deflector,
+    watches: watch::ReadinessWatches,
+    outputs: outputs::OutputBudgets,
+    poll_rejector: CutOffRejector,
+    lookup_rejector: CutOffRejector,
 }
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
         node.serve::<readiness::AwaitReadiness>();
         ExecutorHandler {
-            outputs: outputs::Outputs::new(&node),
+            outputs: outputs::OutputBudgets::new(&node),
             node,
             triggers,
-            watches: watch::Watches::default(),
-            poll_deflector: Deflector::default(),
-            lookup_deflector: Deflector::default(),
+            watches: watch::ReadinessWatches::default(),
+            poll_rejector: CutOffRejector::default(),
+            lookup_rejector: CutOffRejector::default(),
         }
     }
 }

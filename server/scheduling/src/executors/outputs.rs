@@ -10,7 +10,7 @@ use node::Node;
 use node::admission::Intake;
 use node::error::Error;
 use proto::v1;
-use scheduler::dispatcher::{Done, HeldLease, Outcome};
+use scheduler::dispatcher::{HeldLease, Outcome, WorkResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ExecutorHandler;
@@ -21,32 +21,32 @@ const BUDGET_BYTES_MIN: usize = 128 << 10;
 
 /// For each partition, the bytes of further outputs that may wait for the log. Clones share them.
 #[derive(Clone)]
-pub(super) struct Outputs(Arc<[Arc<Semaphore>]>);
+pub(super) struct OutputBudgets(Arc<[Arc<Semaphore>]>);
 
-impl Outputs {
+impl OutputBudgets {
     /// Gives each partition half the size of its proposer's queue, so that other commands still fit.
-    pub fn new(node: &Node) -> Outputs {
+    pub fn new(node: &Node) -> OutputBudgets {
         let bytes = (node.config().proposer.queue_bytes_max / 2).max(BUDGET_BYTES_MIN);
-        Outputs(node.partitions().iter().map(|_| Arc::new(Semaphore::new(bytes))).collect())
+        OutputBudgets(node.partitions().iter().map(|_| Arc::new(Semaphore::new(bytes))).collect())
     }
 
     /// Returns a copy of an output that counts against the budget until its last clone is dropped. The original may
     /// keep its whole request in memory.
-    fn count(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
+    fn charge(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
         let permit = self.0[partition as usize].clone().try_acquire_many_owned(output.len() as u32).map_err(|_| {
             node::metrics::count(node::metrics::OVERLOADED);
             Error::Overloaded { what: "the queue of outputs", retry_after: Duration::from_millis(100) }
         })?;
-        Ok(Bytes::from_owner(Counted { output: output.to_vec(), _permit: permit }))
+        Ok(Bytes::from_owner(BudgetedOutput { output: output.to_vec(), _permit: permit }))
     }
 }
 
-struct Counted {
+struct BudgetedOutput {
     output: Vec<u8>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl AsRef<[u8]> for Counted {
+impl AsRef<[u8]> for BudgetedOutput {
     fn as_ref(&self) -> &[u8] {
         &self.output
     }
@@ -55,18 +55,19 @@ impl AsRef<[u8]> for Counted {
 impl ExecutorHandler {
     /// Prepares the outputs of validated outcomes on the leader. Removes the rejected ones, and returns their results.
     pub(super) async fn admit_outputs(&self, partition: u32, outcomes: &mut Vec<Outcome>) -> Vec<v1::OutcomeResult> {
-        let (mut places, mut results) = (Vec::new(), Vec::new());
-        for (place, Outcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {
-            if let Done::Success { output, .. } = result
+        let mut rejected_indexes = Vec::new();
+        let mut results = Vec::new();
+        for (index, Outcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {
+            if let WorkResult::Success { output, .. } = result
                 && !output.is_empty()
                 && let Err(error) = self.admit_output(partition, lease, output).await
             {
-                places.push(place);
+                rejected_indexes.push(index);
                 results.push(convert::outcome_failed(*sequence, error));
             }
         }
-        if !places.is_empty() {
-            let mut is_rejected = (0..).map(|place| places.binary_search(&place).is_ok());
+        if !rejected_indexes.is_empty() {
+            let mut is_rejected = (0..).map(|index| rejected_indexes.binary_search(&index).is_ok());
             outcomes.retain(|_| is_rejected.next() == Some(false));
         }
         results
@@ -76,7 +77,7 @@ impl ExecutorHandler {
         let replica = self.node.partition(partition)?.replica()?;
         let intake = Intake::of(&self.node, &replica, &lease.namespace).await?;
         intake.seal(&lease.id, output)?;
-        *output = self.outputs.count(partition, output)?;
+        *output = self.outputs.charge(partition, output)?;
         Ok(())
     }
 }

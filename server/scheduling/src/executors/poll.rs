@@ -19,20 +19,20 @@ use scheduler::dispatcher::Hello;
 use tokio::time::Instant;
 
 use super::ExecutorHandler;
-use super::poll_failures::{Failure, Failures};
+use super::poll_failures::{PollFailure, PollFailures};
 use super::poller::{DELIVERY_BYTES_MAX, Poller, ResponsePart};
-use super::selection::Selection;
-use super::watch::Watch;
+use super::selection::PartitionSelection;
+use super::watch::ReadinessWatch;
 
 const WAIT_MS_MAX: u64 = 60_000;
 /// The longest time that an empty poll stays open. Proxies and load balancers time out after 60 s.
-const HELD_MAX: Duration = Duration::from_secs(55);
+const OPEN_TIME_MAX: Duration = Duration::from_secs(55);
 /// The longest time after its `wait` in which a poll asks further partitions.
 const OVERTIME_MAX: Duration = Duration::from_secs(2);
 const DELIVERIES_MAX: u32 = 1_000;
 const LOST_POLLS_MAX: usize = 16;
 /// The most partitions that a poll asks at once. The response fits even if each returns its largest delivery.
-const WIDTH_MAX: usize = 32;
+const FAN_OUT_MAX: usize = 32;
 /// The longest time after its first delivery in which a poll asks further partitions.
 const GATHER_MAX: Duration = Duration::from_millis(250);
 /// A poll with a shorter `wait` may end before the watch reports work that was already due at its start.
@@ -42,21 +42,23 @@ const UNWATCHED_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ExecutorHandler {
     pub(crate) async fn poll_all(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
-        let mut v = Violations::new();
-        v.executor("executor", &message.executor);
-        let namespace: Arc<str> = v.namespace("namespace", message.namespace).into();
-        v.not_reserved_namespace("namespace", &namespace);
-        v.executor_topics("topics", &message.topics);
-        v.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
+        let mut violations = Violations::new();
+        violations.executor("executor", &message.executor);
+        let namespace: Arc<str> = violations.namespace("namespace", message.namespace).into();
+        violations.not_reserved_namespace("namespace", &namespace);
+        violations.executor_topics("topics", &message.topics);
+        violations.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
             format!("expected 1 to {DELIVERIES_MAX}, got {}", message.max)
         });
-        let wait = message.wait.map(|wait| wire::delay_of(&mut v, "wait", &wait, Range(0, WAIT_MS_MAX)));
-        check_lost_polls(&mut v, "lost_poll_ids", &message.lost_poll_ids);
-        let is_own = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
-        v.require(!is_own, "poll_id", || "expected a new number for each poll, got one of lost_poll_ids".into());
-        v.finish(())?;
-        self.poll_deflector.check(&self.node)?;
-        let wait = time_held(wait.map_or(0, |wait| wait.as_millis()));
+        let wait = message.wait.map(|wait| wire::delay_of(&mut violations, "wait", &wait, Range(0, WAIT_MS_MAX)));
+        check_lost_polls(&mut violations, "lost_poll_ids", &message.lost_poll_ids);
+        let lists_itself = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
+        violations.require(!lists_itself, "poll_id", || {
+            "expected a new number for each poll, got one of lost_poll_ids".into()
+        });
+        violations.finish(())?;
+        self.poll_rejector.check(&self.node)?;
+        let wait = open_time(wait.map_or(0, |wait| wait.as_millis()));
         let hello = Hello {
             executor: message.executor.into(),
             namespace,
@@ -72,9 +74,9 @@ impl ExecutorHandler {
         };
         let subscription = self.watches.subscribe(&self.node, &hello);
         let mut poll = LongPoll {
-            poller: Poller { handler: self.clone(), hello, failures: Failures::default() },
+            poller: Poller { handler: self.clone(), hello, failures: PollFailures::default() },
             watch: subscription.watch.clone(),
-            selection: Selection::new(self.node.partitions().len()),
+            selection: PartitionSelection::new(self.node.partitions().len()),
             max: message.max,
             deliveries: Vec::new(),
             bytes: 0,
@@ -82,7 +84,7 @@ impl ExecutorHandler {
         };
         poll.run(wait).boxed().await?;
         // A full response may have left work for the next poll.
-        if poll.width_max() == 0
+        if poll.fan_out_max() == 0
             && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_ready())
         {
             poll.watch.polls.wake_one(partition);
@@ -92,19 +94,21 @@ impl ExecutorHandler {
     }
 }
 
-fn time_held(wait_ms: u64) -> Duration {
-    Duration::from_millis(wait_ms).min(HELD_MAX)
+fn open_time(wait_ms: u64) -> Duration {
+    Duration::from_millis(wait_ms).min(OPEN_TIME_MAX)
 }
 
-pub(super) fn check_lost_polls(v: &mut Violations, field: &str, ids: &[u64]) {
-    v.require(ids.len() <= LOST_POLLS_MAX, field, || format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len()));
+pub(super) fn check_lost_polls(violations: &mut Violations, field: &str, ids: &[u64]) {
+    violations.require(ids.len() <= LOST_POLLS_MAX, field, || {
+        format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len())
+    });
 }
 
 /// One poll in progress.
 struct LongPoll {
     poller: Poller,
-    watch: Arc<Watch>,
-    selection: Selection,
+    watch: Arc<ReadinessWatch>,
+    selection: PartitionSelection,
     max: u32,
     deliveries: Vec<v1::Delivery>,
     /// The encoded size of `deliveries`.
@@ -122,7 +126,7 @@ impl LongPoll {
         // Any partition may have to take back the work of a lost poll.
         self.selection.asks_all = !self.poller.hello.lost_polls.is_empty();
         loop {
-            if !(0..node.partitions().len()).any(|partition| self.poller.reaches(partition)) {
+            if !(0..node.partitions().len()).any(|partition| self.poller.has_leader(partition)) {
                 return Err(Error::LeaderUnreachable { partition: 0 });
             }
             self.gather(deadline).await;
@@ -140,7 +144,7 @@ impl LongPoll {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let missed = self.poller.failures.find(&node, Failure::NotOpened);
+                let missed = self.poller.failures.find(&node, PollFailure::NotOpened);
                 return missed.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition }));
             }
         }
@@ -153,7 +157,7 @@ impl LongPoll {
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
         let can_be_listed = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
-        match failures.find(&handler.node, Failure::BrokenOff) {
+        match failures.find(&handler.node, PollFailure::BrokenOff) {
             Some(partition) if can_be_listed || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
             }
@@ -165,7 +169,8 @@ impl LongPoll {
     /// Takes the work that is waiting now. It begins with one partition, which may fill the whole response, and asks
     /// more of them in each further round.
     async fn gather(&mut self, deadline: Instant) {
-        let (mut width, mut until) = (1, deadline + OVERTIME_MAX);
+        let mut fan_out = 1;
+        let mut until = deadline + OVERTIME_MAX;
         loop {
             let now = Instant::now();
             if !self.deliveries.is_empty() {
@@ -173,23 +178,23 @@ impl LongPoll {
             }
             self.selection.is_ending = !self.deliveries.is_empty() || now >= deadline;
             let hints = self.watch.hints();
-            let count = width.min(self.width_max());
+            let count = fan_out.min(self.fan_out_max());
             let partitions = self.selection.next(&hints, count, |partition| self.watch.last_asked(partition));
             if partitions.is_empty() || now >= until {
                 return;
             }
-            let shares = self.divide(&partitions);
-            let mut takes = Vec::new();
+            let shares = self.divide_response(&partitions);
+            let mut requests = Vec::new();
             for &(partition, max, bytes_max) in &shares {
-                takes.push(self.poller.take(partition, max, bytes_max));
+                requests.push(self.poller.take(partition, max, bytes_max));
             }
-            for ((partition, max, _), part) in shares.into_iter().zip(join_all(takes).await) {
+            for ((partition, max, _), part) in shares.into_iter().zip(join_all(requests).await) {
                 if part.deliveries.len() < max as usize {
                     self.selection.exhaust(partition, hints[partition]);
                 }
-                self.keep(part);
+                self.add_part(part);
             }
-            width = (width * 4).min(WIDTH_MAX);
+            fan_out = (fan_out * 4).min(FAN_OUT_MAX);
         }
     }
 
@@ -200,37 +205,38 @@ impl LongPoll {
         }
         let stop = async {
             // A hint that changed just before the poll joined the queue has not woken it.
-            if !self.watch.hints().into_iter().enumerate().any(|(place, hint)| self.selection.wants(place, hint)) {
+            if !self.watch.hints().into_iter().enumerate().any(|(index, hint)| self.selection.should_ask(index, hint)) {
                 let _ = tokio::time::timeout_at(deadline, self.poller.handler.node.stopping()).await;
             }
         };
         let wakeup = self.watch.polls.wait(self.poller.hello.clone(), stop).await;
         match wakeup {
-            Some(Wakeup::Served(work)) => self.keep(work.into()),
+            Some(Wakeup::Served(work)) => self.add_part(work.into()),
             Some(Wakeup::Ask(partition)) => self.selection.woken_for = Some(partition),
-            None => self.selection = Selection::new(self.poller.handler.node.partitions().len()),
+            None => self.selection = PartitionSelection::new(self.poller.handler.node.partitions().len()),
         }
     }
 
     /// Returns the number of partitions among which the rest of the response can be divided.
-    fn width_max(&self) -> usize {
+    fn fan_out_max(&self) -> usize {
         let by_bytes = LISTED_BYTES_MAX.saturating_sub(self.bytes) / (DELIVERY_BYTES_MAX + 1);
-        WIDTH_MAX.min(by_bytes).min((self.max as usize).saturating_sub(self.deliveries.len()))
+        FAN_OUT_MAX.min(by_bytes).min((self.max as usize).saturating_sub(self.deliveries.len()))
     }
 
     /// Gives these partitions their turn, and returns each with its share of the remaining deliveries and bytes.
-    fn divide(&self, partitions: &[usize]) -> Vec<(usize, u32, usize)> {
-        let (count, left) = (partitions.len(), self.max as usize - self.deliveries.len());
-        let shares = partitions.iter().enumerate().map(|(place, &partition)| {
+    fn divide_response(&self, partitions: &[usize]) -> Vec<(usize, u32, usize)> {
+        let count = partitions.len();
+        let deliveries_left = self.max as usize - self.deliveries.len();
+        let shares = partitions.iter().enumerate().map(|(index, &partition)| {
             self.watch.record_ask(partition);
-            let max = left / count + usize::from(place < left % count);
+            let max = deliveries_left / count + usize::from(index < deliveries_left % count);
             // A partition stops after the first delivery that exceeds its limit, so leave room for that delivery.
             (partition, max as u32, (LISTED_BYTES_MAX - self.bytes) / count - DELIVERY_BYTES_MAX)
         });
         shares.collect()
     }
 
-    fn keep(&mut self, part: ResponsePart) {
+    fn add_part(&mut self, part: ResponsePart) {
         if !part.deliveries.is_empty() {
             self.bytes += part.deliveries.iter().map(Message::encoded_len).sum::<usize>();
             self.deliveries.extend(part.deliveries);
@@ -253,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_longest_poll_ends_before_a_proxy_gives_up() {
-        assert_eq!(time_held(30_000), Duration::from_secs(30));
-        assert!(time_held(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_TIMEOUT * 2 < Duration::from_secs(60));
+        assert_eq!(open_time(30_000), Duration::from_secs(30));
+        assert!(open_time(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_TIMEOUT * 2 < Duration::from_secs(60));
     }
 }

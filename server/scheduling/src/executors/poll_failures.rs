@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 /// The way in which a request to another node failed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Failure {
+pub(super) enum PollFailure {
     /// The leader has delivered nothing.
     NotOpened,
     /// The leader may have leased work whose deliveries never arrived.
@@ -18,20 +18,20 @@ pub(super) enum Failure {
 
 /// The term of each failure of one poll, by its kind and partition. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Failures(Arc<Mutex<BTreeMap<(Failure, u32), u64>>>);
+pub(super) struct PollFailures(Arc<Mutex<BTreeMap<(PollFailure, u32), u64>>>);
 
-impl Failures {
+impl PollFailures {
     /// Returns the function that records the failure of a new request. That request makes up for any that did not open.
-    pub fn recorder(&self, partition: &Partition) -> impl Fn(Failure) + Clone + use<> {
+    pub fn recorder(&self, partition: &Partition) -> impl Fn(PollFailure) + Clone + use<> {
         let failures = self.0.clone();
         let number = partition.number();
         let term = term_of(partition);
-        failures.lock().remove(&(Failure::NotOpened, number));
+        failures.lock().remove(&(PollFailure::NotOpened, number));
         move |failure| _ = failures.lock().insert((failure, number), term)
     }
 
     /// Returns a partition with this failure in its current term. A new leader delivers lost work again by itself.
-    pub fn find(&self, node: &Node, wanted: Failure) -> Option<u32> {
+    pub fn find(&self, node: &Node, wanted: PollFailure) -> Option<u32> {
         self.0.lock().iter().find_map(|(&(failure, number), &term)| {
             (failure == wanted && term == term_of(&node.partitions()[number as usize])).then_some(number)
         })

@@ -12,91 +12,95 @@ use proto::v1::work_response::Message;
 use tokio::time::timeout;
 
 use super::ExecutorHandler;
-use super::poll_failures::Failure;
+use super::poll_failures::PollFailure;
 
 /// The timeout for the welcome of another node, and again for its deliveries.
 pub(super) const REMOTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a response that has timed out is still read.
-const LATE_MAX: Duration = Duration::from_secs(15);
+const LATE_READ_MAX: Duration = Duration::from_secs(15);
 
 /// The messages of a response. They end at the first error.
-type Answers = BoxStream<'static, Message>;
+type ResponseStream = BoxStream<'static, Message>;
 
-pub(super) struct Remote {
-    answers: Answers,
+pub(super) struct RemotePoll {
+    responses: ResponseStream,
     /// Takes over the rest of the response if it times out or the poll is cancelled. Those deliveries would otherwise
     /// wait for their leases to expire, and lose an attempt.
-    give_up: Option<Box<dyn FnOnce(Answers) + Send>>,
+    on_abandon: Option<Box<dyn FnOnce(ResponseStream) + Send>>,
 }
 
-impl Remote {
+impl RemotePoll {
     pub fn new(
         handler: ExecutorHandler,
         endpoint: String,
         hello: v1::Hello,
-        record: impl Fn(Failure) + Clone + Send + 'static,
-    ) -> Remote {
+        record_failure: impl Fn(PollFailure) + Clone + Send + 'static,
+    ) -> RemotePoll {
         let executor = hello.executor.as_str().into();
         let caller = handler.clone();
         let request = v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) };
-        let opening = async move { caller.work_at(&endpoint, stream::iter([request]).boxed()).await };
-        let answers = stream::once(opening).try_flatten().scan(record.clone(), |record, answer| {
-            if let Err(status) = &answer {
-                record(if forward::has_broken_off(status) { Failure::BrokenOff } else { Failure::NotOpened });
+        let opening = async move { caller.open_stream_to(&endpoint, stream::iter([request]).boxed()).await };
+        let responses = stream::once(opening).try_flatten().scan(record_failure.clone(), |record_failure, response| {
+            if let Err(status) = &response {
+                record_failure(if forward::has_broken_off(status) {
+                    PollFailure::BrokenOff
+                } else {
+                    PollFailure::NotOpened
+                });
             }
-            std::future::ready(answer.ok().and_then(|answer| answer.message))
+            std::future::ready(response.ok().and_then(|response| response.message))
         });
-        let give_up = move |answers| {
-            record(Failure::BrokenOff);
-            tokio::spawn(release_late(handler, executor, answers));
+        let on_abandon = move |responses| {
+            record_failure(PollFailure::BrokenOff);
+            tokio::spawn(release_late(handler, executor, responses));
         };
-        Remote { answers: answers.fuse().boxed(), give_up: Some(Box::new(give_up)) }
+        RemotePoll { responses: responses.fuse().boxed(), on_abandon: Some(Box::new(on_abandon)) }
     }
 
     /// Sends the request, and returns the deliveries that arrive in time.
     pub async fn read(mut self) -> Vec<v1::Delivery> {
-        let mut found = Vec::new();
-        let Ok(_welcome) = timeout(REMOTE_TIMEOUT, self.answers.next()).await else { return found };
+        let mut deliveries = Vec::new();
+        let Ok(_welcome) = timeout(REMOTE_TIMEOUT, self.responses.next()).await else { return deliveries };
         let rest = async {
-            while let Some(more) = next_deliveries(&mut self.answers).await {
-                found.extend(more);
+            while let Some(more) = next_deliveries(&mut self.responses).await {
+                deliveries.extend(more);
             }
         };
         if timeout(REMOTE_TIMEOUT, rest).await.is_ok() {
-            self.give_up = None;
+            self.on_abandon = None;
         }
-        found
+        deliveries
     }
 }
 
-impl Drop for Remote {
+impl Drop for RemotePoll {
     fn drop(&mut self) {
-        if let Some(give_up) = self.give_up.take() {
-            give_up(std::mem::replace(&mut self.answers, stream::empty().boxed()));
+        if let Some(on_abandon) = self.on_abandon.take() {
+            on_abandon(std::mem::replace(&mut self.responses, stream::empty().boxed()));
         }
     }
 }
 
-async fn next_deliveries(answers: &mut Answers) -> Option<Vec<v1::Delivery>> {
+async fn next_deliveries(responses: &mut ResponseStream) -> Option<Vec<v1::Delivery>> {
     loop {
-        if let Message::Deliveries(found) = answers.next().await? {
-            return Some(found.deliveries);
+        if let Message::Deliveries(batch) = responses.next().await? {
+            return Some(batch.deliveries);
         }
     }
 }
 
 /// Releases the deliveries that still arrive in a response.
-async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut answers: Answers) {
+async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut responses: ResponseStream) {
     let releasing = async {
-        while let Some(late) = next_deliveries(&mut answers).await {
+        while let Some(late) = next_deliveries(&mut responses).await {
             let Some(partition) = late.first().map(|first| first.partition) else { continue };
             let outcomes = late.into_iter().map(release).enumerate().collect();
             // If this fails, the leases expire.
-            handler.complete_in(partition, &executor, outcomes, true, Call::within(LATE_MAX)).await;
+            handler.complete_in_partition(partition, &executor, outcomes, true, Call::within(LATE_READ_MAX)).await;
         }
     };
     tokio::select! {
-        _ = timeout(LATE_MAX, releasing) => {}
+        _ = timeout(LATE_READ_MAX, releasing) => {}
         () = handler.node.stopping() => {}
     }
 }
@@ -118,15 +122,15 @@ mod tests {
     }
 
     /// Returns a request whose node sends `early` at once and `late` after the timeout, and what the request gives up.
-    fn slow(early: Vec<Message>, late: Vec<Message>) -> (Remote, oneshot::Receiver<Answers>) {
+    fn slow(early: Vec<Message>, late: Vec<Message>) -> (RemotePoll, oneshot::Receiver<ResponseStream>) {
         let late = stream::once(async {
             tokio::time::sleep(REMOTE_TIMEOUT * 2).await;
             stream::iter(late)
         });
         let (sender, given_up) = oneshot::channel();
-        let give_up = Box::new(|answers| drop(sender.send(answers)));
-        let answers = stream::iter(early).chain(late.flatten()).boxed();
-        (Remote { answers, give_up: Some(give_up) }, given_up)
+        let on_abandon = Box::new(|responses| drop(sender.send(responses)));
+        let responses = stream::iter(early).chain(late.flatten()).boxed();
+        (RemotePoll { responses, on_abandon: Some(on_abandon) }, given_up)
     }
 
     /// Fails if the deliveries of a slow leader are dropped with the request.

@@ -9,8 +9,8 @@ use proto::v1;
 use scheduler::dispatcher::Hello;
 
 use super::ExecutorHandler;
-use super::poll_failures::Failures;
-use super::poll_remote::Remote;
+use super::poll_failures::PollFailures;
+use super::poll_remote::RemotePoll;
 use crate::convert;
 
 /// An upper bound for the size of one delivery: 64 KiB of payload and outputs, 20 KiB of labels, 4 KiB of ids of
@@ -22,7 +22,7 @@ pub(super) struct Poller {
     pub handler: ExecutorHandler,
     /// The validated poll, with the limits of the whole response.
     pub hello: Hello,
-    pub failures: Failures,
+    pub failures: PollFailures,
 }
 
 /// The part of a response that one partition has delivered.
@@ -41,7 +41,7 @@ impl From<TakenWork> for ResponsePart {
 }
 
 /// The location of a partition's dispatcher.
-enum Location {
+enum DispatcherLocation {
     Local(Handle),
     /// The endpoint of another node.
     Remote(String),
@@ -49,7 +49,7 @@ enum Location {
 
 impl Poller {
     /// Returns whether a partition has a leader to ask.
-    pub fn reaches(&self, partition: usize) -> bool {
+    pub fn has_leader(&self, partition: usize) -> bool {
         self.locate(partition).is_some()
     }
 
@@ -58,27 +58,27 @@ impl Poller {
     pub async fn take(&self, partition: usize, max: u32, bytes_max: usize) -> ResponsePart {
         let number = partition as u32;
         match self.locate(partition) {
-            Some(Location::Local(handle)) => {
+            Some(DispatcherLocation::Local(handle)) => {
                 let hello = Hello { in_flight_max: max, bytes_max, ..self.hello.clone() };
                 handle.ask(number, |reply| Event::Take(hello, reply)).await.map(ResponsePart::from).unwrap_or_default()
             }
-            Some(Location::Remote(endpoint)) => {
+            Some(DispatcherLocation::Remote(endpoint)) => {
                 let hello = self.remote_hello(number, max, bytes_max);
-                let record = self.failures.recorder(&self.handler.node.partitions()[partition]);
-                let deliveries = Remote::new(self.handler.clone(), endpoint, hello, record).read().await;
+                let record_failure = self.failures.recorder(&self.handler.node.partitions()[partition]);
+                let deliveries = RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).read().await;
                 ResponsePart { deliveries, local: None }
             }
             None => ResponsePart::default(),
         }
     }
 
-    fn locate(&self, partition: usize) -> Option<Location> {
+    fn locate(&self, partition: usize) -> Option<DispatcherLocation> {
         let node = &self.handler.node;
         let partition = &node.partitions()[partition];
         if let Some(handle) = partition.led_here().and_then(|replica| replica.dispatcher()) {
-            return Some(Location::Local(handle));
+            return Some(DispatcherLocation::Local(handle));
         }
-        partition.leader_endpoint().filter(|_| partition.has_leader()).map(Location::Remote)
+        partition.leader_endpoint().filter(|_| partition.has_leader()).map(DispatcherLocation::Remote)
     }
 
     /// Returns the hello for another node.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 const BUILT_IN: [&str; 4] = ["gift.", "notify.", "payment.", "operator."];
 
 /// Returns the name of a session's executor, without the `/TOPIC` of a built-in pool.
-pub fn name_of<'a>(executor: &'a str, subscribed: &[Arc<str>]) -> &'a str {
+pub fn process_name<'a>(executor: &'a str, subscribed: &[Arc<str>]) -> &'a str {
     let is_pool = |topic: &str| {
         subscribed.iter().min().is_some_and(|first| **first == *topic)
             && BUILT_IN.iter().any(|prefix| topic.starts_with(prefix))
@@ -21,7 +21,7 @@ mod tests {
 
     #[test]
     fn only_the_suffix_of_a_built_in_pool_is_removed() {
-        let name = |executor, topic: &str| name_of(executor, &[topic.into()]);
+        let name = |executor, topic: &str| process_name(executor, &[topic.into()]);
         assert_eq!(name("shop/1/gift.send", "gift.send"), "shop/1");
         assert_eq!(name("shop/gift.send", "gift.find"), "shop/gift.send");
         assert_eq!(name("team/mail", "mail"), "team/mail");

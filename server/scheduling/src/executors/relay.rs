@@ -15,12 +15,12 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
-use super::service::ANSWERS_AHEAD;
+use super::service::BUFFERED_RESPONSES;
 use super::{ExecutorHandler, responses};
 
 impl ExecutorHandler {
     /// Opens a stream to the leader, which will not forward it again.
-    pub(super) async fn work_at(
+    pub(super) async fn open_stream_to(
         &self,
         leader: &str,
         requests: BoxStream<'static, v1::WorkRequest>,
@@ -28,8 +28,8 @@ impl ExecutorHandler {
         let channel = self.node.forwarder().channel(leader)?;
         let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
         // Boxed, or the compiler cannot see that it is `Send`.
-        let answers = client.work(forward::forwarded_stream(requests)).boxed().await;
-        answers.map(Response::into_inner)
+        let opened = client.work(forward::forwarded_stream(requests)).boxed().await;
+        opened.map(Response::into_inner)
     }
 
     /// Relays the stream of an executor to the leader.
@@ -40,9 +40,9 @@ impl ExecutorHandler {
         hello: v1::Hello,
         inbound: MessageStream<v1::WorkRequest>,
     ) -> Result<MessageStream<Bytes>, Error> {
-        let opening = self.work_at(leader, requests(hello, inbound)).map_err(forward::failed);
-        let mut there = match self.node.await_leader(&partition, opening).await {
-            Ok(there) => there,
+        let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::failed);
+        let mut leader_responses = match self.node.await_leader(&partition, opening).await {
+            Ok(leader_responses) => leader_responses,
             // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
                 let message = responses::go_away(reason, None);
@@ -50,12 +50,12 @@ impl ExecutorHandler {
             }
             Err(error) => return Err(error),
         };
-        let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
+        let (sender, stream) = mpsc::channel(BUFFERED_RESPONSES);
         let node = self.node.clone();
         tokio::spawn(async move {
             let relay = async {
-                while let Some(answer) = there.message().await.map_err(forward::failed)? {
-                    if answers.send(Ok(answer.encode_to_vec().into())).await.is_err() {
+                while let Some(response) = leader_responses.message().await.map_err(forward::failed)? {
+                    if sender.send(Ok(response.encode_to_vec().into())).await.is_err() {
                         break;
                     }
                 }
@@ -64,12 +64,12 @@ impl ExecutorHandler {
             tokio::select! {
                 ended = node.await_leader(&partition, relay) => {
                     if let Err(error) = ended {
-                        let _ = answers.send(lost(error)).await;
+                        let _ = sender.send(final_response(error)).await;
                     }
                 }
-                () = answers.closed() => {}
+                () = sender.closed() => {}
                 () = node.stopping() => {
-                    let _ = answers.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
+                    let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
                 }
             }
         });
@@ -85,7 +85,7 @@ fn requests(hello: v1::Hello, inbound: MessageStream<v1::WorkRequest>) -> BoxStr
 
 /// Passes a rejection by the leader to the executor. If the leader is unreachable, makes the executor reconnect
 /// instead.
-fn lost(error: Error) -> Result<Bytes, Status> {
+fn final_response(error: Error) -> Result<Bytes, Status> {
     match error {
         Error::OutcomeUnknown { reason } => Ok(responses::go_away(reason, None)),
         error => Err(error.into()),

@@ -10,42 +10,42 @@ use rpc::response_size::{LISTED_BYTES_MAX, split_to_fit};
 use crate::convert;
 
 /// Encodes a message of the dispatcher, in parts if it exceeds the size that clients accept.
-pub(super) fn of(partition: u32, outbound: Outbound) -> Vec<Bytes> {
+pub(super) fn encode_outbound(partition: u32, outbound: Outbound) -> Vec<Bytes> {
     let message = match outbound {
-        Outbound::Deliveries(found) => {
-            Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries(partition, found) })
+        Outbound::Deliveries(batch) => {
+            Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries(partition, batch) })
         }
-        Outbound::Results(found) => {
-            Message::Results(v1::OutcomeResults { results: convert::outcome_results(partition, found) })
+        Outbound::Results(batch) => {
+            Message::Results(v1::OutcomeResults { results: convert::outcome_results(partition, batch) })
         }
         Outbound::Assigned { topic, owned, version } => {
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
         Outbound::Extended(extended) => Message::Extended(v1::ExtendResults {
-            extended: extended.extended.into_iter().map(convert::lease).collect(),
-            lost: extended.lost.into_iter().map(convert::lease).collect(),
+            extended: extended.extended.into_iter().map(convert::lease_message).collect(),
+            lost: extended.lost.into_iter().map(convert::lease_message).collect(),
         }),
         Outbound::GoAway { reason, leader } => return vec![go_away(reason, leader)],
     };
-    in_parts(message)
+    encode_in_parts(message)
 }
 
 /// Encodes a message, in parts if it exceeds the size that clients accept.
-pub(super) fn in_parts(message: Message) -> Vec<Bytes> {
+pub(super) fn encode_in_parts(message: Message) -> Vec<Bytes> {
     match message {
-        Message::Deliveries(found) => split_to_fit(found.deliveries)
+        Message::Deliveries(batch) => split_to_fit(batch.deliveries)
             .into_iter()
             .map(|deliveries| encode(Message::Deliveries(v1::Deliveries { deliveries })))
             .collect(),
-        Message::Results(found) => split_to_fit(found.results)
+        Message::Results(batch) => split_to_fit(batch.results)
             .into_iter()
             .map(|results| encode(Message::Results(v1::OutcomeResults { results })))
             .collect(),
-        Message::Extended(found) if found.encoded_len() > LISTED_BYTES_MAX => {
-            let extended = split_to_fit(found.extended).into_iter();
+        Message::Extended(batch) if batch.encoded_len() > LISTED_BYTES_MAX => {
+            let extended = split_to_fit(batch.extended).into_iter();
             let extended = extended.map(|extended| v1::ExtendResults { extended, lost: Vec::new() });
             let lost =
-                split_to_fit(found.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
+                split_to_fit(batch.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
             extended.chain(lost).map(Message::Extended).map(encode).collect()
         }
         other => vec![encode(other)],
@@ -70,13 +70,13 @@ mod tests {
     fn a_long_list_is_split_without_losing_an_item() {
         let count = 600_000;
         let result = |sequence| OutcomeResult { sequence, verdict: Verdict::Superseded, receipt: None };
-        let parts = of(0, Outbound::Results((0..count).map(result).collect()));
+        let parts = encode_outbound(0, Outbound::Results((0..count).map(result).collect()));
         assert!(parts.len() > 1 && parts.iter().all(|part| part.len() < 3 << 20));
         let sequences = parts.into_iter().flat_map(|part| match v1::WorkResponse::decode(part).unwrap().message {
             Some(Message::Results(found)) => found.results.into_iter().map(|result| result.sequence),
             other => panic!("{other:?}"),
         });
         assert!(sequences.eq(0..count));
-        assert!(of(0, Outbound::Results(Vec::new())).is_empty());
+        assert!(encode_outbound(0, Outbound::Results(Vec::new())).is_empty());
     }
 }

@@ -12,7 +12,7 @@ use node::security::api_keys::or_default;
 use node::wire::status::Reason;
 use proto::v1;
 use proto::v1::work_request::Message;
-use proto::v1::work_response::Message as Answer;
+use proto::v1::work_response::Message as ResponseMessage;
 use rpc::auth::caller::Caller;
 use rpc::calls::{LeaderHandler, MessageStream};
 use rpc::response_size::split_to_fit;
@@ -47,20 +47,22 @@ impl ExecutorHandler {
         caller: &Caller,
         outcomes: &[v1::DeliveryOutcome],
     ) -> Vec<Option<v1::OutcomeResult>> {
-        let mut refused = Vec::with_capacity(outcomes.len());
+        let mut rejected = Vec::with_capacity(outcomes.len());
         for part in outcomes.chunks(LOOKUPS_MAX) {
             let lookups: Vec<_> = part.iter().map(|outcome| self.refuse_outcome(caller, outcome)).collect();
-            refused.extend(join_all(lookups).await);
+            rejected.extend(join_all(lookups).await);
         }
-        refused
+        rejected
     }
 
     /// Returns the result of [`Self::may_work_on`] for each lease.
     pub(crate) async fn may_hold(&self, caller: &Caller, leases: &[v1::HeldLease]) -> Vec<Result<bool, Error>> {
         let mut allowed = Vec::with_capacity(leases.len());
         for part in leases.chunks(LOOKUPS_MAX) {
-            let lookups: Vec<_> =
-                part.iter().map(|it| self.may_work_on(caller, &it.namespace, &it.id, it.generation)).collect();
+            let lookups: Vec<_> = part
+                .iter()
+                .map(|lease| self.may_work_on(caller, &lease.namespace, &lease.id, lease.generation))
+                .collect();
             allowed.extend(join_all(lookups).await);
         }
         allowed
@@ -69,8 +71,8 @@ impl ExecutorHandler {
     /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
     pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
         let mut allowed = self.may_hold(caller, leases).await.into_iter();
-        let refused = leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true))));
-        refused.map(|lease| v1::HeldLease { progress: None, ..lease }).collect()
+        let rejected = leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true))));
+        rejected.map(|lease| v1::HeldLease { progress: None, ..lease }).collect()
     }
 
     /// Returns whether the key allows the namespace and the topic of this trigger.
@@ -87,9 +89,9 @@ impl ExecutorHandler {
             return Ok(scope.has_namespace(namespace));
         }
         let replica = self.node.partition_of(namespace, id).local();
-        let here = replica.map(|replica| replica.find_local(|rows| scheduler::read::get(rows, namespace, id)));
+        let local_trigger = replica.map(|replica| replica.find_local(|rows| scheduler::read::get(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
-        if let Some(Ok(Some(trigger))) = here
+        if let Some(Ok(Some(trigger))) = local_trigger
             && trigger.generation.number() >= generation
         {
             return Ok(scope.has_topic(&trigger.topic));
@@ -98,7 +100,7 @@ impl ExecutorHandler {
         match Box::pin(self.triggers.call_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call))
             .await
         {
-            Ok(found) => Ok(found
+            Ok(response) => Ok(response
                 .trigger
                 .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
             Err(error) if Reason::NotFound.is_of(&error) => Ok(false),
@@ -107,45 +109,48 @@ impl ExecutorHandler {
     }
 
     /// Splits an executor's stream into the allowed requests, and the responses to the rejected items.
-    pub(crate) fn screen(
+    pub(crate) fn filter_stream(
         &self,
         caller: Caller,
         inbound: MessageStream<v1::WorkRequest>,
-    ) -> (MessageStream<v1::WorkRequest>, Refusals) {
-        let (handler, (refuse, refusals)) = (self.clone(), mpsc::channel(1));
+    ) -> (MessageStream<v1::WorkRequest>, RejectionResponses) {
+        let handler = self.clone();
+        let (sender, receiver) = mpsc::channel(1);
         let allowed = inbound.then(move |request| {
-            let (handler, caller, refuse) = (handler.clone(), caller.clone(), refuse.clone());
+            let handler = handler.clone();
+            let caller = caller.clone();
+            let sender = sender.clone();
             async move {
                 let mut request = request?;
-                for answer in handler.refuse_in(&caller, &mut request).await {
+                for response in handler.remove_forbidden_items(&caller, &mut request).await {
                     // This fails if the executor has disconnected.
-                    let _ = refuse.send(answer).await;
+                    let _ = sender.send(response).await;
                 }
                 Ok(request)
             }
         });
-        (Box::pin(allowed), Refusals(refusals))
+        (Box::pin(allowed), RejectionResponses(receiver))
     }
 
-    async fn refuse_in(&self, caller: &Caller, request: &mut v1::WorkRequest) -> Vec<Answer> {
+    async fn remove_forbidden_items(&self, caller: &Caller, request: &mut v1::WorkRequest) -> Vec<ResponseMessage> {
         match &mut request.message {
             Some(Message::Outcomes(report)) => {
                 let mut results = Vec::new();
-                let refused = self.refuse_outcomes(caller, &report.outcomes).await;
-                for (outcome, refused) in std::mem::take(&mut report.outcomes).into_iter().zip(refused) {
-                    match refused {
+                let rejected = self.refuse_outcomes(caller, &report.outcomes).await;
+                for (outcome, rejected) in std::mem::take(&mut report.outcomes).into_iter().zip(rejected) {
+                    match rejected {
                         Some(result) => results.push(result),
                         None => report.outcomes.push(outcome),
                     }
                 }
                 let parts = split_to_fit(results).into_iter().filter(|part| !part.is_empty());
-                parts.map(|results| Answer::Results(v1::OutcomeResults { results })).collect()
+                parts.map(|results| ResponseMessage::Results(v1::OutcomeResults { results })).collect()
             }
             Some(Message::Extend(extend)) => {
                 let parts = split_to_fit(self.refuse_leases(caller, &mut extend.leases).await)
                     .into_iter()
                     .filter(|part| !part.is_empty());
-                parts.map(|lost| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
+                parts.map(|lost| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
             }
             _ => Vec::new(),
         }
@@ -153,19 +158,19 @@ impl ExecutorHandler {
 }
 
 /// The responses to the items that an executor was not allowed to send.
-pub(crate) struct Refusals(mpsc::Receiver<Answer>);
+pub(crate) struct RejectionResponses(mpsc::Receiver<ResponseMessage>);
 
-impl Refusals {
+impl RejectionResponses {
     /// Merges them into the responses of the session, after its welcome.
-    pub fn among(mut self, mut answers: MessageStream<Bytes>) -> MessageStream<Bytes> {
-        let mut welcomed = false;
+    pub fn merge_into(mut self, mut session_responses: MessageStream<Bytes>) -> MessageStream<Bytes> {
+        let mut is_welcome_sent = false;
         Box::pin(stream::poll_fn(move |cx| {
-            if welcomed && let std::task::Poll::Ready(Some(message)) = self.0.poll_recv(cx) {
+            if is_welcome_sent && let std::task::Poll::Ready(Some(message)) = self.0.poll_recv(cx) {
                 return std::task::Poll::Ready(Some(Ok(responses::encode(message))));
             }
-            let answer = answers.poll_next_unpin(cx);
-            welcomed |= answer.is_ready();
-            answer
+            let response = session_responses.poll_next_unpin(cx);
+            is_welcome_sent |= response.is_ready();
+            response
         }))
     }
 }

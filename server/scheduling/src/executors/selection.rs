@@ -5,25 +5,26 @@
 use scheduler::dispatcher::Readiness;
 
 /// The rank of a partition without a hint. It takes turns with partitions that have work of normal priority.
-const UNKNOWN: Readiness = Readiness::Ready(1);
+const UNKNOWN_RANK: Readiness = Readiness::Ready(1);
 
-/// One of this many choices ignores priority. A partition always has urgent work while a job there snoozes in a loop.
+/// A job of high priority that snoozes in a loop would make its partition win every choice. So one in this many choices
+/// ignores priority.
 const FAIR_EVERY: u64 = 9;
 
 /// The last readiness that a partition's leader has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Hint {
+pub(super) struct ReadinessHint {
     /// `None` before the first report, and without a leader.
     pub readiness: Option<Readiness>,
     /// Grows with every change.
     version: u64,
 }
 
-impl Hint {
+impl ReadinessHint {
     /// Returns whether the readiness has changed.
     pub fn update(&mut self, readiness: Option<Readiness>) -> bool {
         let changed = self.readiness != readiness;
-        *self = Hint { readiness, version: self.version + u64::from(changed) };
+        *self = ReadinessHint { readiness, version: self.version + u64::from(changed) };
         changed
     }
 
@@ -34,7 +35,7 @@ impl Hint {
 }
 
 /// The progress of one poll through the partitions.
-pub(super) struct Selection {
+pub(super) struct PartitionSelection {
     /// For each partition, the version of its hint when it had no more work for this poll.
     exhausted: Vec<Option<u64>>,
     /// Whether every partition is asked once, whatever its hint.
@@ -46,9 +47,9 @@ pub(super) struct Selection {
     has_begun: bool,
 }
 
-impl Selection {
-    pub fn new(partitions: usize) -> Selection {
-        Selection {
+impl PartitionSelection {
+    pub fn new(partitions: usize) -> PartitionSelection {
+        PartitionSelection {
             exhausted: vec![None; partitions],
             asks_all: false,
             is_ending: false,
@@ -58,7 +59,7 @@ impl Selection {
     }
 
     /// Returns whether a partition should be asked now.
-    pub fn wants(&self, partition: usize, hint: Hint) -> bool {
+    pub fn should_ask(&self, partition: usize, hint: ReadinessHint) -> bool {
         match self.exhausted[partition] {
             _ if self.woken_for == Some(partition) => hint.readiness != Some(Readiness::Empty),
             Some(version) => !self.is_ending && hint.is_ready() && hint.version != version,
@@ -68,23 +69,24 @@ impl Selection {
 
     /// Returns up to `count` partitions to ask now: by priority, and then the least recently asked. `last_asked` counts
     /// the choices of all polls.
-    pub fn next(&mut self, hints: &[Hint], count: usize, last_asked: impl Fn(usize) -> u64) -> Vec<usize> {
-        let mut wanted: Vec<usize> = (0..hints.len()).filter(|&place| self.wants(place, hints[place])).collect();
+    pub fn next(&mut self, hints: &[ReadinessHint], count: usize, last_asked: impl Fn(usize) -> u64) -> Vec<usize> {
+        let mut wanted: Vec<usize> =
+            (0..hints.len()).filter(|&partition| self.should_ask(partition, hints[partition])).collect();
         // Partitions that are not known to have work get their turn only at the start of a poll. So they do not starve,
         // and many of them do not delay known work.
         let has_begun = std::mem::replace(&mut self.has_begun, true);
         let is_fair = (0..hints.len()).map(&last_asked).max().is_some_and(|last| (last + 1).is_multiple_of(FAIR_EVERY));
-        wanted.sort_by_cached_key(|&place| match hints[place].readiness {
-            Some(Readiness::Ready(_)) if is_fair => (false, UNKNOWN, last_asked(place)),
-            Some(ready @ Readiness::Ready(_)) => (false, ready, last_asked(place)),
-            _ => (has_begun, UNKNOWN, last_asked(place)),
+        wanted.sort_by_cached_key(|&partition| match hints[partition].readiness {
+            Some(Readiness::Ready(_)) if is_fair => (false, UNKNOWN_RANK, last_asked(partition)),
+            Some(ready @ Readiness::Ready(_)) => (false, ready, last_asked(partition)),
+            _ => (has_begun, UNKNOWN_RANK, last_asked(partition)),
         });
         wanted.truncate(count);
         wanted
     }
 
     /// Records that a partition had less work than it was asked for.
-    pub fn exhaust(&mut self, partition: usize, hint: Hint) {
+    pub fn exhaust(&mut self, partition: usize, hint: ReadinessHint) {
         self.exhausted[partition] = Some(hint.version);
         self.woken_for.take_if(|woken_for| *woken_for == partition);
     }
@@ -96,22 +98,24 @@ mod tests {
 
     use super::*;
 
-    fn hints<const N: usize>(all: [Option<Readiness>; N]) -> [Hint; N] {
-        all.map(|readiness| Hint { readiness, version: 1 })
+    fn hints<const N: usize>(all: [Option<Readiness>; N]) -> [ReadinessHint; N] {
+        all.map(|readiness| ReadinessHint { readiness, version: 1 })
     }
 
     #[test]
     fn partitions_with_work_are_asked_by_priority_and_then_in_turn() {
         let hints = hints([Empty, Ready(2), Ready(1), Limited, Ready(1), Ready(0)].map(Some));
-        assert_eq!(Selection::new(6).next(&hints, 9, |place| place as u64), [5, 2, 4, 1]);
-        assert_eq!(Selection::new(6).next(&hints, 2, |place| 9 - place as u64), [5, 4]);
+        assert_eq!(PartitionSelection::new(6).next(&hints, 9, |place| place as u64), [5, 2, 4, 1]);
+        assert_eq!(PartitionSelection::new(6).next(&hints, 2, |place| 9 - place as u64), [5, 4]);
     }
 
     #[test]
     fn a_partition_that_always_has_urgent_work_starves_no_other() {
-        let (hints, mut asked, mut order) = (hints([Ready(0), Ready(1), Ready(2)].map(Some)), [0; 3], String::new());
+        let hints = hints([Ready(0), Ready(1), Ready(2)].map(Some));
+        let mut asked = [0; 3];
+        let mut order = String::new();
         for choice in 1..=27 {
-            let place = Selection::new(3).next(&hints, 1, |place| asked[place])[0];
+            let place = PartitionSelection::new(3).next(&hints, 1, |place| asked[place])[0];
             asked[place] = choice;
             order += &place.to_string();
         }
@@ -120,7 +124,8 @@ mod tests {
 
     #[test]
     fn a_partition_without_a_hint_neither_starves_nor_delays_known_work() {
-        let (hints, mut selection) = (hints([None, None, Some(Ready(1))]), Selection::new(3));
+        let hints = hints([None, None, Some(Ready(1))]);
+        let mut selection = PartitionSelection::new(3);
         assert_eq!(selection.next(&hints, 1, |place| place as u64), [0]);
         selection.exhaust(0, hints[0]);
         assert_eq!(selection.next(&hints, 9, |place| place as u64), [2, 1]);
@@ -128,22 +133,23 @@ mod tests {
 
     #[test]
     fn an_exhausted_partition_is_asked_again_only_for_new_work_or_after_a_wakeup() {
-        let ([mut hint], mut selection) = (hints([Some(Ready(1))]), Selection::new(1));
+        let ([mut hint], mut selection) = (hints([Some(Ready(1))]), PartitionSelection::new(1));
         selection.exhaust(0, hint);
-        assert!(!hint.update(Some(Ready(1))) && !selection.wants(0, hint));
+        assert!(!hint.update(Some(Ready(1))) && !selection.should_ask(0, hint));
         selection.woken_for = Some(0);
-        assert!(selection.wants(0, hint));
+        assert!(selection.should_ask(0, hint));
         selection.exhaust(0, hint);
-        assert!(!selection.wants(0, hint));
-        assert!(hint.update(Some(Empty)) && !selection.wants(0, hint));
-        assert!(hint.update(Some(Ready(1))) && selection.wants(0, hint));
+        assert!(!selection.should_ask(0, hint));
+        assert!(hint.update(Some(Empty)) && !selection.should_ask(0, hint));
+        assert!(hint.update(Some(Ready(1))) && selection.should_ask(0, hint));
         selection.is_ending = true;
-        assert!(!selection.wants(0, hint));
+        assert!(!selection.should_ask(0, hint));
     }
 
     #[test]
     fn a_poll_can_ask_every_partition_once() {
-        let (hints, mut selection) = (hints([Empty, Limited, Empty].map(Some)), Selection::new(3));
+        let hints = hints([Empty, Limited, Empty].map(Some));
+        let mut selection = PartitionSelection::new(3);
         selection.asks_all = true;
         selection.exhaust(2, hints[2]);
         assert_eq!(selection.next(&hints, 9, |place| place as u64), [0, 1]);

@@ -29,15 +29,15 @@ const IN_FLIGHT_MAX: u32 = 65_536;
 /// have no result yet.
 pub const HELD_MAX: usize = 2 * IN_FLIGHT_MAX as usize;
 /// The number of responses that are buffered for a slow connection.
-pub(super) const ANSWERS_AHEAD: usize = 4;
+pub(super) const BUFFERED_RESPONSES: usize = 4;
 
 #[tonic::async_trait]
 impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         Caller::of(request.extensions()).check_subscription(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
-        let answer = self.poll_all(request.into_inner()).await.map_err(Status::from)?;
-        Ok(Response::new(answer))
+        let response = self.poll_all(request.into_inner()).await.map_err(Status::from)?;
+        Ok(Response::new(response))
     }
 
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Result<Response<v1::CompleteResponse>, Status> {
@@ -61,10 +61,11 @@ impl ExecutorService for ExecutorHandler {
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
         calls::answer(&self.node, "Leaders", request, async |_, _| {
-            self.lookup_deflector.check(&self.node)?;
+            self.lookup_rejector.check(&self.node)?;
             let leaders = self.node.partitions().iter().map(|partition| {
                 let leadership = partition.group().leadership().borrow().clone();
-                let (endpoint, node) = leadership.leader.map_or_else(Default::default, |it| (it.endpoint, it.node));
+                let (endpoint, node) =
+                    leadership.leader.map_or_else(Default::default, |leader| (leader.endpoint, leader.node));
                 v1::PartitionLeader { partition: partition.number(), endpoint, node, term: leadership.term }
             });
             let members = self.node.raft().members().into_iter().map(|member| member.endpoint);
@@ -75,15 +76,17 @@ impl ExecutorService for ExecutorHandler {
 }
 
 /// A session that notifies the dispatcher when it is dropped.
-struct Session {
+struct SessionGuard {
     partition: u32,
     id: SessionId,
     dispatcher: Handle,
 }
 
-impl Drop for Session {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
-        let (partition, id, dispatcher) = (self.partition, self.id, self.dispatcher.clone());
+        let partition = self.partition;
+        let id = self.id;
+        let dispatcher = self.dispatcher.clone();
         // There is no runtime only at the end of the shutdown, when the dispatcher no longer needs the event.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
@@ -111,21 +114,22 @@ impl ExecutorHandler {
         };
         let may_forward = may_forward && !hello.direct;
         if caller.scope().is_none() {
-            return self.begin_work(hello, inbound, may_forward).await;
+            return self.open_session(hello, inbound, may_forward).await;
         }
         caller.check_subscription(&hello.namespace, &hello.topics)?;
         self.refuse_leases(&caller, &mut hello.held).await;
-        let (inbound, refusals) = self.screen(caller, inbound);
-        Ok(refusals.among(self.begin_work(hello, inbound, may_forward).await?))
+        let (inbound, refusals) = self.filter_stream(caller, inbound);
+        Ok(refusals.merge_into(self.open_session(hello, inbound, may_forward).await?))
     }
 
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
     fn epoch(&self) -> Option<u64> {
-        let mut stored = self.node.partitions().iter().filter_map(|it| it.local()?.find_local(read::status).ok());
-        stored.find(|status| status.applied > 0).map(|status| status.epoch)
+        let mut stored =
+            self.node.partitions().iter().filter_map(|partition| partition.local()?.find_local(read::meta).ok());
+        stored.find(|meta| meta.applied > 0).map(|meta| meta.epoch)
     }
 
-    async fn begin_work(
+    async fn open_session(
         &self,
         hello: v1::Hello,
         inbound: MessageStream<v1::WorkRequest>,
@@ -133,8 +137,8 @@ impl ExecutorHandler {
     ) -> Result<MessageStream<Bytes>, Status> {
         let partition = self.node.partition(hello.partition)?.clone();
         let number = partition.number();
-        let passed_on = may_forward.then(|| hello.clone());
-        let hello = hello_of(hello)?;
+        let hello_to_forward = may_forward.then(|| hello.clone());
+        let hello = parse_hello(hello)?;
         let executor = hello.executor.clone();
         // Without a leader, the executor gets a GoAway with no address, and reconnects.
         let ready = tokio::select! {
@@ -143,7 +147,7 @@ impl ExecutorHandler {
         };
         let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader())) {
             Ok(dispatcher) => dispatcher,
-            Err(Error::NotLeader { leader, .. }) => match (leader, passed_on) {
+            Err(Error::NotLeader { leader, .. }) => match (leader, hello_to_forward) {
                 (Some(leader), Some(hello)) => return Ok(self.relay_work(partition, &leader, hello, inbound).await?),
                 (leader, _) => return Ok(go_away(leader)),
             },
@@ -153,42 +157,43 @@ impl ExecutorHandler {
             let work = dispatcher.ask(number, |reply| Event::Take(hello, reply)).await;
             return Ok(work.map_or_else(|| go_away(partition.leader_endpoint()), |work| answer_poll(work, inbound)));
         }
-        let (outbound, outbox) = dispatch::encoding_outbox(move |outbound| responses::of(number, outbound));
+        let (outbound, outbox) =
+            dispatch::encoding_outbox(move |outbound| responses::encode_outbound(number, outbound));
         let Some(welcome) = dispatcher.ask(number, |reply| Event::Open { hello, outbound, reply }).await else {
             return Ok(go_away(partition.leader_endpoint()));
         };
-        let session = Session { partition: number, id: welcome.session, dispatcher };
-        let first = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
+        let session = SessionGuard { partition: number, id: welcome.session, dispatcher };
+        let welcome_message = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
             session: format!("{number}-{}", welcome.session.0),
-            adopted: welcome.adopted.into_iter().map(convert::lease).collect(),
+            adopted: welcome.adopted.into_iter().map(convert::lease_message).collect(),
             server_time: Some(wire::moment(self.node.clock().wall())),
             accepts_release: true,
             seller_name: Some(self.node.config().seller_name.clone()),
             epoch: self.epoch(),
         }));
-        let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
-        tokio::spawn(self.clone().answer_work(session, executor, inbound, outbox, first, answers));
+        let (sender, stream) = mpsc::channel(BUFFERED_RESPONSES);
+        tokio::spawn(self.clone().run_session(session, executor, inbound, outbox, welcome_message, sender));
         Ok(Box::pin(ReceiverStream::new(stream)))
     }
 
     /// Runs a session until either side ends it.
-    async fn answer_work(
+    async fn run_session(
         self,
-        session: Session,
+        session: SessionGuard,
         executor: Arc<str>,
         inbound: MessageStream<v1::WorkRequest>,
         mut outbox: Unread<Vec<Bytes>>,
-        first: Bytes,
-        answers: mpsc::Sender<Result<Bytes, Status>>,
+        welcome_message: Bytes,
+        sender: mpsc::Sender<Result<Bytes, Status>>,
     ) {
         // Send the welcome before reading any request, so that it is always the first response.
-        if answers.send(Ok(first)).await.is_err() {
+        if sender.send(Ok(welcome_message)).await.is_err() {
             return;
         }
         let send = async {
             // The dispatcher closes the outbox after a GoAway.
             while let Some(messages) = outbox.recv().await {
-                if !send_all(&answers, messages).await {
+                if !send_all(&sender, messages).await {
                     return;
                 }
             }
@@ -198,14 +203,14 @@ impl ExecutorHandler {
             () = send => {}
             // A leader that is cut off does not learn that another one was elected.
             () = self.node.cut_off_from(partition) => {
-                let _ = answers.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
+                let _ = sender.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
             }
-            error = listen(&self, session, executor, inbound, answers.clone()) => {
-                let _ = answers.send(Err(error.into())).await;
+            error = forward_requests(&self, session, executor, inbound, sender.clone()) => {
+                let _ = sender.send(Err(error.into())).await;
             }
-            () = answers.closed() => {}
+            () = sender.closed() => {}
             () = self.node.stopping() => {
-                let _ = answers.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
+                let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
             }
         }
     }
@@ -214,30 +219,31 @@ impl ExecutorHandler {
 /// Returns the response to the poll of another node. It ends after the request, so that the stream is not reset.
 fn answer_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
     let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
-    let deliveries = responses::of(work.partition, Outbound::Deliveries(std::mem::take(&mut work.deliveries)));
+    let deliveries =
+        responses::encode_outbound(work.partition, Outbound::Deliveries(std::mem::take(&mut work.deliveries)));
     work.confirm();
     let end = inbound.timeout(REMOTE_TIMEOUT).map_while(|_| None);
     Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
 }
 
 /// Validates a hello.
-pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
-    let mut v = Violations::under("hello.");
-    v.executor("executor", &hello.executor);
-    let namespace = v.namespace("namespace", hello.namespace);
-    v.not_reserved_namespace("namespace", &namespace);
-    v.executor_topics("topics", &hello.topics);
-    v.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
+pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
+    let mut violations = Violations::under("hello.");
+    violations.executor("executor", &hello.executor);
+    let namespace = violations.namespace("namespace", hello.namespace);
+    violations.not_reserved_namespace("namespace", &namespace);
+    violations.executor_topics("topics", &hello.topics);
+    violations.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
         format!("expected 1 to {IN_FLIGHT_MAX}, got {}", hello.max_in_flight)
     });
     if let Some(polled) = &hello.polled {
-        v.executor("polled.executor", &polled.executor);
-        super::poll::check_lost_polls(&mut v, "polled.lost_poll_ids", &polled.lost_poll_ids);
+        violations.executor("polled.executor", &polled.executor);
+        super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
-    v.finish(())?;
+    violations.finish(())?;
     // Ignore invalid and excess leases. The executor sends the same list on its next stream, so rejecting the hello
     // would lock it out permanently.
-    let held = hello.held.into_iter().take(HELD_MAX).filter_map(|lease| convert::held_of(lease, "hello.held").ok());
+    let held = hello.held.into_iter().take(HELD_MAX).filter_map(|lease| convert::parse_lease(lease, "hello.held").ok());
     let poll = hello.polled.is_some();
     let (executor, bytes_max, lost_polls) = match hello.polled {
         Some(polled) => (polled.executor, polled.bytes_max as usize, polled.lost_poll_ids),
@@ -261,12 +267,12 @@ pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
 
 /// Passes an executor's requests to the dispatcher, and returns only for a protocol error. When the requests end, the
 /// session is dropped, and the dispatcher closes the outbox.
-async fn listen(
+async fn forward_requests(
     handler: &ExecutorHandler,
-    session: Session,
+    session: SessionGuard,
     executor: Arc<str>,
     mut inbound: MessageStream<v1::WorkRequest>,
-    answers: mpsc::Sender<Result<Bytes, Status>>,
+    sender: mpsc::Sender<Result<Bytes, Status>>,
 ) -> Error {
     while let Some(message) = inbound.next().await {
         let message = match message {
@@ -274,12 +280,12 @@ async fn listen(
             Err(status) if status.code() == tonic::Code::InvalidArgument => return Error::Passed(Box::new(status)),
             Err(_) => break,
         };
-        let parsed = match parse(handler, &session, &executor, message).await {
+        let parsed = match parse_request(handler, &session, &executor, message).await {
             Ok(parsed) => parsed,
             Err(error) => return error,
         };
         if let Some(refused) = parsed.refused
-            && !send_all(&answers, responses::in_parts(refused)).await
+            && !send_all(&sender, responses::encode_in_parts(refused)).await
         {
             break;
         }
@@ -294,7 +300,7 @@ async fn listen(
 }
 
 /// A validated message of an executor.
-struct Parsed {
+struct ParsedRequest {
     /// The event for the dispatcher.
     event: Option<Event>,
     /// The response to the invalid items. The valid ones are still processed: an executor resends unanswered items, so
@@ -302,15 +308,16 @@ struct Parsed {
     refused: Option<v1::work_response::Message>,
 }
 
-async fn parse(
+async fn parse_request(
     handler: &ExecutorHandler,
-    session: &Session,
+    session: &SessionGuard,
     executor: &Arc<str>,
     message: v1::WorkRequest,
-) -> Result<Parsed, Error> {
+) -> Result<ParsedRequest, Error> {
     use v1::work_request::Message;
-    use v1::work_response::Message as Answer;
-    let (partition, session) = (session.partition, session.id);
+    use v1::work_response::Message as ResponseMessage;
+    let partition = session.partition;
+    let session = session.id;
     let event = match message.message {
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight: 0, withdrawn: 0 })) => {
             Event::Credit(session, deliveries)
@@ -324,50 +331,52 @@ async fn parse(
         }
         Some(Message::Drain(_)) => Event::Drain(session),
         Some(Message::Outcomes(report)) => {
-            let (mut outcomes, mut results) = split(report.outcomes, |outcome| {
+            let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
-                convert::outcome_of(outcome, sequence).map_err(|error| convert::outcome_failed(sequence, error))
+                convert::parse_outcome(outcome, sequence).map_err(|error| convert::outcome_failed(sequence, error))
             });
             results.extend(handler.admit_outputs(partition, &mut outcomes).await);
-            let refused = (!results.is_empty()).then_some(Answer::Results(v1::OutcomeResults { results }));
+            let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
             let event = (!outcomes.is_empty()).then(|| Event::Report(session, executor.clone(), outcomes));
-            return Ok(Parsed { event, refused });
+            return Ok(ParsedRequest { event, refused });
         }
         Some(Message::Extend(extend)) => {
-            let (leases, lost) = split(extend.leases, |lease| {
-                convert::held_of(lease.clone(), "extend.leases").map_err(|_| v1::HeldLease { progress: None, ..lease })
+            let (leases, lost) = convert_each(extend.leases, |lease| {
+                convert::parse_lease(lease.clone(), "extend.leases")
+                    .map_err(|_| v1::HeldLease { progress: None, ..lease })
             });
             let refused =
-                (!lost.is_empty()).then(|| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
+                (!lost.is_empty()).then(|| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
             let not_started = extend.not_started;
             let event =
                 (!leases.is_empty() || refused.is_none()).then_some(Event::Extend { session, leases, not_started });
-            return Ok(Parsed { event, refused });
+            return Ok(ParsedRequest { event, refused });
         }
         Some(Message::Hello(_)) => {
             return Err(Error::invalid("message", "expected one hello only, as the first message"));
         }
         None => return Err(Error::invalid("message", "expected one of credit, outcomes, extend, drain, got none")),
     };
-    Ok(Parsed { event: Some(event), refused: None })
+    Ok(ParsedRequest { event: Some(event), refused: None })
 }
 
 /// Splits items into the converted ones and the errors of the others.
-fn split<T, U, E>(items: Vec<T>, take: impl Fn(T) -> Result<U, E>) -> (Vec<U>, Vec<E>) {
-    let (mut taken, mut refused) = (Vec::with_capacity(items.len()), Vec::new());
+fn convert_each<T, U, E>(items: Vec<T>, convert_item: impl Fn(T) -> Result<U, E>) -> (Vec<U>, Vec<E>) {
+    let mut converted = Vec::with_capacity(items.len());
+    let mut refused = Vec::new();
     for item in items {
-        match take(item) {
-            Ok(item) => taken.push(item),
-            Err(answer) => refused.push(answer),
+        match convert_item(item) {
+            Ok(item) => converted.push(item),
+            Err(response) => refused.push(response),
         }
     }
-    (taken, refused)
+    (converted, refused)
 }
 
 /// Returns false if the executor has disconnected.
-async fn send_all(answers: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<Bytes>) -> bool {
+async fn send_all(sender: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<Bytes>) -> bool {
     for message in messages {
-        if answers.send(Ok(message)).await.is_err() {
+        if sender.send(Ok(message)).await.is_err() {
             return false;
         }
     }

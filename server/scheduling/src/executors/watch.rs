@@ -19,7 +19,7 @@ use scheduler::dispatcher::{Hello, Readiness};
 use tokio::time::Instant;
 
 use super::readiness::{self, AwaitReadiness};
-use super::selection::Hint;
+use super::selection::ReadinessHint;
 
 /// The interval at which a watch reports its workers to each partition. It is also the longest wait of one query.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
@@ -44,26 +44,30 @@ const WATCHES_MAX: usize = 1_024;
 const REPORTED_MAX: usize = 1_024;
 
 /// A namespace, and sorted topics.
-type Key = (Arc<str>, Vec<Arc<str>>);
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+struct WatchKey {
+    namespace: Arc<str>,
+    topics: Vec<Arc<str>>,
+}
 
 /// The watches of one node. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Watches(Arc<Mutex<HashMap<Key, Arc<Watch>>>>);
+pub(super) struct ReadinessWatches(Arc<Mutex<HashMap<WatchKey, Arc<ReadinessWatch>>>>);
 
 /// The state of all partitions for one set of topics.
-pub(super) struct Watch {
-    key: Key,
+pub(super) struct ReadinessWatch {
+    key: WatchKey,
     /// False if the node has too many watches. This one then gets no hints, and wakes no poll.
     pub is_running: bool,
     pub polls: Arc<WaitingPolls>,
-    hints: Mutex<Vec<Hint>>,
-    /// For each partition, the value of `asks` when a poll last asked it.
-    asked: Vec<AtomicU64>,
-    asks: AtomicU64,
-    workers: Mutex<HashMap<Arc<str>, Presence>>,
+    hints: Mutex<Vec<ReadinessHint>>,
+    /// For each partition, the value of `ask_count` when a poll last asked it.
+    last_asked: Vec<AtomicU64>,
+    ask_count: AtomicU64,
+    workers: Mutex<HashMap<Arc<str>, WorkerPresence>>,
 }
 
-struct Presence {
+struct WorkerPresence {
     open_polls: usize,
     last_ended: Instant,
     handlers: u32,
@@ -71,30 +75,30 @@ struct Presence {
 
 /// Keeps a watch running for the duration of one poll.
 pub(super) struct Subscription {
-    pub watch: Arc<Watch>,
+    pub watch: Arc<ReadinessWatch>,
     executor: Arc<str>,
 }
 
-impl Watches {
+impl ReadinessWatches {
     /// Joins the watch of a poll's topics, and starts it if necessary.
     pub fn subscribe(&self, node: &Node, hello: &Hello) -> Subscription {
         let Hello { ref namespace, ref topics, ref executor, handlers, .. } = *hello;
-        let mut key = (namespace.clone(), topics.to_vec());
-        key.1.sort_unstable();
-        key.1.dedup();
+        let mut key = WatchKey { namespace: namespace.clone(), topics: topics.to_vec() };
+        key.topics.sort_unstable();
+        key.topics.dedup();
         let mut watches = self.0.lock();
         let running = watches.get(&key).cloned();
-        let starts = running.is_none() && watches.len() < WATCHES_MAX;
-        let watch = running.unwrap_or_else(|| Arc::new(Watch::new(key, node.partitions().len(), starts)));
-        let new = Presence { open_polls: 0, last_ended: Instant::now(), handlers };
+        let must_start = running.is_none() && watches.len() < WATCHES_MAX;
+        let watch = running.unwrap_or_else(|| Arc::new(ReadinessWatch::new(key, node.partitions().len(), must_start)));
+        let new_worker = WorkerPresence { open_polls: 0, last_ended: Instant::now(), handlers };
         watch
             .workers
             .lock()
             .entry(executor.clone())
-            .and_modify(|it| it.handlers = handlers)
-            .or_insert(new)
+            .and_modify(|worker| worker.handlers = handlers)
+            .or_insert(new_worker)
             .open_polls += 1;
-        if starts {
+        if must_start {
             watches.insert(watch.key.clone(), watch.clone());
             tokio::spawn(self.clone().run(node.clone(), watch.clone()));
         }
@@ -108,10 +112,10 @@ impl Watches {
         joined.map(|watch| watch.polls.longest_wait()).min().is_some_and(|wait| wait >= IDLE_AFTER)
     }
 
-    async fn run(self, node: Node, watch: Arc<Watch>) {
+    async fn run(self, node: Node, watch: Arc<ReadinessWatch>) {
         let mut partitions = FuturesUnordered::new();
         for partition in node.partitions() {
-            partitions.push(watch.follow(&node, partition));
+            partitions.push(watch.track_partition(&node, partition));
         }
         tokio::select! {
             _ = partitions.next() => {}
@@ -121,7 +125,7 @@ impl Watches {
     }
 
     /// Wakes the polls that may have to fail, until the watch has no workers. Then removes the watch.
-    async fn maintain(&self, node: &Node, watch: &Watch) {
+    async fn maintain(&self, node: &Node, watch: &ReadinessWatch) {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             if node.check_reach().is_err() || !node.partitions().iter().any(Partition::has_leader) {
@@ -129,7 +133,7 @@ impl Watches {
             }
             let mut watches = self.0.lock();
             let mut workers = watch.workers.lock();
-            workers.retain(|_, worker| worker.idle() < REMEMBER_FOR);
+            workers.retain(|_, worker| worker.idle_time() < REMEMBER_FOR);
             if workers.is_empty() {
                 watches.remove(&watch.key);
                 return;
@@ -138,45 +142,46 @@ impl Watches {
     }
 }
 
-impl Watch {
-    fn new(key: Key, partitions: usize, is_running: bool) -> Watch {
+impl ReadinessWatch {
+    fn new(key: WatchKey, partitions: usize, is_running: bool) -> ReadinessWatch {
         // Start at a random partition, or a worker that polls rarely would always begin with the same one.
         let first = uuid::Uuid::now_v7().as_u128() as usize % partitions;
-        Watch {
+        ReadinessWatch {
             key,
             is_running,
             polls: Arc::default(),
-            hints: Mutex::new(vec![Hint::default(); partitions]),
-            asked: (0..partitions).map(|place| AtomicU64::new(((place + first) % partitions) as u64)).collect(),
-            asks: AtomicU64::new(partitions as u64),
+            hints: Mutex::new(vec![ReadinessHint::default(); partitions]),
+            last_asked: (0..partitions).map(|index| AtomicU64::new(((index + first) % partitions) as u64)).collect(),
+            ask_count: AtomicU64::new(partitions as u64),
             workers: Mutex::default(),
         }
     }
 
     /// Returns the hints by partition.
-    pub fn hints(&self) -> Vec<Hint> {
+    pub fn hints(&self) -> Vec<ReadinessHint> {
         self.hints.lock().clone()
     }
 
     /// Returns a number that is lowest for the partition that was asked least recently.
     pub fn last_asked(&self, partition: usize) -> u64 {
-        self.asked[partition].load(Ordering::Relaxed)
+        self.last_asked[partition].load(Ordering::Relaxed)
     }
 
     pub fn record_ask(&self, partition: usize) {
-        self.asked[partition].store(self.asks.fetch_add(1, Ordering::Relaxed), Ordering::Relaxed);
+        self.last_asked[partition].store(self.ask_count.fetch_add(1, Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Keeps the hint of one partition up to date, until dropped.
-    async fn follow(&self, node: &Node, partition: &Partition) {
-        let place = partition.number() as usize;
-        let topics = self.key.1.iter().map(|topic| topic.to_string()).collect();
-        let mut query = AwaitReadiness { namespace: self.key.0.to_string(), topics, ..AwaitReadiness::default() };
+    async fn track_partition(&self, node: &Node, partition: &Partition) {
+        let index = partition.number() as usize;
+        let topics = self.key.topics.iter().map(|topic| topic.to_string()).collect();
+        let mut query =
+            AwaitReadiness { namespace: self.key.namespace.to_string(), topics, ..AwaitReadiness::default() };
         let mut report_at = Instant::now();
         let mut known = None;
         loop {
             let now = Instant::now();
-            query.workers = if now >= report_at || known.is_none() { self.report() } else { Vec::new() };
+            query.workers = if now >= report_at || known.is_none() { self.polling_workers() } else { Vec::new() };
             // All partitions keep the same beat, so that their queries share wake-ups and packets.
             while report_at <= now {
                 report_at += REPORT_EVERY;
@@ -185,10 +190,10 @@ impl Watch {
             query.known = readiness::encode(known);
             known = tokio::select! {
                 readiness = self.await_change(node, partition, &query) => readiness,
-                never = self.remind(place, known) => match never {},
+                never = self.wake_polls_repeatedly(index, known) => match never {},
             };
-            if self.hints.lock()[place].update(known) && matches!(known, None | Some(Readiness::Ready(_))) {
-                self.polls.wake_one(place);
+            if self.hints.lock()[index].update(known) && matches!(known, None | Some(Readiness::Ready(_))) {
+                self.polls.wake_one(index);
             }
         }
     }
@@ -200,16 +205,16 @@ impl Watch {
         {
             return readiness::decode(number);
         }
-        let answer = node.at(partition, query, Call::within(QUERY_TIMEOUT)).await.ok().and_then(readiness::decode);
-        if answer.is_none() && readiness::decode(query.known).is_none() {
+        let response = node.at(partition, query, Call::within(QUERY_TIMEOUT)).await.ok().and_then(readiness::decode);
+        if response.is_none() && readiness::decode(query.known).is_none() {
             tokio::time::sleep(RETRY_AFTER).await;
         }
-        answer
+        response
     }
 
     /// Wakes one poll after another for a partition that is not known to be empty. Its work can become available
     /// without a new hint, for example at the end of a new leader's grace period.
-    async fn remind(&self, partition: usize, readiness: Option<Readiness>) -> Infallible {
+    async fn wake_polls_repeatedly(&self, partition: usize, readiness: Option<Readiness>) -> Infallible {
         let mut pause = REMIND_AFTER_MIN;
         loop {
             match readiness {
@@ -222,21 +227,21 @@ impl Watch {
         }
     }
 
-    fn report(&self) -> Vec<PollingWorker> {
+    fn polling_workers(&self) -> Vec<PollingWorker> {
         let workers = self.workers.lock();
         let reported = workers.iter().take(REPORTED_MAX);
         reported
-            .map(|(name, it)| PollingWorker {
+            .map(|(name, worker)| PollingWorker {
                 executor: name.to_string(),
-                idle_ms: it.idle().as_millis() as u32,
-                handlers: it.handlers,
+                idle_ms: worker.idle_time().as_millis() as u32,
+                handlers: worker.handlers,
             })
             .collect()
     }
 }
 
-impl Presence {
-    fn idle(&self) -> Duration {
+impl WorkerPresence {
+    fn idle_time(&self) -> Duration {
         if self.open_polls > 0 { Duration::ZERO } else { self.last_ended.elapsed() }
     }
 }
@@ -259,10 +264,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn workers_are_idle_only_while_a_poll_for_their_topics_has_long_been_waiting() {
-        let watch = Arc::new(Watch::new(Key::default(), 1, true));
-        watch.workers.lock().insert("a".into(), Presence { open_polls: 0, last_ended: Instant::now(), handlers: 1 });
-        let watches = Watches::default();
-        watches.0.lock().insert(Key::default(), watch.clone());
+        let watch = Arc::new(ReadinessWatch::new(WatchKey::default(), 1, true));
+        watch
+            .workers
+            .lock()
+            .insert("a".into(), WorkerPresence { open_polls: 0, last_ended: Instant::now(), handlers: 1 });
+        let watches = ReadinessWatches::default();
+        watches.0.lock().insert(WatchKey::default(), watch.clone());
         let mut poll = watch.polls.wait(Hello::default(), std::future::pending()).boxed();
         assert!((&mut poll).now_or_never().is_none());
         assert!(!watches.has_idle_workers("a"));

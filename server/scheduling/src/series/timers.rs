@@ -10,7 +10,7 @@ use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
 use parking_lot::Mutex;
 use prost::Message;
-use scheduler::dispatcher::Done;
+use scheduler::dispatcher::WorkResult;
 
 use super::calendar::Calendar;
 use super::days_off::CalendarSnapshot;
@@ -30,7 +30,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
             // Thousands of timers can fire at once. Let other tasks run between them.
             tokio::task::consume_budget().await;
             let Some(replica) = partition.local() else {
-                return Done::retry("the replica has been closed".into());
+                return WorkResult::retry("the replica has been closed".into());
             };
             complete_timer(node, &replica, &mut cache.lock(), &namespace, timer)
         }
@@ -38,11 +38,17 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     partition.execute(TIMER_TOPIC, work).await;
 }
 
-fn complete_timer(node: &Node, partition: &Replica, cache: &mut CalendarCache, namespace: &str, timer: String) -> Done {
+fn complete_timer(
+    node: &Node,
+    partition: &Replica,
+    cache: &mut CalendarCache,
+    namespace: &str,
+    timer: String,
+) -> WorkResult {
     let id = series::series_of_timer(&timer).unwrap_or_default().to_owned();
     let stored = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
         Ok(stored) => stored.filter(|series| series.timer == timer && series.state() == State::Active),
-        Err(error) => return Done::retry(validate::kept(error.to_string())),
+        Err(error) => return WorkResult::retry(validate::kept(error.to_string())),
     };
     let occur = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
@@ -51,12 +57,12 @@ fn complete_timer(node: &Node, partition: &Replica, cache: &mut CalendarCache, n
             Ok(calendar) => plan::occur(&series, calendar, partition.present().as_millis()),
             Err(error) => {
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
-                return Done::Fail { error: validate::kept(error.to_string()) };
+                return WorkResult::Fail { error: validate::kept(error.to_string()) };
             }
         },
     };
     let command = Command { series: id, kind: Some(Kind::Occur(Box::new(occur))) };
-    Done::success(commands::encode(Wrapped::Own(BusinessCommand::of::<Recurring>(&command))))
+    WorkResult::success(commands::encode(Wrapped::Own(BusinessCommand::of::<Recurring>(&command))))
 }
 
 /// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.

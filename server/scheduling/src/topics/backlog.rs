@@ -13,7 +13,7 @@ use node::{Node, wire};
 use prost::Message;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
-use scheduler::dispatcher::{Cause, SessionStatus};
+use scheduler::dispatcher::{SessionStatus, WaitCause};
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record::{EVERY_NAMESPACE, Topic};
@@ -133,7 +133,7 @@ fn topic_backlog(
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
             executors: dispatch_state.status.sessions.iter().filter(serves).count() as u32,
-            stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(Cause::Paused)),
+            stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(WaitCause::Paused)),
             pause: pause::stored_pause(rows, topic)?,
             past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay),
             refused: send_errors.len() as u64,

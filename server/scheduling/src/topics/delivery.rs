@@ -10,7 +10,7 @@ use node::leadership::dispatch::{self, Standing};
 use node::partition::Replica;
 use node::partition::backlog::{self, Backlog};
 use node::validate::RESERVED;
-use scheduler::dispatcher::{Cause, LaneStatus};
+use scheduler::dispatcher::{LaneStatus, WaitCause};
 use scheduler::lane::{LaneId, TopicId};
 use scheduler::read;
 use scheduler::record::Topic;
@@ -32,7 +32,7 @@ pub(super) struct PartitionDelivery {
     /// Triggers that fired and have not ended.
     pub overdue: u64,
     /// Triggers that are due and not yet delivered, by cause.
-    pub waiting: BTreeMap<Cause, u64>,
+    pub waiting: BTreeMap<WaitCause, u64>,
     pub topics: BTreeMap<TopicId, TopicDelivery>,
 }
 
@@ -65,7 +65,7 @@ impl PartitionDelivery {
         let (polls, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
         let streams: HashSet<_> = streams
             .iter()
-            .map(|stream| (&stream.namespace, process::name_of(&stream.executor, &stream.subscribed)))
+            .map(|stream| (&stream.namespace, process::process_name(&stream.executor, &stream.subscribed)))
             .collect();
         let mut delivery = PartitionDelivery {
             executors: streams.len() + polls.len(),
@@ -81,7 +81,7 @@ impl PartitionDelivery {
             *work_by_topic.entry(topic.id).or_default() += due;
             let counts = delivery.topic(topic);
             counts.in_flight += lane.held as u64;
-            if lane.cause == Some(Cause::NoExecutor) {
+            if lane.cause == Some(WaitCause::NoExecutor) {
                 counts.without_executor += due.saturating_sub(lane.held as u64);
             }
             let past_target = backlog::past_target(partition, &dispatch_state, lane, now);
@@ -115,12 +115,12 @@ impl PartitionDelivery {
         let unread = due.saturating_sub(loaded);
         // The unread triggers of a held topic have not fired, regardless of why the loaded ones are waiting.
         let cause = match cause {
-            Cause::Paused | Cause::NoExecutor => cause,
-            _ if is_throttled => Cause::RateLimit,
+            WaitCause::Paused | WaitCause::NoExecutor => cause,
+            _ if is_throttled => WaitCause::RateLimit,
             _ => cause,
         };
         *self.waiting.entry(cause).or_default() += unread;
-        if !matches!(cause, Cause::Paused | Cause::RateLimit) {
+        if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit) {
             self.overdue += unread;
         }
     }

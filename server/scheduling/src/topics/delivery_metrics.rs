@@ -9,7 +9,7 @@ use std::time::Duration;
 use node::metrics::gauges::Page;
 use node::partition::Partition;
 use node::{Node, metrics as m};
-use scheduler::dispatcher::Cause;
+use scheduler::dispatcher::WaitCause;
 use scheduler::time::{Delay, Timestamp};
 
 use super::delivery::{PartitionDelivery, TopicDelivery};
@@ -20,15 +20,15 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
 const NAMED_MAX: usize = 50;
 
-const CAUSES: [(Cause, &str); 8] = [
-    (Cause::NoExecutor, "no_executor"),
-    (Cause::NoCredit, "no_credit"),
-    (Cause::Paused, "paused"),
-    (Cause::RateLimit, "rate_limit"),
-    (Cause::Concurrency, "concurrency"),
-    (Cause::Grace, "grace"),
-    (Cause::Undecided, "undecided"),
-    (Cause::Queued, "queued"),
+const CAUSES: [(WaitCause, &str); 8] = [
+    (WaitCause::NoExecutor, "no_executor"),
+    (WaitCause::NoCredit, "no_credit"),
+    (WaitCause::Paused, "paused"),
+    (WaitCause::RateLimit, "rate_limit"),
+    (WaitCause::Concurrency, "concurrency"),
+    (WaitCause::Grace, "grace"),
+    (WaitCause::Undecided, "undecided"),
+    (WaitCause::Queued, "queued"),
 ];
 
 type TopicValue = fn(&TopicDelivery) -> u64;

@@ -104,7 +104,7 @@ impl Query for NextDueQuery {
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
         Ok(match replica.feed().next_entry() {
             NextEntry::At(at) => at.as_millis(),
-            NextEntry::Owed | NextEntry::Never => u64::MAX,
+            NextEntry::Soon | NextEntry::Never => u64::MAX,
         })
     }
 }

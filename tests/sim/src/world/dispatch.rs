@@ -7,9 +7,9 @@ use std::sync::Arc;
 use checkers::convert;
 use checkers::history::Event as Recorded;
 use domain::triggers;
-use leader::driver::{Driver, LEASE_PAUSE, Proposal};
-use leader::dues::Fed;
-use leader::rows::Source;
+use leader::driver::{Driver, LEADER_LEASE_RECHECK, Proposal};
+use leader::dues::AppliedEntry;
+use leader::rows::StoreRows;
 use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::{Abort, Kind};
@@ -37,7 +37,7 @@ pub struct Desk {
     sessions: BTreeMap<SessionId, u64>,
     /// Sessions by stream, with the name of the executor.
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
-    fed: VecDeque<Fed>,
+    fed: VecDeque<AppliedEntry>,
     /// Decisions in order, each with the time at which the dispatcher receives it.
     decisions: VecDeque<(Micros, Proposal, Decision)>,
     inbox: VecDeque<Heard>,
@@ -128,7 +128,7 @@ impl World {
             bytes_max: usize::MAX,
             ..Default::default()
         };
-        let opened = desk.driver.dispatcher.open(now, hello, &Source(&self.nodes[number].store));
+        let opened = desk.driver.dispatcher.open(now, hello, &StoreRows(&self.nodes[number].store));
         let opened =
             opened.map_err(|error| self.broke(format!("the dispatcher of node {number} cannot open: {error}")));
         opened.ok().map(|welcome| welcome.session)
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// Queues an applied entry for the dispatcher, after a random delay.
-    pub fn feed_dispatcher(&mut self, number: usize, mut fed: Fed) {
+    pub fn feed_dispatcher(&mut self, number: usize, mut fed: AppliedEntry) {
         if planted::is(Bug::DispatchesAborted) && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. })) {
             fed.effects.retain(|effect| !matches!(effect, Effect::Ended { .. }));
         }
@@ -222,7 +222,7 @@ impl World {
         let now = self.clocks(number);
         while let Some(fed) = desk.fed.pop_front() {
             let rows = &self.nodes[number].store;
-            if let Err(error) = desk.driver.take_in(now, fed, |id| read::topic(rows, id)) {
+            if let Err(error) = desk.driver.handle_entry(now, fed, |id| read::topic(rows, id)) {
                 self.broke(format!("node {number} cannot read a topic: {error}"));
             }
         }
@@ -238,21 +238,26 @@ impl World {
         let floors = desk.driver.floors_at().map(|at| at - elapsed);
         if !self.is_trusted(number) && !planted::is(Bug::DeliversWithoutLease) {
             self.coverage.withheld += u64::from(!std::mem::replace(&mut desk.withheld, true));
-            return Some(floors.map_or(LEASE_PAUSE, |floors| floors.min(LEASE_PAUSE)).as_micros() as Micros);
+            return Some(
+                floors.map_or(LEADER_LEASE_RECHECK, |floors| floors.min(LEADER_LEASE_RECHECK)).as_micros() as Micros
+            );
         }
         desk.withheld = false;
         let mut actions = Vec::new();
-        let more = match desk.driver.dispatcher.poll(now, &Source(&self.nodes[number].store), &mut actions) {
+        let more = match desk.driver.dispatcher.poll(now, &StoreRows(&self.nodes[number].store), &mut actions) {
             Ok(more) => more,
             Err(error) => {
                 self.broke(format!("the dispatcher of node {number} cannot read: {error}"));
                 return None;
             }
         };
+        if !planted::is_any() {
+            desk.driver.dispatcher.check_invariants(now.up, &actions, more);
+        }
         for action in actions {
             self.perform(number, desk, action, now);
         }
-        desk.driver.dispatcher.take_noted();
+        desk.driver.dispatcher.take_lateness_events();
         let more = more || !desk.inbox.is_empty();
         let wake =
             if more { Some(0) } else { desk.driver.dispatcher.next_wake().map(|at| self.until_up(number, at) + 1) };
@@ -280,7 +285,7 @@ impl World {
                 }
             }
             Heard::Abort(from, command, generation) => {
-                let rows = Source(&self.nodes[number].store);
+                let rows = StoreRows(&self.nodes[number].store);
                 if let Err(error) = desk.driver.dispatcher.abort(from, command, generation, &rows) {
                     self.broke(format!("the dispatcher of node {number} cannot abort: {error}"));
                 }
@@ -322,8 +327,9 @@ impl World {
     /// Withdraws an undelivered payment at the end of its order's hold, as the server does.
     fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &HeldLease) {
         let rows = &self.nodes[number].store;
-        let withdrawn = domain::sale::withdrawal(rows, &lease.namespace, &lease.id)
-            .and_then(|found| found.map_or(Ok(false), |found| desk.driver.dispatcher.withdraw(found, &Source(rows))));
+        let withdrawn = domain::sale::withdrawal(rows, &lease.namespace, &lease.id).and_then(|found| {
+            found.map_or(Ok(false), |found| desk.driver.dispatcher.withdraw(found, &StoreRows(rows)))
+        });
         match withdrawn {
             Ok(withdrawn) => self.coverage.payments_withdrawn += u64::from(withdrawn),
             Err(error) => self.broke(format!("the dispatcher of node {number} cannot withdraw: {error}")),
@@ -343,7 +349,7 @@ impl World {
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
-        let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &Source(&self.nodes[number].store));
+        let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &StoreRows(&self.nodes[number].store));
         let welcome = match opened {
             Ok(welcome) => welcome,
             Err(error) => return self.broke(format!("the dispatcher of node {number} cannot open: {error}")),

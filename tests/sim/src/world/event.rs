@@ -1,7 +1,7 @@
 //! The events of a partition, and the calls that they carry.
 
 use checkers::history::{Key, Request};
-use leader::dues::{Counting, Counts};
+use leader::dues::{DueCounts, SplitTask};
 use proto::v1;
 use scheduler::command::Kind;
 use scheduler::read::TriggerView;
@@ -75,7 +75,7 @@ pub enum NodeEvent {
     /// The dispatcher of this term starts.
     Dispatch(u64),
     /// The count of a wheel slot's rows completes.
-    Counted(Counting, Counts),
+    Counted(SplitTask, DueCounts),
     /// Reads that have waited too long are rejected.
     ReadsExpire,
     /// The hello on this stream has waited too long for a leader.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use checkers::{attempts, convert, replicas};
-use leader::dues::{Counting, Counts, Dues};
+use leader::dues::{DueCounts, DueTracker, SplitTask};
 use leader::queue::Queue;
 use leader::rounds::Rounds;
-use leader::time_rules::Sample;
+use leader::time_rules::ClockSample;
 use prost::Message as _;
 use scheduler::command::{Entry, Kind};
 use scheduler::keys;
@@ -72,9 +72,9 @@ pub struct Node {
     /// The reason why the replica halted, if it did.
     pub halted: Option<String>,
     /// Tracks when triggers are due.
-    pub dues: Dues,
+    pub dues: DueTracker,
     /// The newest reading of each other node's clock.
-    pub samples: BTreeMap<u64, Sample>,
+    pub samples: BTreeMap<u64, ClockSample>,
     /// Commands not proposed yet.
     pub queue: Queue<ReplyTo>,
     pub rounds: Rounds<()>,
@@ -107,7 +107,7 @@ impl Node {
             applied: 0,
             checkpoint: Checkpoint { at: (0, 0), rows: Arc::new(store.clone()) },
             halted: None,
-            dues: Dues::default(),
+            dues: DueTracker::default(),
             store,
             samples: BTreeMap::new(),
             queue: Queue::new(LIMITS),
@@ -223,7 +223,7 @@ impl World {
                 let error = self.rng.below(4 * MS);
                 let wall = there.clock.wall(self.epoch, now.saturating_sub(error));
                 let level = there.build;
-                self.nodes[number].samples.insert(other as u64, Sample { wall, mono });
+                self.nodes[number].samples.insert(other as u64, ClockSample { wall, mono });
                 self.nodes[number].levels.insert(other, level);
             }
         }
@@ -304,7 +304,7 @@ impl World {
     fn publish(&mut self, number: usize, index: u64, mut applied: Applied) {
         let replies = std::mem::take(&mut applied.replies);
         let watermark = applied.watermark;
-        let fed = self.nodes[number].dues.take_in(applied, |_, _| ());
+        let fed = self.nodes[number].dues.handle_entry(applied, |_, _| ());
         match self.host(number) {
             // With openraft, the replica passes the replies to the proposer.
             Some(host) => drop(host.replies.insert(index, (watermark, replies))),
@@ -334,6 +334,9 @@ impl World {
 
     /// Starts counting the rows of the wheel slots that must be split next.
     pub fn count_slots(&mut self, number: usize) {
+        if !planted::is_any() {
+            self.nodes[number].dues.wheel().check_invariants();
+        }
         for counting in self.nodes[number].dues.begin_splits() {
             match counting.count(&self.nodes[number].store) {
                 Ok(counts) => {
@@ -348,7 +351,7 @@ impl World {
     }
 
     /// Finishes the split of a wheel slot, and checks that the wheel agrees with the rows.
-    pub fn counted(&mut self, number: usize, counting: Counting, counts: Counts) {
+    pub fn counted(&mut self, number: usize, counting: SplitTask, counts: DueCounts) {
         let Some(drift) = self.nodes[number].dues.finish_split(counting, counts) else {
             self.coverage.stale_counts += 1;
             return;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use leader::driver::Proposal;
 use leader::dues::NextEntry;
 use leader::entry::{self, Commands};
-use leader::queue::{Limits, Waiting};
-use leader::time_rules::{Reading, TimeRules};
+use leader::queue::{Limits, QueuedCommands};
+use leader::time_rules::{ClockReading, TimeRules};
 use scheduler::command::Kind;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::Reply;
@@ -139,7 +139,7 @@ impl World {
     pub fn stamp(&mut self, number: usize) -> Timestamp {
         let now = self.now();
         let node = &mut self.nodes[number];
-        let reading = Reading { wall: node.clock.wall(self.epoch, now), mono: node.clock.mono_duration(now) };
+        let reading = ClockReading { wall: node.clock.wall(self.epoch, now), mono: node.clock.mono_duration(now) };
         let Some(office) = &mut node.office else { return reading.wall };
         let stamp = office.rules.stamp(reading);
         office.hold = stamp.alarm.as_ref().is_some_and(|alarm| alarm.is_hold());
@@ -191,7 +191,7 @@ impl World {
         let (lingers, pause) = (node.rounds.closed_until(now).map(left), left(node.queue.empty_entry_from()));
         let bare = match node.dues.next_entry() {
             NextEntry::Never => None,
-            NextEntry::Owed => Some(pause),
+            NextEntry::Soon => Some(pause),
             NextEntry::At(at) => Some(self.until(number, at).max(pause)),
         };
         self.coverage.lingered += u64::from(lingers.is_some());
@@ -228,7 +228,7 @@ impl World {
         }
         if office.hold && fresh {
             // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
-            office.rules.accept(Reading { wall, mono });
+            office.rules.accept(ClockReading { wall, mono });
             office.hold = false;
         }
         office.agree_until = None;
@@ -239,7 +239,7 @@ impl World {
     }
 
     /// Takes the commands of the next entry from the queue, if an entry is ready.
-    fn take(&mut self, number: usize) -> Option<Vec<Waiting<ReplyTo>>> {
+    fn take(&mut self, number: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let (now, elapsed) = (self.now(), self.elapsed());
         let node = &mut self.nodes[number];
         let under_way = node.under_way();
@@ -265,7 +265,7 @@ impl World {
     }
 
     /// Proposes an entry. If the log does not accept it, rejects its commands and returns false.
-    fn submit(&mut self, number: usize, batch: Vec<Waiting<ReplyTo>>) -> bool {
+    fn submit(&mut self, number: usize, batch: Vec<QueuedCommands<ReplyTo>>) -> bool {
         let time = self.stamp(number);
         let (mut commands, to): (Vec<Commands>, Vec<ReplyTo>) =
             batch.into_iter().map(|waiting| (waiting.commands, waiting.reply)).unzip();

@@ -11,7 +11,7 @@ use domain::remote::Step;
 use leader::entry::{self, Commands};
 use prost::Message as _;
 use scheduler::command::{Business, Kind};
-use scheduler::dispatcher::{Delivery, Done, Outcome};
+use scheduler::dispatcher::{Delivery, Outcome, WorkResult};
 use scheduler::overlay::Overlay;
 use scheduler::record::Trigger;
 use scheduler::reply::Reply;
@@ -154,7 +154,7 @@ impl World {
                 link.redirect(target, None);
                 self.coverage.steps_timed_out += 1;
                 let error = "the other partition does not answer".to_owned();
-                self.end_step(number, Done::retry(error));
+                self.end_step(number, WorkResult::retry(error));
             }
         }
     }
@@ -171,10 +171,10 @@ impl World {
             coverage.debits_refused_across += u64::from(movement.refused);
             coverage.refunds_across += u64::from(movement.kind() == domain::wallet::Kind::Refund);
         }
-        self.end_step(number, Done::success(encoded(result)));
+        self.end_step(number, WorkResult::success(encoded(result)));
     }
 
-    fn end_step(&mut self, number: u64, result: Done) {
+    fn end_step(&mut self, number: u64, result: WorkResult) {
         if let Some(attempt) = self.link.as_mut().and_then(|link| link.attempts.remove(&number)) {
             self.report_step(attempt.node, Outcome { result, ..attempt.outcome });
         }

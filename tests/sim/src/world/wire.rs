@@ -10,7 +10,9 @@ use prost::Message as _;
 
 use proto::v1;
 use scheduler::command::{Label, Token};
-use scheduler::dispatcher::{Delivery, Done, Extended, HeldLease, Hello, Hints, Outcome, OutcomeResult, Verdict};
+use scheduler::dispatcher::{
+    Delivery, ExtendResult, HeldLease, Hello, Outcome, OutcomeResult, RetryHints, Verdict, WorkResult,
+};
 use scheduler::lane::Generation;
 use scheduler::planted::{self, Bug};
 use scheduler::record::Trigger;
@@ -99,7 +101,7 @@ pub fn run_internal(delivery: Delivery) -> Outcome {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
     Outcome {
         sequence: delivery.row.position.generation.number(),
-        result: Done::success(record.payload),
+        result: WorkResult::success(record.payload),
         lease: HeldLease {
             namespace: delivery.topic.namespace.clone(),
             id: delivery.row.id,
@@ -156,7 +158,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
 
 /// Converts the result of a lease extension to its message.
 #[must_use]
-pub fn extended(extended: Extended) -> v1::ExtendResults {
+pub fn extended(extended: ExtendResult) -> v1::ExtendResults {
     v1::ExtendResults {
         extended: extended.extended.into_iter().map(lease).collect(),
         lost: extended.lost.into_iter().map(lease).collect(),
@@ -169,27 +171,27 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
     use v1::delivery_outcome::Outcome as Given;
     let result = match outcome.outcome {
         Some(Given::Success(v1::Success { result, output })) => match done(&outcome.id, result)? {
-            Done::Success { business, .. } => Done::Success { business, output },
+            WorkResult::Success { business, .. } => WorkResult::Success { business, output },
             other => other,
         },
         Some(Given::Retry(failure)) => {
             let after = failure.retry_after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
-            let hints = Hints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
-            Done::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64), hints }
+            let hints = RetryHints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
+            WorkResult::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64), hints }
         }
-        Some(Given::Fail(failure)) => Done::Fail { error: failure.error },
-        Some(Given::Release(_)) if planted::is(Bug::ReleaseUsesAttempt) => Done::retry("released".into()),
-        Some(Given::Release(release)) => Done::Release { no_effect: release.no_effect },
+        Some(Given::Fail(failure)) => WorkResult::Fail { error: failure.error },
+        Some(Given::Release(_)) if planted::is(Bug::ReleaseUsesAttempt) => WorkResult::retry("released".into()),
+        Some(Given::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(Given::Snooze(snooze)) => {
             let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
-            let hints = Hints {
+            let hints = RetryHints {
                 at_least: snooze.cause() == v1::SnoozeCause::Throttled,
                 at_once: snooze.cause() == v1::SnoozeCause::Interrupted,
                 no_effect: snooze.no_effect,
             };
-            Done::Snooze { reason: snooze.reason, after: Delay::from_millis(after.as_millis() as u64), hints }
+            WorkResult::Snooze { reason: snooze.reason, after: Delay::from_millis(after.as_millis() as u64), hints }
         }
-        None => Done::Fail { error: String::new() },
+        None => WorkResult::Fail { error: String::new() },
     };
     let result = results::to_approval_decision(&outcome.id, result);
     Ok(Outcome {
@@ -207,11 +209,11 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
 }
 
 /// Converts the result of a successful handler. In the simulation, the result is the encoded domain command itself.
-fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<Done, String> {
+fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<WorkResult, String> {
     let Some(result) = result else {
         return match results::is_needed(trigger) {
             true => Err(format!("{trigger}: expected what came of it")),
-            false => Ok(Done::success(bytes::Bytes::new())),
+            false => Ok(WorkResult::success(bytes::Bytes::new())),
         };
     };
     let command = domain::Command::decode(&result.value[..]).map_err(|error| format!("{trigger}: {error}"))?;

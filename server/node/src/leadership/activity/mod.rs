@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use scheduler::dispatcher::{Minute, Topic};
+use scheduler::dispatcher::{MinuteActivity, Topic};
 use scheduler::time::{Delay, Timestamp};
 
 use super::canary;
@@ -44,7 +44,7 @@ type Name = (Arc<str>, Arc<str>);
 #[derive(Debug, Default)]
 struct TopicHistory {
     /// In order.
-    minutes: Vec<Minute>,
+    minutes: Vec<MinuteActivity>,
     /// Minutes before this time were dropped to make room.
     complete_from_ms: u64,
 }
@@ -55,7 +55,7 @@ impl History {
     }
 
     /// Adds the minutes of a dispatcher.
-    pub fn record(&self, activity: Vec<(Arc<Topic>, Vec<Minute>)>) {
+    pub fn record(&self, activity: Vec<(Arc<Topic>, Vec<MinuteActivity>)>) {
         for (topic, minutes) in activity {
             self.add(topic.namespace.clone(), topic.name.clone(), minutes);
         }
@@ -63,13 +63,13 @@ impl History {
 
     /// Adds a partition's sample of the triggers that are due and not dispatched.
     pub fn record_waiting(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
-        let mut minute = Minute::at(now);
-        minute.waiting = vec![0; (now.as_millis() % Minute::MS / SAMPLE_MS) as usize];
+        let mut minute = MinuteActivity::at(now);
+        minute.waiting = vec![0; (now.as_millis() % MinuteActivity::MS / SAMPLE_MS) as usize];
         minute.waiting.push(count);
         self.add(namespace.into(), topic.into(), [minute]);
     }
 
-    fn add(&self, namespace: Arc<str>, topic: Arc<str>, minutes: impl IntoIterator<Item = Minute>) {
+    fn add(&self, namespace: Arc<str>, topic: Arc<str>, minutes: impl IntoIterator<Item = MinuteActivity>) {
         if *namespace == *canary::NAMESPACE {
             return;
         }
@@ -79,7 +79,7 @@ impl History {
     }
 
     /// Returns the time from which a topic's minutes are complete, and those minutes.
-    pub fn minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<Minute>) {
+    pub fn minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<MinuteActivity>) {
         let topics = self.topics.lock();
         let found = topics.get(&(namespace.into(), topic.into()));
         let from_ms = start_before(now, KEPT).max(found.map_or(0, |found| found.complete_from_ms));
@@ -115,8 +115,8 @@ impl History {
             by_age[..by_age.len() - limits.topics].iter().for_each(|(_, name)| _ = topics.remove(name));
         }
         let kept = || topics.values().map(|history| from(&history.minutes, kept_ms));
-        let minutes_max = share(kept().map(<[Minute]>::len).collect(), limits.minutes);
-        let errors = |minutes: &[Minute]| minutes.iter().map(|minute| minute.errors.len()).sum();
+        let minutes_max = share(kept().map(<[MinuteActivity]>::len).collect(), limits.minutes);
+        let errors = |minutes: &[MinuteActivity]| minutes.iter().map(|minute| minute.errors.len()).sum();
         let errors_max = share(kept().map(errors).collect(), limits.errors);
         topics.retain(|_, history| {
             history.trim(now, minutes_max, errors_max);
@@ -129,7 +129,7 @@ impl TopicHistory {
     fn trim(&mut self, now: Timestamp, minutes_max: usize, mut errors_left: usize) {
         let kept = from(&self.minutes, start_before(now, KEPT));
         if let Some(dropped) = kept.iter().rev().nth(minutes_max) {
-            self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + Minute::MS);
+            self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + MinuteActivity::MS);
         }
         let from_ms = start_before(now, KEPT).max(self.complete_from_ms);
         if self.minutes.first().is_some_and(|first| first.start_ms < from_ms) {
@@ -150,7 +150,7 @@ impl TopicHistory {
 }
 
 /// Adds a minute to a list that is in order.
-pub fn insert(minutes: &mut Vec<Minute>, minute: Minute) {
+pub fn insert(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) {
     match minutes.binary_search_by_key(&minute.start_ms, |known| known.start_ms) {
         Ok(place) => minutes[place].add(minute),
         Err(place) => minutes.insert(place, minute),
@@ -159,10 +159,10 @@ pub fn insert(minutes: &mut Vec<Minute>, minute: Minute) {
 
 /// Returns the start of the first minute that began at most `age` ago.
 fn start_before(now: Timestamp, age: Delay) -> u64 {
-    now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(Minute::MS)
+    now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(MinuteActivity::MS)
 }
 
-fn from(minutes: &[Minute], start_ms: u64) -> &[Minute] {
+fn from(minutes: &[MinuteActivity], start_ms: u64) -> &[MinuteActivity] {
     &minutes[minutes.partition_point(|minute| minute.start_ms < start_ms)..]
 }
 

@@ -5,12 +5,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use scheduler::dispatcher::{ErrorCount, Minute};
+use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 
 /// The period of [`Recent::completed`] and [`Recent::failed`].
-const OUTCOMES_MS: u64 = 15 * Minute::MS;
+const OUTCOMES_MS: u64 = 15 * MinuteActivity::MS;
 /// The period that shows the speed: two nights.
-const SPEED_MS: u64 = 50 * 60 * Minute::MS;
+const SPEED_MS: u64 = 50 * 60 * MinuteActivity::MS;
 /// This many newer attempts replace earlier failures if none fails, and earlier run times if they are slower.
 const REPLACED_AFTER: u64 = 3;
 /// The number of failures that the retries of one trigger can explain.
@@ -72,11 +72,11 @@ pub struct Summary {
     errors: Vec<ErrorCount>,
     /// The minutes that show the speed and the latest outcomes, in order.
     #[prost(message, repeated, tag = "8")]
-    evidence: Vec<Minute>,
+    evidence: Vec<MinuteActivity>,
 }
 
 impl Summary {
-    pub(super) fn of(namespace: &str, topic: &str, minutes: &[Minute]) -> Summary {
+    pub(super) fn of(namespace: &str, topic: &str, minutes: &[MinuteActivity]) -> Summary {
         let mut summary = Summary { namespace: namespace.into(), topic: topic.into(), ..Summary::default() };
         for minute in minutes.iter().rev() {
             if summary.ended < RUN_TIME_ATTEMPTS {
@@ -90,7 +90,7 @@ impl Summary {
             minute.errors.iter().for_each(|error| error.clone().add_to(&mut summary.errors, ERRORS_MAX));
         }
         let evidence = evidence(minutes);
-        let bare = |minute: &Minute| Minute { errors: Vec::new(), waiting: Vec::new(), ..*minute };
+        let bare = |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), waiting: Vec::new(), ..*minute };
         summary.evidence = minutes.iter().filter(|minute| evidence.contains(&minute.start_ms)).map(bare).collect();
         summary
     }
@@ -104,7 +104,7 @@ impl Summary {
     }
 
     pub fn into_recent(self) -> Recent {
-        let mut latest = Minute::default();
+        let mut latest = MinuteActivity::default();
         latest_outcomes(&self.evidence).for_each(|minute| latest.add(minute.clone()));
         let is_slower =
             latest.ended >= REPLACED_AFTER && latest.run_ms / latest.ended > self.run_ms / self.ended.max(1);
@@ -122,13 +122,13 @@ impl Summary {
 }
 
 /// Returns the minutes from `length_ms` before the latest attempt on.
-fn period(minutes: &[Minute], length_ms: u64) -> &[Minute] {
+fn period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
     let latest = minutes.iter().rfind(|minute| minute.ended + minute.completed + minute.failed > 0);
     super::from(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
 }
 
 /// Returns the minutes whose outcomes have not been replaced, newest first.
-fn latest_outcomes(minutes: &[Minute]) -> impl Iterator<Item = &Minute> {
+fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
     let minutes = period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
     let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= REPLACED_AFTER;
@@ -136,8 +136,8 @@ fn latest_outcomes(minutes: &[Minute]) -> impl Iterator<Item = &Minute> {
 }
 
 /// Returns whether the failures since the last success are too many to be the retries of a few bad triggers.
-fn has_begun_to_fail(minutes: &[Minute]) -> bool {
-    let has_no_success = |minute: &&Minute| minute.completed == 0;
+fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
+    let has_no_success = |minute: &&MinuteActivity| minute.completed == 0;
     let since: u64 = latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
     let before: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
     since >= (before + REPLACED_AFTER) * FAILURES_PER_TRIGGER
@@ -145,8 +145,9 @@ fn has_begun_to_fail(minutes: &[Minute]) -> bool {
 
 /// Returns the starts of the minutes that are evidence: the busiest ones, the latest ones with full executors, and
 /// those of the latest outcomes.
-pub(super) fn evidence(minutes: &[Minute]) -> BTreeSet<u64> {
-    let mut latest: Vec<&Minute> = period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
+pub(super) fn evidence(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
+    let mut latest: Vec<&MinuteActivity> =
+        period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
     let saturated = latest.iter().copied().filter(|minute| is_saturated(minute)).take(SATURATED_MINUTES + 1);
     let mut starts: BTreeSet<u64> = saturated.chain(latest_outcomes(minutes)).map(|minute| minute.start_ms).collect();
     latest.sort_by_key(|minute| Reverse(minute.ended));
@@ -154,21 +155,21 @@ pub(super) fn evidence(minutes: &[Minute]) -> BTreeSet<u64> {
     starts
 }
 
-fn is_saturated(minute: &Minute) -> bool {
+fn is_saturated(minute: &MinuteActivity) -> bool {
     minute.saturated * 2 >= minute.ended.max(1)
 }
 
 /// Returns the speed of the latest minutes with full executors, unless a later minute was faster. Without such minutes,
 /// it is that of the fastest minute. `run_ms` is the mean of the latest run times.
-fn speed(minutes: &[Minute], run_ms: f64) -> Option<Speed> {
-    let saturated: Vec<&Minute> = minutes.iter().filter(|minute| is_saturated(minute)).collect();
+fn speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<Speed> {
+    let saturated: Vec<&MinuteActivity> = minutes.iter().filter(|minute| is_saturated(minute)).collect();
     // Speeds of different capacities are not averaged.
     let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
     let limit = measure(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
         .filter(|_| saturated.iter().map(|minute| minute.ended).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
     // A few attempts say too little to overrule a limit.
-    let may_overrule = |minute: &&Minute| {
+    let may_overrule = |minute: &&MinuteActivity| {
         limit
             .and(saturated.last())
             .is_none_or(|last| minute.last_ms > last.last_ms && minute.ended >= SATURATED_ATTEMPTS_MIN)
@@ -178,7 +179,7 @@ fn speed(minutes: &[Minute], run_ms: f64) -> Option<Speed> {
 }
 
 /// Returns the speed of some minutes. The time until `counted_ms` belongs to earlier attempts.
-fn measure(minutes: &[&Minute], mut counted_ms: u64, recent_run_ms: f64, is_limit: bool) -> Option<Speed> {
+fn measure(minutes: &[&MinuteActivity], mut counted_ms: u64, recent_run_ms: f64, is_limit: bool) -> Option<Speed> {
     let attempts: u64 = minutes.iter().map(|minute| minute.ended).sum();
     let run_ms: u64 = minutes.iter().map(|minute| minute.run_ms).sum();
     let handlers = minutes.last()?.handlers;

@@ -14,7 +14,8 @@ fn at(ms: u64) -> Timestamp {
 fn burst(nodes: &[History], from_ms: u64, count: u64, (handlers, run_ms): (u64, u64), is_saturated: bool) {
     for number in 0..count {
         let began = from_ms + number / handlers * run_ms + number % handlers * run_ms / handlers;
-        let mut minute = Minute { completed: 1, handlers: handlers as u32, ..Minute::at(at(began + run_ms)) };
+        let mut minute =
+            MinuteActivity { completed: 1, handlers: handlers as u32, ..MinuteActivity::at(at(began + run_ms)) };
         minute.count_attempt(T0 + began, T0 + began + run_ms, is_saturated);
         nodes[number as usize % nodes.len()].add("shop".into(), "mail".into(), [minute]);
     }
@@ -22,7 +23,7 @@ fn burst(nodes: &[History], from_ms: u64, count: u64, (handlers, run_ms): (u64, 
 
 fn fail(history: &History, topic: &str, ms: u64, error: &str) {
     let errors = vec![ErrorCount { error: error.into(), count: 1, ..ErrorCount::default() }];
-    history.add("shop".into(), topic.into(), [Minute { failed: 1, errors, ..Minute::at(at(ms)) }]);
+    history.add("shop".into(), topic.into(), [MinuteActivity { failed: 1, errors, ..MinuteActivity::at(at(ms)) }]);
 }
 
 fn recent(nodes: &[History], ms: u64) -> Recent {
@@ -69,7 +70,7 @@ fn last_night_counts_until_newer_work_contradicts_it() {
     let nodes = nodes();
     burst(&nodes, 0, 2_000, (10, 100), true);
     for minute in 10..1_400 {
-        burst(&nodes, minute * Minute::MS, 1, (1, 100), false);
+        burst(&nodes, minute * MinuteActivity::MS, 1, (1, 100), false);
     }
     assert_speed(&nodes, 24 * HOUR, 100.0, true);
     burst(&nodes, 24 * HOUR, 3_000, (30, 100), false);
@@ -128,7 +129,7 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
     for number in 0..1_000 {
         fail(&nodes[0], "mail", 0, &if number > 500 && number % 5 == 0 { "full".into() } else { number.to_string() });
     }
-    let found = recent(&nodes, Minute::MS);
+    let found = recent(&nodes, MinuteActivity::MS);
     assert_eq!((found.failed, &*found.error), (1_000, "full"));
     assert!(recent(&nodes, 6 * HOUR + 1).speed.is_some());
     assert!(!format!("{:?}", nodes[0]).contains("full"), "the minute stays as evidence, but without its errors");
@@ -138,17 +139,20 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
 fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     let history = History::new(at(0));
     fail(&history, "gone", 0, "old");
-    fail(&history, "quiet", Minute::MS, "rare");
+    fail(&history, "quiet", MinuteActivity::MS, "rare");
     for (minute, topic) in (0..100).flat_map(|minute| (0..10).map(move |topic| (minute, topic))) {
-        (0..20).for_each(|error| fail(&history, &format!("t{topic}"), minute * Minute::MS, &error.to_string()));
+        (0..20).for_each(|error| fail(&history, &format!("t{topic}"), minute * MinuteActivity::MS, &error.to_string()));
     }
-    let now = at(100 * Minute::MS);
+    let now = at(100 * MinuteActivity::MS);
     history.trim_to(now, &Limits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
         let (since, minutes) = history.minutes("shop", topic, now);
         (since.max(at(0)), minutes.len(), minutes.iter().map(|minute| minute.errors.len()).sum::<usize>())
     };
-    assert_eq!(["gone", "quiet", "t3"].map(kept), [(at(0), 0, 0), (at(0), 1, 1), (at(80 * Minute::MS), 20, 10)]);
+    assert_eq!(
+        ["gone", "quiet", "t3"].map(kept),
+        [(at(0), 0, 0), (at(0), 1, 1), (at(80 * MinuteActivity::MS), 20, 10)]
+    );
     assert_eq!(history.topics.lock().values().map(|topic| topic.minutes.len()).sum::<usize>(), 201);
 }
 

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use leader::driver::Proposal;
-use leader::dues::Fed;
+use leader::dues::AppliedEntry;
 use scheduler::dispatcher::Decision;
 use tokio::sync::mpsc;
 
@@ -34,7 +34,7 @@ pub struct Inputs {
 /// One batch of inputs. Handle the fields in this order.
 #[derive(Default)]
 pub struct Batch {
-    pub entries: Vec<Fed>,
+    pub entries: Vec<AppliedEntry>,
     pub decisions: Vec<Decided>,
     pub events: Vec<Event>,
 }
@@ -68,13 +68,13 @@ impl Inputs {
 #[cfg(test)]
 mod tests {
     use scheduler::command::{Kind, RaiseFloor};
-    use scheduler::dispatcher::{SessionId, Ticket};
+    use scheduler::dispatcher::{ProposalTicket, SessionId};
     use scheduler::time::Timestamp;
 
     use super::*;
 
-    fn entry() -> Vec<Fed> {
-        vec![Fed { index: 1, watermark: Timestamp::MIN, lanes: Vec::new(), effects: Vec::new() }]
+    fn entry() -> Vec<AppliedEntry> {
+        vec![AppliedEntry { index: 1, watermark: Timestamp::MIN, lanes: Vec::new(), effects: Vec::new() }]
     }
 
     /// Fails if `next` returns only one kind of input: outcomes and credit would starve while entries keep arriving.
@@ -84,7 +84,7 @@ mod tests {
         let (tell, events) = mpsc::channel(1_024);
         let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
-            let proposal = Proposal::of(Ticket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
+            let proposal = Proposal::of(ProposalTicket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
             let decided = Decided { proposal, decision: Decision::Again };
             inputs.decisions.push(Box::pin(async { decided }));
             tell.try_send(Event::Credit(SessionId(1), 1)).expect("there is room");

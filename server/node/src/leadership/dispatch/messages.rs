@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
-    Delivery, Extended, HeldLease, Hello, Minute, Outcome, OutcomeResult, SessionId, Topic, Welcome,
+    Delivery, ExtendResult, HeldLease, Hello, MinuteActivity, Outcome, OutcomeResult, SessionId, Topic, Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::shares::{Assignment, Report};
@@ -31,7 +31,7 @@ pub enum Outbound {
         version: u64,
     },
     /// The result of a lease extension.
-    Extended(Extended),
+    Extended(ExtendResult),
     /// The session has ended.
     GoAway {
         reason: String,
@@ -79,7 +79,7 @@ pub enum Event {
         leases: Vec<HeldLease>,
         /// The handlers of these leases have not started before now.
         not_started: bool,
-        reply: oneshot::Sender<Extended>,
+        reply: oneshot::Sender<ExtendResult>,
     },
     /// A polling worker made a call, which may not have reached this partition.
     Seen(PollerName, Activity),
@@ -122,7 +122,7 @@ pub enum Event {
 
 /// A call of the dispatcher's method with the matching name.
 pub enum ActivityRequest {
-    TakeActivity(oneshot::Sender<Vec<(Arc<Topic>, Vec<Minute>)>>),
+    TakeActivity(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
     TakeDueTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
     Holders { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
 }

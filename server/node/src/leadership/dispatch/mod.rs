@@ -18,12 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
-use leader::driver::{Driver, LEASE_PAUSE, Proposal};
-use leader::dues::Fed;
-use leader::rows::Source;
+use leader::driver::{Driver, LEADER_LEASE_RECHECK, Proposal};
+use leader::dues::AppliedEntry;
+use leader::rows::StoreRows;
 use scheduler::command::Kind;
 use scheduler::dispatcher::{
-    Action, Config, Decision, Extended, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
+    Action, Config, Decision, ExtendResult, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
 };
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
@@ -244,7 +244,7 @@ impl Runner {
             let clock = self.context.clock.clock().clone();
             let wake = async {
                 match wake {
-                    _ if !may_send => tokio::time::sleep(LEASE_PAUSE).await,
+                    _ if !may_send => tokio::time::sleep(LEADER_LEASE_RECHECK).await,
                     _ if again => {}
                     Some(at) => clock.sleep_until_mono(Duration::from_millis(at.as_millis())).await,
                     None => std::future::pending().await,
@@ -297,7 +297,7 @@ impl Runner {
             self.has_more_work |= self.unseal(&mut action);
             self.perform(action, decisions, taken.as_deref_mut());
         }
-        if let Some(noted) = self.driver.dispatcher.take_noted() {
+        if let Some(noted) = self.driver.dispatcher.take_lateness_events() {
             crate::metrics::noted(&noted);
             self.context.late.remember(self.context.partition, noted.late);
         }
@@ -354,7 +354,7 @@ impl Runner {
             self.close(session);
         }
         let now = self.now();
-        self.driver.dispatcher.poll(now, &Source(&Rows(&store)), &mut self.actions)
+        self.driver.dispatcher.poll(now, &StoreRows(&Rows(&store)), &mut self.actions)
     }
 
     fn perform(&mut self, action: Action, decisions: &mut Decisions, taken: Option<&mut TakenWork>) {
@@ -412,7 +412,7 @@ impl Runner {
                 }
             }
             Action::Revoke { session, lease } => {
-                self.send(session, Outbound::Extended(Extended { extended: Vec::new(), lost: vec![lease] }));
+                self.send(session, Outbound::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }));
             }
             Action::Assigned { session, topic, owned, version } => {
                 self.send(session, Outbound::Assigned { topic, owned, version });
@@ -440,7 +440,7 @@ impl Runner {
             Event::Open { hello, outbound, reply } => {
                 let is_canary = *hello.executor == *canary::EXECUTOR;
                 let rows = self.store()?.snapshot();
-                let welcome = self.driver.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
+                let welcome = self.driver.dispatcher.open(now, hello, &StoreRows(&Rows(&rows)))?;
                 if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
                     let reason = "a newer stream of this executor took over".to_string();
                     old.send(Outbound::GoAway { reason, leader: None });
@@ -505,7 +505,7 @@ impl Runner {
             Event::Abort { command, generation, reply } => {
                 let origin = self.begin_call(Call { is_report: false, missing: 1, results: Vec::new(), reply });
                 let rows = self.store()?.snapshot();
-                self.driver.dispatcher.abort(origin, command, generation, &Source(&Rows(&rows)))?;
+                self.driver.dispatcher.abort(origin, command, generation, &StoreRows(&Rows(&rows)))?;
             }
             Event::Activity(request) => self.answer_activity(request),
             Event::Status(reply) => self.status_requests.push(reply),
@@ -539,7 +539,7 @@ impl Runner {
             && !has_waiting_caller
             && !clock.clock().is_virtual()
             && proposer.rounds().fires_soon(now.time)
-            && self.driver.dispatcher.may_defer(from, outcomes, &Source(&Rows(&self.store()?)))?;
+            && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&Rows(&self.store()?)))?;
         Ok(())
     }
 
@@ -549,7 +549,7 @@ impl Runner {
         let rows = Rows(&snapshot);
         for Outcome { lease, .. } in outcomes {
             if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
-                self.driver.dispatcher.withdraw(withdrawal, &Source(&rows))?;
+                self.driver.dispatcher.withdraw(withdrawal, &StoreRows(&rows))?;
             }
         }
         Ok(())
@@ -569,7 +569,7 @@ impl Runner {
         Ok(())
     }
 
-    fn take_in(&mut self, entries: Vec<Fed>) -> Result<(), StoreError> {
+    fn take_in(&mut self, entries: Vec<AppliedEntry>) -> Result<(), StoreError> {
         let now = self.now();
         for fed in entries {
             self.index = fed.index;
@@ -581,7 +581,7 @@ impl Runner {
                     crate::alerts::dead_letter(topic);
                 }
             }
-            self.driver.take_in(now, fed, |id| {
+            self.driver.handle_entry(now, fed, |id| {
                 let topic = read::topic(&Rows(&store_of(&self.context)?.snapshot()), id)?;
                 Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.default_target)))
             })?;

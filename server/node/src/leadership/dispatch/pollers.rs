@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use scheduler::dispatcher::{Cause, Delivery, SessionId, SessionStatus, Status, Topic};
+use scheduler::dispatcher::{Delivery, SessionId, SessionStatus, Status, Topic, WaitCause};
 use scheduler::lane::{LaneId, Position};
 
 use crate::leadership::activity::SAMPLE_MS;
@@ -64,7 +64,8 @@ pub(super) struct Pollers {
 #[derive(Debug)]
 struct Poller {
     seen: Instant,
-    /// Each topic with the time of its last poll, and its handlers. Threads that share a name may poll different topics.
+    /// Each topic with the time of its last poll, and its handlers. Threads that share a name may poll different
+    /// topics.
     topics: BTreeMap<Arc<str>, (Instant, u32)>,
 }
 
@@ -186,8 +187,8 @@ impl Pollers {
             });
         }
         for lane in &mut status.lanes {
-            if lane.cause == Some(Cause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
-                lane.cause = Some(Cause::NoCredit);
+            if lane.cause == Some(WaitCause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
+                lane.cause = Some(WaitCause::NoCredit);
             }
         }
     }
@@ -263,14 +264,14 @@ mod tests {
             held: 0,
             oldest: None,
             waiting: None,
-            cause: Some(Cause::NoExecutor),
+            cause: Some(WaitCause::NoExecutor),
             floor: Position::MIN,
         };
         let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
         let mut status = Status { lanes, ..idle_status() };
         pollers.add_to(&mut status, now, |_, _| true);
-        let causes: Vec<Cause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
-        assert_eq!(causes, [Cause::NoCredit, Cause::NoExecutor, Cause::NoExecutor]);
+        let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
+        assert_eq!(causes, [WaitCause::NoCredit, WaitCause::NoExecutor, WaitCause::NoExecutor]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::collections::HashSet;
 use std::time::Instant;
 
-use scheduler::dispatcher::{Cause, Status};
+use scheduler::dispatcher::{Status, WaitCause};
 use scheduler::lane::{LaneId, Position};
 use scheduler::time::Timestamp;
 
@@ -40,9 +40,9 @@ impl Runner {
         let mut status = self.driver.dispatcher.status(now);
         let mut wake = self.driver.dispatcher.next_wake();
         self.held_back.retain(|_, until| *until > now.up);
-        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoExecutor)) {
+        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoExecutor)) {
             if let Some(&until) = self.held_back.get(&lane.lane) {
-                lane.cause = Some(Cause::Grace);
+                lane.cause = Some(WaitCause::Grace);
                 wake = wake.into_iter().chain([until]).min();
             }
         }
@@ -52,7 +52,7 @@ impl Runner {
         self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
         self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
         // Between two polls, the dispatcher does not know that work would wait for a limit anyway.
-        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoCredit)) {
+        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoCredit)) {
             if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.up, lane.lane.topic()) {
                 lane.cause = Some(cause);
                 wake = wake.into_iter().chain(until).min();
@@ -109,8 +109,8 @@ impl Runner {
         let Some(until) = self.driver.dispatcher.next_wake() else { return };
         for lane in self.driver.dispatcher.status(self.now()).lanes {
             match lane.cause {
-                Some(Cause::NoExecutor) => {}
-                Some(Cause::Grace) if lane.ready > 0 || lane.unread => _ = self.held_back.insert(lane.lane, until),
+                Some(WaitCause::NoExecutor) => {}
+                Some(WaitCause::Grace) if lane.ready > 0 || lane.unread => _ = self.held_back.insert(lane.lane, until),
                 _ => _ = self.held_back.remove(&lane.lane),
             }
         }

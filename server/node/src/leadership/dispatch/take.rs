@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use leader::rows::Source;
+use leader::rows::StoreRows;
 use scheduler::dispatcher::{Delivery, Hello, SessionId};
 use scheduler::store::StoreError;
 
@@ -45,7 +45,7 @@ impl Runner {
         self.pollers.see(Instant::now(), name.clone(), Activity::Poll(hello.topics.clone()));
         self.driver.dispatcher.omit_idle_topics(&mut hello);
         let store = self.store()?;
-        let session = self.driver.dispatcher.open(self.now(), hello, &Source(&Rows(&store)))?.session;
+        let session = self.driver.dispatcher.open(self.now(), hello, &StoreRows(&Rows(&store)))?.session;
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;

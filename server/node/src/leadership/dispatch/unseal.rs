@@ -4,7 +4,7 @@
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use scheduler::command::sealed::is_sealed;
-use scheduler::dispatcher::{Action, Delivery, Done, HeldLease, Origin, Outcome};
+use scheduler::dispatcher::{Action, Delivery, HeldLease, Origin, Outcome, WorkResult};
 use scheduler::record::Trigger;
 
 use super::Runner;
@@ -76,5 +76,5 @@ fn failure(Delivery { topic, row, token, .. }: &Delivery, what: &str) -> Outcome
     let error = format!("{what} is sealed, and the leader's {namespace}.key is missing or holds another key");
     let lease =
         HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt, progress: None };
-    Outcome { sequence: 0, lease, result: Done::Fail { error } }
+    Outcome { sequence: 0, lease, result: WorkResult::Fail { error } }
 }

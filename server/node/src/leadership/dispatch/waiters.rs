@@ -74,6 +74,6 @@ impl Runner {
     }
 
     fn attend(&mut self, waiter: &Waiter) -> (Readiness, Option<Uptime>) {
-        self.driver.dispatcher.attend(self.now().up, &waiter.namespace, &waiter.topics)
+        self.driver.dispatcher.record_waiting_polls(self.now().up, &waiter.namespace, &waiter.topics)
     }
 }

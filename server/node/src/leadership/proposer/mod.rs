@@ -19,7 +19,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use leader::dues::NextEntry;
 use leader::entry::{self, Commands};
-use leader::queue::{BATCH_BYTES, Limits, Queue, Waiting};
+use leader::queue::{BATCH_BYTES, Limits, Queue, QueuedCommands};
 use scheduler::command::Kind;
 use scheduler::time::Timestamp;
 use tokio::sync::Notify;
@@ -266,7 +266,7 @@ impl Proposer {
                 }
                 match term.feed.next_entry() {
                     NextEntry::Never => std::future::pending().await,
-                    NextEntry::Owed => rounds.sleep_until(Some(empty_entry_from)).await,
+                    NextEntry::Soon => rounds.sleep_until(Some(empty_entry_from)).await,
                     NextEntry::At(at) => {
                         rounds.expect_firing(self.0.partition, at);
                         rounds.sleep_until(Some(empty_entry_from)).await;
@@ -293,7 +293,7 @@ impl Proposer {
 
     /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`]. Joins the next round if
     /// the remaining commands must wait for it.
-    fn next(&self, in_flight: usize) -> Option<Vec<Waiting<ReplyTo>>> {
+    fn next(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
         for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
             crate::metrics::count(crate::metrics::GIVEN_UP);
@@ -336,7 +336,7 @@ impl Proposer {
         Ok(())
     }
 
-    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<AtomicUsize>) {
+    async fn submit(&self, term: &Term<'_>, batch: Vec<QueuedCommands<ReplyTo>>, slots: &Arc<AtomicUsize>) {
         if let Err(error) = self.catch_up(term, false).await {
             return self.reject(batch, error).await;
         }
@@ -368,7 +368,7 @@ impl Proposer {
         }
     }
 
-    async fn reject(&self, batch: Vec<Waiting<ReplyTo>>, error: raft::ProposeError) {
+    async fn reject(&self, batch: Vec<QueuedCommands<ReplyTo>>, error: raft::ProposeError) {
         reply::answer(self.0.partition, batch, Err(error));
         // The term is about to end, or its lease to be renewed. Avoid a busy loop until then.
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -1,6 +1,6 @@
 //! Returns the results of queued commands to their callers.
 
-use leader::queue::Waiting;
+use leader::queue::QueuedCommands;
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::Timestamp;
 use tokio::sync::oneshot;
@@ -97,7 +97,7 @@ impl ReplyTo {
 /// Sends the result of an entry to the caller of each of its commands.
 pub(super) fn answer(
     partition: u32,
-    batch: Vec<Waiting<ReplyTo>>,
+    batch: Vec<QueuedCommands<ReplyTo>>,
     outcome: Result<raft::Proposed<Answers>, raft::ProposeError>,
 ) {
     let raft::Proposed { index, reply: Answers { time, replies } } = match outcome {
@@ -108,7 +108,7 @@ pub(super) fn answer(
         }
     };
     let mut replies = replies.into_iter();
-    for Waiting { commands, reply } in batch {
+    for QueuedCommands { commands, reply } in batch {
         // If replies are missing, the senders are dropped, and the callers see an unknown outcome.
         if replies.len() < commands.count() {
             return;

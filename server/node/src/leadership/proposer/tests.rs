@@ -16,7 +16,7 @@ fn proposer(queue_bytes_max: usize) -> Proposer {
 }
 
 /// Returns the next entry, as if a round began at once.
-fn next(proposer: &Proposer) -> Option<Vec<Waiting<ReplyTo>>> {
+fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
     proposer.next(0).or_else(|| {
         proposer.admit();
         proposer.next(0)

@@ -18,7 +18,7 @@ use node::partition::{Partition, backlog};
 use node::{Node, wire};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
-use scheduler::dispatcher::{ErrorCount, Minute, SessionStatus};
+use scheduler::dispatcher::{ErrorCount, MinuteActivity, SessionStatus};
 use scheduler::record::EVERY_NAMESPACE;
 use scheduler::time::{Delay, Timestamp};
 
@@ -91,7 +91,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                 .map(minute_to_proto)
                 .filter(|step| step.completed + step.failed + step.waiting > 0)
                 .collect(),
-            step: Some(wire::delay(Delay::from_millis(Minute::MS))),
+            step: Some(wire::delay(Delay::from_millis(MinuteActivity::MS))),
             since: time_field(from_ms.max(began_ms)),
             as_of: time_field(now.as_millis()),
             executors: executors.into_values().collect(),
@@ -101,7 +101,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
     }
 }
 
-fn minute_to_proto(minute: &Minute) -> v1::ActivityStep {
+fn minute_to_proto(minute: &MinuteActivity) -> v1::ActivityStep {
     let waiting = minute.waiting.iter().copied().max().unwrap_or(0);
     v1::ActivityStep { start: time_field(minute.start_ms), completed: minute.completed, failed: minute.failed, waiting }
 }
@@ -158,7 +158,7 @@ struct TopicActivityQuery {
 #[derive(prost::Message)]
 struct NodeTopicActivity {
     #[prost(message, repeated, tag = "1")]
-    minutes: Vec<Minute>,
+    minutes: Vec<MinuteActivity>,
     /// The node has dropped the minutes before this time.
     #[prost(uint64, tag = "2")]
     from_ms: u64,
@@ -212,7 +212,7 @@ impl TopicActivityQuery {
             *session.namespace == self.namespace && (is_subscribed || holders.contains_key(&session.executor))
         };
         let executor = |session: &SessionStatus| v1::TopicExecutor {
-            name: process::name_of(&session.executor, &session.subscribed).into(),
+            name: process::process_name(&session.executor, &session.subscribed).into(),
             outstanding: holders.get(&session.executor).copied().unwrap_or(0),
             partitions: 1,
             polls: dispatch::is_poller(session),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, Recurring, Settings, TIMER_TOPIC};
 use domain::{BusinessCommand, Domains};
 use leader::driver::{Driver, Proposal};
-use leader::dues::{Dues, NextEntry};
-use leader::rows::Source;
+use leader::dues::{DueTracker, NextEntry};
+use leader::rows::StoreRows;
 use node::leadership::activity::History;
 use node::leadership::dispatch::Standing;
 use node::leadership::targets::Targets;
@@ -17,7 +17,7 @@ use node::time::zones::Zones;
 use prost::Message;
 use scheduler::command::{Business, Command, Entry, Kind};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, Done, HeldLease, Hello, Origin, Outcome, SessionId, Term,
+    Action, Config, Decision, Delivery, HeldLease, Hello, Origin, Outcome, SessionId, Term, WorkResult,
 };
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
@@ -66,7 +66,7 @@ pub struct World {
 struct Partition {
     machine: Machine<Domains>,
     store: MemoryStore,
-    dues: Dues,
+    dues: DueTracker,
     driver: Driver,
     targets: Targets,
 }
@@ -96,7 +96,7 @@ impl Partition {
         let mut new = Partition {
             machine: Machine::new(Domains),
             store: MemoryStore::default(),
-            dues: Dues::default(),
+            dues: DueTracker::default(),
             driver: Driver::new(
                 Config { partition, ..Config::default() },
                 term,
@@ -116,13 +116,13 @@ impl Partition {
         let index = self.machine.applied() + 1;
         let mut applied = self.store.apply(&mut self.machine, index, entry).unwrap();
         let replies = std::mem::take(&mut applied.replies);
-        let fed = self.dues.take_in(applied, |_, _| {});
+        let fed = self.dues.handle_entry(applied, |_, _| {});
         let topic = |id| {
             let found = read::topic(&self.store, id);
             found.iter().flatten().for_each(|topic| self.targets.set(topic, clock(now).time, DEFAULT_TARGET));
             found
         };
-        self.driver.take_in(clock(now), fed, topic).unwrap();
+        self.driver.handle_entry(clock(now), fed, topic).unwrap();
         while let splits @ [_, ..] = &self.dues.begin_splits()[..] {
             for split in splits {
                 self.dues.finish_split(*split, split.count(&self.store).unwrap());
@@ -150,7 +150,7 @@ impl Partition {
 
     fn next_entry(&self) -> Option<u64> {
         match self.dues.next_entry() {
-            NextEntry::Owed => Some(0),
+            NextEntry::Soon => Some(0),
             NextEntry::At(at) => Some(at.as_millis()),
             NextEntry::Never => None,
         }
@@ -193,7 +193,8 @@ impl World {
             bytes_max: usize::MAX,
             ..Hello::default()
         };
-        let open = |it: &mut Partition| it.driver.dispatcher.open(clock(self.now), hello.clone(), &Source(&it.store));
+        let open =
+            |it: &mut Partition| it.driver.dispatcher.open(clock(self.now), hello.clone(), &StoreRows(&it.store));
         let sessions = self.partitions.iter_mut().map(open).map(|welcome| welcome.unwrap().session).collect();
         self.workers.push(Worker { name: name.into(), free: handlers, sessions });
     }
@@ -287,7 +288,7 @@ impl World {
             }
         }
         let mut actions = Vec::new();
-        let has_more = dispatcher.poll(now, &Source(&partition.store), &mut actions).unwrap() || !actions.is_empty();
+        let has_more = dispatcher.poll(now, &StoreRows(&partition.store), &mut actions).unwrap() || !actions.is_empty();
         for report in dispatcher.share_reports(false) {
             self.coordinator.receive(now.up, report);
         }
@@ -323,13 +324,15 @@ impl World {
     }
 
     /// Returns the result of a job. A leader completes the timer of a series with a command.
-    fn result_of(&self, partition: usize, delivery: &Delivery) -> Done {
+    fn result_of(&self, partition: usize, delivery: &Delivery) -> WorkResult {
         if self.broken.contains(&*delivery.topic.name) {
-            return Done::Fail { error: "rejected".into() };
+            return WorkResult::Fail { error: "rejected".into() };
         }
-        let Some(id) = series::series_of_timer(&delivery.row.id) else { return Done::success(bytes::Bytes::new()) };
+        let Some(id) = series::series_of_timer(&delivery.row.id) else {
+            return WorkResult::success(bytes::Bytes::new());
+        };
         let series = series::get(&self.partitions[partition].store, NAMESPACE, id).unwrap().unwrap();
         let calendar = Calendar::of(&series.settings.rule, &self.zones).unwrap();
-        Done::success(series_command(id, SeriesKind::Occur(Box::new(plan::occur(&series, &calendar, self.now)))))
+        WorkResult::success(series_command(id, SeriesKind::Occur(Box::new(plan::occur(&series, &calendar, self.now)))))
     }
 }

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use super::lanes::{Lane, next};
-use super::types::RowSource;
 use crate::command::Share;
+use crate::dispatcher::lanes::LaneState;
+use crate::dispatcher::types::RowSource;
 use crate::lane::Generation;
-use crate::record::FormerLeases;
+use crate::record::LeaseDurationHistory;
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
 
@@ -20,24 +20,31 @@ pub(super) const SCAN_BYTES: usize = 1 << 20;
 
 /// The unknown leases of one topic.
 #[derive(Debug, Default)]
-pub(super) struct Inherited {
+pub struct UnknownLeases {
     /// An upper bound on their number.
     count: u32,
     /// When the last of them expires.
     until: Uptime,
     /// The listed executors that have not said hello in this term.
-    absent: BTreeSet<String>,
+    absent_executors: BTreeSet<String>,
     has_unlisted: bool,
     adopted: BTreeSet<Generation>,
     is_scanned: bool,
 }
 
-impl Inherited {
+impl UnknownLeases {
     pub fn new(share: &Share, until: Uptime) -> Self {
-        let (absent, has_unlisted) = (share.executors.iter().cloned().collect(), share.has_unlisted);
-        let mut inherited = Inherited { count: share.slots.owned, until, absent, has_unlisted, ..Inherited::default() };
-        inherited.end_if_complete();
-        inherited
+        let absent_executors = share.executors.iter().cloned().collect();
+        let has_unlisted = share.has_unlisted;
+        let mut unknown_leases = UnknownLeases {
+            count: share.slots.owned,
+            until,
+            absent_executors,
+            has_unlisted,
+            ..UnknownLeases::default()
+        };
+        unknown_leases.end_if_complete();
+        unknown_leases
     }
 
     pub fn count(&self) -> u32 {
@@ -50,12 +57,12 @@ impl Inherited {
 
     /// Returns the executors that may hold unknown leases, and whether unlisted ones may too.
     pub fn holders(&self) -> (impl Iterator<Item = &str>, bool) {
-        (self.absent.iter().map(String::as_str), self.has_unlisted)
+        (self.absent_executors.iter().map(String::as_str), self.has_unlisted)
     }
 
     /// Records that an executor has listed all its leases.
-    pub fn greet(&mut self, executor: &str) {
-        self.absent.remove(executor);
+    pub fn record_hello(&mut self, executor: &str) {
+        self.absent_executors.remove(executor);
         self.end_if_complete();
     }
 
@@ -73,32 +80,36 @@ impl Inherited {
     pub fn update(
         &mut self,
         now: Uptime,
-        lanes: &[Lane],
-        former_leases: &FormerLeases,
+        lanes: &[LaneState],
+        lease_history: &LeaseDurationHistory,
         lease_slack: Delay,
         watermark: Timestamp,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
         if self.count > 0 && !self.is_scanned {
-            let (mut found, wanted) = (0, self.count as usize);
+            let mut unended_rows = 0;
+            let count_max = self.count as usize;
             for lane in lanes {
-                let (mut from, to) = (lane.marks.floor, lane.fired_to(watermark));
+                let mut from = lane.marks.floor;
+                let to = lane.last_fired_position(watermark);
                 while from <= to {
                     let mut rows = Vec::new();
                     let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
-                    found += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
-                    let lease = rows.first().map(|oldest| former_leases.longest(oldest.position.due));
+                    unended_rows += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
+                    let lease = rows.first().map(|oldest| lease_history.longest(oldest.position.due));
                     if let Some(lease) = lease.filter(|lease| *lease > Delay::ZERO) {
                         self.until = self.until.max(now.after(lease).after(lease_slack));
                     }
-                    let Some(last) = scanned.last.filter(|_| scanned.more && (found < wanted || rows.is_empty()))
+                    let Some(last) =
+                        scanned.last.filter(|_| scanned.more && (unended_rows < count_max || rows.is_empty()))
                     else {
                         break;
                     };
-                    from = next(last);
+                    from = last.next();
                 }
             }
-            (self.count, self.is_scanned) = (found.min(wanted) as u32, true);
+            self.count = unended_rows.min(count_max) as u32;
+            self.is_scanned = true;
         }
         if now >= self.until {
             self.count = 0;
@@ -108,8 +119,8 @@ impl Inherited {
     }
 
     fn end_if_complete(&mut self) {
-        if self.count == 0 || (self.absent.is_empty() && !self.has_unlisted) {
-            *self = Inherited::default();
+        if self.count == 0 || (self.absent_executors.is_empty() && !self.has_unlisted) {
+            *self = UnknownLeases::default();
         }
     }
 }

@@ -9,11 +9,11 @@ use node::error::Error;
 /// Fails every second call of one kind while the node is cut off. A worker with several addresses leaves at the first
 /// error. A worker with only this one retries, and gets what the node can still serve.
 #[derive(Clone, Default)]
-pub(super) struct Deflector {
+pub(super) struct CutOffRejector {
     has_rejected_last: Arc<AtomicBool>,
 }
 
-impl Deflector {
+impl CutOffRejector {
     pub fn check(&self, node: &Node) -> Result<(), Error> {
         match node.check_reach() {
             Err(error) if !self.has_rejected_last.fetch_not(Ordering::Relaxed) => Err(error),

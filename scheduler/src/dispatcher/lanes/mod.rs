@@ -1,34 +1,47 @@
 //! The dispatcher's state of one lane: its read cursor, its ready rows (read but not yet dispatched), and its rows in
 //! flight.
+//!
+//! A lane may have millions of fired rows, so only a window of them is in memory:
+//!
+//! ```text
+//!        floor                          cursor        last fired position
+//! removed  |  ended, held or ready rows   |  unread rows  |  rows that have not fired
+//! ```
+//!
+//! Each member of the topic has its own queue of ready rows, so that a busy executor does not block the others.
+
+mod hot_shards;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Config;
-use super::assign::Shards;
-use super::hot::Hot;
+use super::assign::ShardAssignment;
 use super::leases::Leases;
-use super::outcomes::Reported;
-use super::types::{Cause, Marks, Row, RowSource};
-use crate::lane::{Generation, LaneId, Position};
+use super::proposals::PendingSuccess;
+use super::types::{Marks, Row, RowSource, WaitCause};
+use crate::lane::{LaneId, Position};
 use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Timestamp, Uptime};
+use hot_shards::HotShard;
 
 /// Maximum number of rows in one read.
 const CHUNK_ROWS_MAX: usize = 1_024;
 /// Number of rows that a lane without ready rows may read even if the other lanes use all the memory.
 const CHUNK_ROWS_MIN: usize = 16;
+/// Maximum number of rows in one read for a hot shard. Such a read may exceed the look-ahead.
+pub(super) const REFILL_ROWS_MAX: usize = 256;
 
-/// The effect of the deliveries that were taken back from a row, from best to worst.
+/// Whether the deliveries of a row that were taken back may have had an effect. The safer case sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum TakenBack {
+pub(super) enum DeliveryEffect {
     /// Their executors have guaranteed that they had none.
     NoEffect,
     InDoubt,
 }
 
-#[derive(Debug)]
-pub(super) struct Lane {
+#[derive(Debug, Default)]
+pub(super) struct LaneState {
     pub id: LaneId,
     pub marks: Marks,
     /// The first position that has not been read.
@@ -36,16 +49,16 @@ pub(super) struct Lane {
     /// Whether there may be fired rows at or after the cursor.
     pub unread: bool,
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
-    known_until: Position,
+    duplicate_check_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
     /// their number depends on the executors' credit, and not on the backlog. Each has the time of its last delivery.
-    taken_back: BTreeMap<Position, (TakenBack, Timestamp)>,
+    taken_back: BTreeMap<Position, (DeliveryEffect, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
     pub ready: usize,
     pub ready_bytes: usize,
     /// Shards of which only the first rows are ready.
-    pub hot: BTreeMap<u16, Hot>,
+    pub hot: BTreeMap<u16, HotShard>,
     /// Rows with a concurrency key are deferred if they fired before this log index. 0 after their grace period.
     pub defers_before: u64,
     /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
@@ -53,104 +66,78 @@ pub(super) struct Lane {
     /// Rows that were dispatched and have not ended.
     pub held: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
-    pub cause: Option<Cause>,
+    pub cause: Option<WaitCause>,
     /// Whether the last visit left ready rows because the executors were full. Unlike `cause`, it outlasts a poll's
     /// session.
     pub is_saturated: bool,
     /// The latest reason why firing had to wait.
-    pub behind: Option<Cause>,
+    pub firing_wait: Option<WaitCause>,
     /// Number of rows that have ended since the last check of the floor.
     pub ended: u64,
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
-    pub cleared: Position,
+    pub cleared_to: Position,
     /// Whether a RaiseFloor or Clear is in flight.
-    pub raising: bool,
+    pub is_removing: bool,
     /// Whether a Release is in flight.
-    pub releasing: bool,
+    pub is_releasing: bool,
     /// Whether there may be due rows after the released mark.
     pub unreleased: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
     pub released_unread: Option<(Position, Position, u64)>,
     /// A cached count of the due rows from a cursor on, for reports on shares.
-    pub counted: Option<(Position, u32)>,
+    pub waiting_count: Option<(Position, u32)>,
     /// Successes that wait to be merged into a run.
-    pub successes: Vec<Reported>,
+    pub successes: Vec<PendingSuccess>,
     /// Number of runs in flight.
     pub runs: u32,
     /// The earliest time for the next run, after a proposal has failed.
-    pub runs_after: Uptime,
+    pub next_run_at: Uptime,
 }
 
-impl Lane {
+impl LaneState {
     pub fn new(id: LaneId) -> Self {
-        Lane {
-            id,
-            marks: Marks { floor: Position::MIN, released: None },
-            cursor: Position::MIN,
-            unread: true,
-            known_until: Position::MIN,
-            taken_back: BTreeMap::new(),
-            queues: Vec::new(),
-            ready: 0,
-            ready_bytes: 0,
-            hot: BTreeMap::new(),
-            defers_before: 0,
-            deferred: BTreeMap::new(),
-            held: BTreeSet::new(),
-            cause: None,
-            is_saturated: false,
-            behind: None,
-            ended: 0,
-            cleared: Position::MIN,
-            raising: false,
-            releasing: false,
-            unreleased: true,
-            released_unread: None,
-            counted: None,
-            successes: Vec::new(),
-            runs: 0,
-            runs_after: Uptime::default(),
-        }
+        LaneState { id, unread: true, unreleased: true, ..LaneState::default() }
     }
 
     /// Returns the last position that may have fired.
-    pub fn fired_to(&self, watermark: Timestamp) -> Position {
+    pub fn last_fired_position(&self, watermark: Timestamp) -> Position {
         let due = Position::end_of(planted::due_by(watermark));
         self.marks.released.map_or(due, |released| released.min(due))
     }
 
     /// Returns whether there may be rows to deliver.
-    pub fn backlog(&self) -> bool {
+    pub fn has_backlog(&self) -> bool {
         self.ready > 0 || self.unread || !self.hot.is_empty()
     }
 
     pub fn set_marks(&mut self, marks: Marks) {
         self.marks = marks;
         self.released_unread = None;
-        self.counted = None;
+        self.waiting_count = None;
         self.cursor = self.cursor.max(marks.floor);
         self.unread = !(planted::is(Bug::ForgetsRetryLane) && self.id.class().is_retry());
         self.unreleased = true;
     }
 
     /// Moves the cursor back to `position`. Rows that are already ready or held will not be queued twice.
-    pub fn set_back(&mut self, position: Position) {
+    pub fn move_cursor_back(&mut self, position: Position) {
         if position < self.cursor {
-            self.known_until = self.known_until.max(self.cursor);
+            self.duplicate_check_until = self.duplicate_check_until.max(self.cursor);
             self.cursor = position;
             self.unread = true;
         }
     }
 
     /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
-    pub fn rewind(&mut self, position: Position, effect: TakenBack, delivered: Timestamp) {
+    pub fn rewind(&mut self, position: Position, effect: DeliveryEffect, delivered: Timestamp) {
         let first = self.first_waiting().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
         self.hot.clear();
-        (self.ready, self.ready_bytes) = (0, 0);
-        self.set_back(first);
+        self.ready = 0;
+        self.ready_bytes = 0;
+        self.move_cursor_back(first);
         self.unread = true;
-        self.counted = None;
+        self.waiting_count = None;
         let worst = self.taken_back(position).map_or(effect, |earlier| earlier.max(effect));
         self.taken_back.insert(position, (worst, delivered));
     }
@@ -161,7 +148,7 @@ impl Lane {
     }
 
     /// Returns `None` if this term has never taken back the row at this position.
-    pub fn taken_back(&self, position: Position) -> Option<TakenBack> {
+    pub fn taken_back(&self, position: Position) -> Option<DeliveryEffect> {
         self.taken_back.get(&position).map(|(effect, _)| *effect).filter(|_| !planted::is(Bug::ForgetsTakeBack))
     }
 
@@ -171,7 +158,7 @@ impl Lane {
     }
 
     /// Records that a row has ended or left the lane.
-    pub fn note_end(&mut self, position: Position) {
+    pub fn record_end(&mut self, position: Position) {
         self.taken_back.remove(&position);
         self.ended += 1;
     }
@@ -180,7 +167,7 @@ impl Lane {
     pub fn hold(&mut self, position: Position) {
         self.held.insert(position);
         if position >= self.cursor {
-            self.known_until = self.known_until.max(next(position));
+            self.duplicate_check_until = self.duplicate_check_until.max(position.next());
         }
     }
 
@@ -204,49 +191,49 @@ impl Lane {
 
     /// Drops the ready rows of a shard from this position on, to be read again later. Returns how many of its rows
     /// remain.
-    pub fn leave_out(&mut self, shard: u16, from: Position) -> usize {
-        let mut left = 0;
+    pub fn drop_shard_rows(&mut self, shard: u16, from: Position) -> usize {
+        let mut kept_rows = 0;
         for queue in &mut self.queues {
             queue.retain(|row| {
                 let stays = row.shard != shard || row.position < from;
-                left += usize::from(row.shard == shard && stays);
+                kept_rows += usize::from(row.shard == shard && stays);
                 self.ready -= usize::from(!stays);
                 self.ready_bytes -= if stays { 0 } else { row.value.len() };
                 stays
             });
         }
-        left
+        kept_rows
     }
 
     /// Enables the duplicate check for all rows before the cursor, so that they can be read again.
-    pub fn read_again(&mut self) {
-        self.known_until = self.known_until.max(self.cursor);
+    pub fn prepare_reread(&mut self) {
+        self.duplicate_check_until = self.duplicate_check_until.max(self.cursor);
     }
 
     /// Makes the lane read its deferred rows again.
     pub fn resume_deferred(&mut self) {
         if let Some(first) = std::mem::take(&mut self.deferred).into_values().min() {
-            self.set_back(first);
-            self.cause = Some(Cause::Grace);
+            self.move_cursor_back(first);
+            self.cause = Some(WaitCause::Grace);
         }
     }
 
-    /// Removes a ready or deferred row. Returns false if the row is not ready.
-    pub fn remove_ready(&mut self, position: Position) -> bool {
+    /// Removes a ready or deferred row, and returns the number of bytes that this frees.
+    pub fn remove_ready(&mut self, position: Position) -> usize {
         if self.deferred.values().any(|first| *first == position) {
             self.resume_deferred();
         }
         for queue in &mut self.queues {
             // A row that ends was nearly always dispatched, and so precedes the ready ones.
             if queue.front().is_some_and(|first| first.position <= position)
-                && let Ok(place) = queue.binary_search_by_key(&position, |row| row.position)
-                && let Some(row) = queue.remove(place)
+                && let Ok(index) = queue.binary_search_by_key(&position, |row| row.position)
+                && let Some(row) = queue.remove(index)
             {
                 self.uncount_ready(&row);
-                return true;
+                return row.value.len();
             }
         }
-        false
+        0
     }
 
     pub fn first_ready(&self) -> Option<Position> {
@@ -268,23 +255,22 @@ impl Lane {
         match self.id.class() {
             // A retry keeps its old generation, so one inserted later in this millisecond may sort before rows that
             // were already read.
-            class if class.is_retry() => {
-                position.min(Position { due: watermark, generation: Generation::from_number(0) })
-            }
+            class if class.is_retry() => position.min(Position::start_of(watermark)),
             _ => position,
         }
     }
 
     /// Redistributes the ready rows among the current members. Without members, drops the rows, to be read again later.
-    pub fn share(&mut self, shards: &Shards) {
+    pub fn redistribute(&mut self, shards: &ShardAssignment) {
         let mut rows: Vec<Row> = self.queues.drain(..).flatten().collect();
         rows.sort_unstable_by_key(|row| row.position);
         self.queues.resize_with(shards.members().len(), VecDeque::new);
         if self.queues.is_empty() {
-            (self.ready, self.ready_bytes) = (0, 0);
-            let left_out = std::mem::take(&mut self.hot).into_values().map(|hot| hot.from);
-            if let Some(first) = rows.first().map(|row| row.position).into_iter().chain(left_out).min() {
-                self.set_back(first);
+            self.ready = 0;
+            self.ready_bytes = 0;
+            let dropped_positions = std::mem::take(&mut self.hot).into_values().map(|hot| hot.from);
+            if let Some(first) = rows.first().map(|row| row.position).into_iter().chain(dropped_positions).min() {
+                self.move_cursor_back(first);
             }
             return;
         }
@@ -296,25 +282,25 @@ impl Lane {
     }
 
     /// Returns the member that gets a row. Retries are not ordered by shard, so they rotate among the members.
-    fn assignee(&self, row: &Row, shards: &Shards) -> Option<usize> {
+    fn assignee(&self, row: &Row, shards: &ShardAssignment) -> Option<usize> {
         match self.id.class() {
-            class if class.is_retry() => shards.assignee(row.shard, row.turn()),
+            class if class.is_retry() => shards.assignee(row.shard, row.rotation_number()),
             _ => shards.owner(row.shard),
         }
     }
 
     /// Returns the ready rows of a member, in order.
-    pub fn waiting(&self, member: usize) -> impl Iterator<Item = &Row> {
+    pub fn ready_rows(&self, member: usize) -> impl Iterator<Item = &Row> {
         self.queues.get(member).into_iter().flatten()
     }
 
     /// Moves each ready row of member `from` to the member that `to` returns for it, if any.
-    pub fn hand_over(&mut self, from: usize, to: impl Fn(&Row) -> Option<usize>) {
+    pub fn move_ready_rows(&mut self, from: usize, to: impl Fn(&Row) -> Option<usize>) {
         let Some(queue) = self.queues.get_mut(from) else { return };
         for row in std::mem::take(queue) {
             let queue = &mut self.queues[to(&row).unwrap_or(from)];
-            let place = queue.partition_point(|other| other.position < row.position);
-            queue.insert(place, row);
+            let index = queue.partition_point(|other| other.position < row.position);
+            queue.insert(index, row);
         }
     }
 
@@ -326,7 +312,7 @@ impl Lane {
         config: &Config,
         watermark: Timestamp,
         ready_bytes: usize,
-        shards: &Shards,
+        shards: &ShardAssignment,
         leases: &Leases,
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
@@ -340,7 +326,7 @@ impl Lane {
         if self.ready == 0 {
             bytes_max = bytes_max.max(1);
         }
-        let to = self.fired_to(watermark);
+        let to = self.last_fired_position(watermark);
         if self.cursor > to {
             self.unread = false;
         }
@@ -351,26 +337,26 @@ impl Lane {
         let scanned = source.rows(self.id, self.cursor, to, rows_max, bytes_max, &mut rows)?;
         self.unread = scanned.more && scanned.last.is_some();
         if let Some(last) = scanned.last {
-            self.cursor = self.cursor.max(next(last));
+            self.cursor = self.cursor.max(last.next());
         }
         if !self.unread {
             self.released_unread = Some((self.cursor, to, 0));
         }
         for row in rows {
-            self.take(row, shards, leases);
+            self.enqueue(row, shards, leases);
         }
         Ok(true)
     }
 
     /// Queues a row that was read, unless it is already ready or held, or must be deferred.
-    pub fn take(&mut self, row: Row, shards: &Shards, leases: &Leases) {
+    pub fn enqueue(&mut self, row: Row, shards: &ShardAssignment, leases: &Leases) {
         if self.hot.get(&row.shard).is_some_and(|hot| hot.from <= row.position) {
             return;
         }
         // Search all queues, because a retry may have been moved away from a busy executor.
         let is_ready = |queue: &VecDeque<Row>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
-        let known = || leases.at(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
-        if row.position < self.known_until && known() {
+        let is_duplicate = || leases.at(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
+        if row.position < self.duplicate_check_until && is_duplicate() {
             return;
         }
         if self.deferred.get(&row.shard).is_some_and(|first| *first <= row.position) {
@@ -383,12 +369,13 @@ impl Lane {
         let Some(queue) = self.assignee(&row, shards).and_then(|assignee| self.queues.get_mut(assignee)) else {
             return;
         };
-        let (shard, bytes) = (row.shard, row.value.len());
+        let shard = row.shard;
+        let bytes = row.value.len();
         if queue.back().is_none_or(|last| last.position < row.position) {
             queue.push_back(row);
         } else {
-            let place = queue.partition_point(|other| other.position < row.position);
-            queue.insert(place, row);
+            let index = queue.partition_point(|other| other.position < row.position);
+            queue.insert(index, row);
         }
         self.ready += 1;
         self.ready_bytes += bytes;
@@ -398,18 +385,7 @@ impl Lane {
     }
 
     /// Returns whether the look-ahead is full.
-    pub fn full(&self, config: &Config) -> bool {
+    pub fn is_full(&self, config: &Config) -> bool {
         self.ready >= config.lookahead_rows_max.max(1) || self.ready_bytes >= config.lookahead_bytes_max
-    }
-}
-
-/// Returns the position just after this one.
-pub(super) fn next(position: Position) -> Position {
-    match position.generation.number().checked_add(1) {
-        Some(number) => Position { due: position.due, generation: Generation::from_number(number) },
-        None => Position {
-            due: Timestamp::from_millis(position.due.as_millis().saturating_add(1)),
-            generation: Generation::from_number(0),
-        },
     }
 }

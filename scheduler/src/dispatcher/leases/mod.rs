@@ -1,0 +1,236 @@
+//! Deliveries in flight: which executor works on which trigger, with which token, and until when.
+//!
+//! ```text
+//!         dispatch             report or expiry              the log decides
+//! ready ------------> Working ------------------> Deciding -----------------> removed
+//!   ^                  |   ^                        |
+//!   +--- taken back ---+   +--- success rejected ---+
+//! ```
+
+mod table;
+
+pub(super) use table::{Lease, LeasePhase, Leases};
+
+use super::Dispatcher;
+use super::lanes::DeliveryEffect;
+use super::types::{ExtendResult, HeldLease};
+use crate::command::{DeliveryRef, Kind, Retry};
+use crate::lane::{Generation, LaneId, Position};
+use crate::time::{Delay, Now, Uptime};
+
+/// A suspect, which is an offer that runs alone, waits until its executor is idle. Under a concurrency limit it blocks
+/// a slot meanwhile, so it is snoozed if it is not claimed in this time.
+pub(super) const SUSPECT_CLAIM_WAIT: Delay = Delay::from_secs(1);
+const SUSPECT_SNOOZE: Delay = Delay::from_secs(14);
+/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor drains for it.
+pub(super) const SUSPECT_SNOOZES_MAX: u32 = 20;
+
+/// The reason why no report on a delivery will come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeaseLoss {
+    /// The lease was not extended in time.
+    Expired,
+    /// The topic's maximum run time has passed.
+    Overran,
+    /// The executor has a new process.
+    Restarted,
+}
+
+impl Dispatcher {
+    /// Renews the leases of work in flight, records their progress, and returns which are lost. The token identifies a
+    /// lease, regardless of the caller.
+    pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> ExtendResult {
+        let mut result = ExtendResult::default();
+        for lease in leases {
+            match self.working_lease(&lease) {
+                Some(held) => {
+                    let deadline = self.lease_deadline(now, held.lane, held.started, held.length);
+                    self.leases.extend(lease.generation, deadline);
+                    if lease.progress.is_some()
+                        && let Some(held) = self.leases.get_mut(lease.generation)
+                    {
+                        held.progress.clone_from(&lease.progress);
+                    }
+                    result.extended.push(lease);
+                }
+                None => result.lost.push(lease),
+            }
+        }
+        result
+    }
+
+    /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
+    /// [`extend`](Self::extend).
+    pub fn not_started(&mut self, now: Now, leases: &[HeldLease]) {
+        for lease in leases {
+            if self.working_lease(lease).is_some()
+                && let Some(held) = self.leases.get_mut(lease.generation)
+            {
+                held.started = now.up;
+            }
+        }
+    }
+
+    /// Begins the attempts of the offers among these leases. Call it before [`extend`](Self::extend), instead of
+    /// [`not_started`](Self::not_started).
+    pub fn claim(&mut self, now: Now, leases: &[HeldLease]) {
+        for lease in leases {
+            if self.working_lease(lease).is_some_and(|held| held.is_offer)
+                && let Some(held) = self.leases.get_mut(lease.generation)
+            {
+                held.is_offer = false;
+                held.claim_by = Uptime::MAX;
+                held.started = now.up;
+            }
+        }
+    }
+
+    /// Returns the delivery that a lease names, if it is still in flight.
+    pub(super) fn working_lease(&self, lease: &HeldLease) -> Option<&Lease> {
+        let held = self.leases.get(lease.generation)?;
+        let is_same = held.token == lease.token && held.id == lease.id;
+        let is_own = self.namespace_of(held.lane) == Some(&lease.namespace);
+        (held.is_working() && is_same && is_own).then_some(held)
+    }
+
+    /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
+    /// `length`, because an executor does not learn that its topic's lease was lowered.
+    pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
+        let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
+        now.up.after(lease.max(length)).min(self.run_until(lane, started)).after(self.config.lease_slack)
+    }
+
+    fn run_until(&self, lane: LaneId, started: Uptime) -> Uptime {
+        let max_run = self.topics.get(&lane.topic()).and_then(|topic| topic.max_run());
+        max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
+    }
+
+    /// Keeps a row that has fired from being dispatched.
+    pub(super) fn hold_row(&mut self, id: LaneId, position: Position) {
+        if let Some(lane) = self.lane_mut(id) {
+            let freed = lane.remove_ready(position);
+            lane.hold(position);
+            self.ready_bytes -= freed;
+        }
+    }
+
+    /// Proposes a failed attempt for each expired lease, and a snooze for each suspect that was not claimed in time.
+    pub(super) fn expire_leases(&mut self, now: Now) {
+        while let Some(generation) = self.leases.pop_expired(now.up) {
+            let held = self.leases.get(generation);
+            if held.is_some_and(|held| held.claim_by <= now.up) {
+                self.snooze_suspect(now, generation);
+                continue;
+            }
+            let session = held.map(|held| held.session);
+            // An executor whose stream has ended may have crashed, whatever the run time is.
+            let is_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
+            let overran =
+                held.is_some_and(|held| is_present(held) && self.run_until(held.lane, held.started) <= now.up);
+            self.fail_lost_attempt(now, generation, if overran { LeaseLoss::Overran } else { LeaseLoss::Expired });
+            // An executor that lets leases expire and has no credit is probably gone, so its shards move until it
+            // responds again. One that still has credit keeps its shards, because it would get them back at once.
+            if let Some(session) = session.filter(|&session| self.sessions.free_credit(session) == 0) {
+                self.stall(session);
+            }
+        }
+    }
+
+    /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer is taken back.
+    pub(super) fn fail_lost_attempt(&mut self, now: Now, generation: Generation, loss: LeaseLoss) {
+        if self.leases.get(generation).is_some_and(|held| held.is_offer) {
+            return self.take_back(now, generation, DeliveryEffect::InDoubt);
+        }
+        self.stop_working(now, generation);
+        let Some(held) = self.leases.get(generation) else {
+            return;
+        };
+        let report = self.report_for(held);
+        let session = held.session;
+        self.count_attempt(now, held.lane, held.token, held.started);
+        self.leases.count_loss();
+        self.lateness.count_lost_lease(&report.namespace);
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.expired += 1;
+        }
+        let error = match loss {
+            LeaseLoss::Expired => "lease expired",
+            LeaseLoss::Overran => "exceeded the topic's maximum run time",
+            LeaseLoss::Restarted => "executor came back without it",
+        };
+        // Work that overruns has not crashed its executor, so it need not run alone.
+        let lease_expired = loss != LeaseLoss::Overran;
+        let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
+        self.propose_single(Kind::Retry(retry), Some(generation), None);
+    }
+
+    /// Frees the slot of a suspect through the log, so that no later leader grants its claim.
+    fn snooze_suspect(&mut self, now: Now, generation: Generation) {
+        let Some(held) = self.leases.get(generation) else { return };
+        let snooze = Retry {
+            report: Some(self.report_for(held)),
+            error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
+            retry_after_ms: SUSPECT_SNOOZE.as_millis(),
+            snooze: true,
+            ..Retry::default()
+        };
+        self.revoke(held.lane, held.position);
+        self.stop_working(now, generation);
+        self.propose_single(Kind::Retry(snooze), Some(generation), None);
+    }
+
+    fn report_for(&self, held: &Lease) -> DeliveryRef {
+        DeliveryRef {
+            namespace: self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default(),
+            id: held.id.to_string(),
+            generation: held.position.generation.number(),
+            token: Some(held.token),
+            attempt: held.attempt,
+            executor: held.executor.to_string(),
+        }
+    }
+
+    /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
+    pub(super) fn stop_working(&mut self, now: Now, generation: Generation) {
+        let Some(held) = self.leases.get_mut(generation).filter(|held| held.is_working()) else {
+            return;
+        };
+        held.phase = LeasePhase::Deciding;
+        let session = held.session;
+        if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
+            topic.count_stopped(held);
+        }
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.in_flight -= 1;
+        }
+        self.unstall_if_free(now, session);
+    }
+
+    /// Undoes `stop_working` after an outcome was rejected. The executor keeps the work, with a new lease.
+    pub(super) fn resume_lease(&mut self, now: Now, generation: Generation) {
+        let Some(&Lease { lane, started, length, .. }) = self.leases.get(generation) else { return };
+        let deadline = self.lease_deadline(now, lane, started, length);
+        let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == LeasePhase::Deciding) else {
+            return;
+        };
+        held.phase = LeasePhase::Working;
+        if let Some(session) = self.sessions.get_mut(held.session) {
+            session.in_flight += 1;
+        }
+        if let Some(topic) = self.topics.get_mut(&lane.topic()) {
+            topic.count_started(held);
+        }
+        self.leases.extend(generation, deadline);
+    }
+
+    /// Removes the lease of a row that has ended or left its lane.
+    pub(super) fn remove_lease(&mut self, now: Now, generation: Generation) {
+        self.stop_working(now, generation);
+        let Some(held) = self.leases.remove(generation) else {
+            return;
+        };
+        if let Some(lane) = self.lane_mut(held.lane) {
+            lane.held.remove(&held.position);
+        }
+    }
+}

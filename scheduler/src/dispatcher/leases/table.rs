@@ -1,0 +1,295 @@
+//! The leases of one term, indexed by generation and by deadline.
+
+use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
+use std::collections::{BinaryHeap, HashMap};
+use std::hash::{BuildHasherDefault, Hasher};
+use std::sync::Arc;
+
+use crate::command::Token;
+use crate::dispatcher::types::{RowLocation, SessionId, Term, WorkProgress};
+use crate::lane::{Generation, LaneId, Position};
+use crate::reply::Fired;
+use crate::time::{Delay, Uptime};
+
+/// A row that was dispatched, or is being skipped or withheld, and whose outcome the log has not decided.
+#[derive(Clone, Debug)]
+pub struct Lease {
+    pub lane: LaneId,
+    pub position: Position,
+    pub shard: u16,
+    pub id: Arc<str>,
+    pub fired: Fired,
+    pub attempt: u32,
+    pub token: Token,
+    pub executor: Arc<str>,
+    /// The session may be closed, because a lease outlives its session.
+    pub session: SessionId,
+    /// Whether a unary poll received it. No later hello will list such a lease.
+    pub is_poll: bool,
+    /// The [`Hello::instance`](crate::dispatcher::Hello::instance) of its session.
+    pub instance: u64,
+    /// Whether another process took its executor's name while the stream was open. The holder may still be working, so
+    /// only the deadline ends the lease.
+    pub is_displaced: bool,
+    /// Whether it is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed.
+    pub is_offer: bool,
+    /// When it is snoozed unless it has been claimed, or [`Uptime::MAX`]. The deadline is never later.
+    pub claim_by: Uptime,
+    /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
+    /// leader made the delivery, the longest that it can have stated.
+    pub length: Delay,
+    /// The time from which the topic's maximum run time counts.
+    pub started: Uptime,
+    pub deadline: Uptime,
+    pub phase: LeasePhase,
+    /// Whether this was a late first delivery, and has been counted as late.
+    pub is_late: bool,
+    pub progress: Option<Arc<WorkProgress>>,
+}
+
+impl Lease {
+    /// Returns a lease without a session or a deadline. It only keeps the row from being dispatched.
+    pub fn new(row: RowLocation, id: Arc<str>, executor: Arc<str>) -> Lease {
+        let RowLocation { lane, position, shard, attempt, fired, .. } = row;
+        Lease {
+            lane,
+            position,
+            shard,
+            id,
+            fired,
+            attempt,
+            token: Token::default(),
+            executor,
+            session: SessionId(0),
+            is_poll: false,
+            instance: 0,
+            is_displaced: false,
+            is_offer: false,
+            claim_by: Uptime::MAX,
+            length: Delay::ZERO,
+            started: Uptime::MAX,
+            deadline: Uptime::MAX,
+            phase: LeasePhase::Deciding,
+            is_late: false,
+            progress: None,
+        }
+    }
+
+    /// Returns whether the executor is working on it.
+    pub fn is_working(&self) -> bool {
+        self.phase == LeasePhase::Working
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeasePhase {
+    /// The executor is working on it.
+    Working,
+    /// Its outcome is known here, but the log has not decided it yet.
+    Deciding,
+}
+
+/// All leases, by generation, which is unique within a partition.
+#[derive(Debug, Default)]
+pub struct Leases {
+    held: HashMap<Generation, Lease, BuildHasherDefault<GenerationHasher>>,
+    /// Includes stale entries of leases that ended or were extended. They are dropped when they reach the top or
+    /// outnumber the others.
+    deadlines: BinaryHeap<Reverse<(Uptime, Generation)>>,
+    /// The counter of the latest fencing token.
+    token_counter: u64,
+    lost_count: u64,
+}
+
+impl Leases {
+    pub fn next_token(&mut self, term: &Term) -> Token {
+        self.token_counter += 1;
+        Token { epoch: term.epoch, term: term.term, counter: self.token_counter }
+    }
+
+    /// Returns the number of leases that were granted in this term.
+    pub fn granted_count(&self) -> u64 {
+        self.token_counter
+    }
+
+    /// Returns the number of attempts that ended without a report in this term.
+    pub fn lost_count(&self) -> u64 {
+        self.lost_count
+    }
+
+    pub fn count_loss(&mut self) {
+        self.lost_count += 1;
+    }
+
+    pub fn get(&self, generation: Generation) -> Option<&Lease> {
+        self.held.get(&generation)
+    }
+
+    pub fn get_mut(&mut self, generation: Generation) -> Option<&mut Lease> {
+        self.held.get_mut(&generation)
+    }
+
+    pub fn at(&self, lane: LaneId, position: Position) -> Option<&Lease> {
+        self.held.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
+    }
+
+    pub fn len(&self) -> usize {
+        self.held.len()
+    }
+
+    pub fn insert(&mut self, mut held: Lease) {
+        held.deadline = held.deadline.min(held.claim_by);
+        if held.is_working() {
+            self.push_deadline(held.deadline, held.position.generation);
+        }
+        self.held.insert(held.position.generation, held);
+    }
+
+    pub fn remove(&mut self, generation: Generation) -> Option<Lease> {
+        self.held.remove(&generation)
+    }
+
+    /// Removes the lease of a row that has ended, unless the lease now refers to another position.
+    pub fn remove_at(&mut self, lane: LaneId, position: Position) -> Option<Lease> {
+        match self.held.entry(position.generation) {
+            Entry::Occupied(entry) if entry.get().lane == lane && entry.get().position == position => {
+                Some(entry.remove())
+            }
+            _ => None,
+        }
+    }
+
+    /// Sets the deadline of a lease, if it exists.
+    pub fn extend(&mut self, generation: Generation, deadline: Uptime) {
+        if let Some(held) = self.held.get_mut(&generation) {
+            let deadline = deadline.min(held.claim_by);
+            held.deadline = deadline;
+            self.push_deadline(deadline, generation);
+        }
+    }
+
+    fn push_deadline(&mut self, deadline: Uptime, generation: Generation) {
+        if self.deadlines.len() > 2 * self.held.len() + 1_024 {
+            let held = &self.held;
+            self.deadlines
+                .retain(|Reverse((deadline, generation))| is_current_deadline(held.get(generation), *deadline));
+        }
+        self.deadlines.push(Reverse((deadline, generation)));
+    }
+
+    /// Returns the earliest deadline of the work in flight.
+    pub fn next_deadline(&mut self) -> Option<Uptime> {
+        while let Some(&Reverse((deadline, generation))) = self.deadlines.peek() {
+            if is_current_deadline(self.held.get(&generation), deadline) {
+                return Some(deadline);
+            }
+            self.deadlines.pop();
+        }
+        None
+    }
+
+    /// Pops the earliest deadline if it has passed, and returns its generation.
+    pub fn pop_expired(&mut self, now: Uptime) -> Option<Generation> {
+        self.next_deadline().filter(|&deadline| deadline <= now)?;
+        self.deadlines.pop().map(|Reverse((_, generation))| generation)
+    }
+
+    /// Returns the generations whose leases pass the test. They are sorted, so that no result depends on hash order.
+    pub fn select(&self, predicate: impl Fn(&Lease) -> bool) -> Vec<Generation> {
+        let mut generations: Vec<_> =
+            self.held.values().filter(|held| predicate(held)).map(|held| held.position.generation).collect();
+        generations.sort_unstable();
+        generations
+    }
+
+    #[cfg(test)]
+    pub fn deadlines_len(&self) -> usize {
+        self.deadlines.len()
+    }
+}
+
+fn is_current_deadline(held: Option<&Lease>, deadline: Uptime) -> bool {
+    held.is_some_and(|held| held.is_working() && held.deadline == deadline)
+}
+
+/// A hasher with one multiplication. That is safe because the log assigns generations, so callers cannot choose
+/// colliding keys.
+#[derive(Debug, Default)]
+struct GenerationHasher(u64);
+
+impl Hasher for GenerationHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        for &byte in bytes {
+            self.write_u64(u64::from(byte));
+        }
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        let product = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        self.0 = product ^ (product >> 32);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lane::{Class, TopicId};
+    use crate::time::Timestamp;
+
+    fn held(number: u64, deadline: u64) -> Lease {
+        let generation = Generation::from_number(number);
+        Lease {
+            lane: LaneId::new(TopicId(1), Class::Normal),
+            position: Position { due: Timestamp::from_millis(1), generation },
+            shard: 0,
+            id: "id".into(),
+            fired: Fired { time: Timestamp::from_millis(1), index: 1 },
+            attempt: 1,
+            token: Token::default(),
+            executor: "e".into(),
+            session: SessionId(1),
+            is_poll: false,
+            instance: 0,
+            is_displaced: false,
+            is_offer: false,
+            claim_by: Uptime::MAX,
+            length: Delay::ZERO,
+            started: Uptime::default(),
+            deadline: Uptime::from_millis(deadline),
+            phase: LeasePhase::Working,
+            is_late: false,
+            progress: None,
+        }
+    }
+
+    /// Fails if `push_deadline` keeps the deadlines of ended leases. A million deliveries would leave a million
+    /// entries.
+    #[test]
+    fn memory_grows_only_with_the_leases_in_flight() {
+        let mut leases = Leases::default();
+        for number in 0..1_000_000 {
+            leases.insert(held(number, 30_000 + number));
+            if number >= 100 {
+                leases.remove(Generation::from_number(number - 100));
+            }
+        }
+        assert_eq!(leases.len(), 100);
+        assert!(leases.deadlines_len() < 2_000, "{} deadlines", leases.deadlines_len());
+    }
+
+    /// Fails if `extend` does not update `held.deadline`.
+    #[test]
+    fn an_extended_lease_expires_once_at_its_last_deadline() {
+        let mut leases = Leases::default();
+        leases.insert(held(5, 100));
+        leases.extend(Generation::from_number(5), Uptime::from_millis(200));
+        assert_eq!(leases.pop_expired(Uptime::from_millis(199)), None);
+        assert_eq!(leases.pop_expired(Uptime::from_millis(200)), Some(Generation::from_number(5)));
+        assert_eq!(leases.pop_expired(Uptime::from_millis(300)), None);
+    }
+}

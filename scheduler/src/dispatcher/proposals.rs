@@ -1,0 +1,116 @@
+//! The commands that the dispatcher has proposed and the log has not decided.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use super::floors::Removal;
+use super::late::AttemptInfo;
+use super::types::{Action, HeldLease, Origin, ProposalTicket, SessionId};
+use crate::command::run_codec::Success;
+use crate::command::{Kind, Release, Token};
+use crate::lane::{Generation, LaneId, Position, TopicId};
+use crate::reply::Fired;
+use crate::time::Uptime;
+
+/// A success that waits to be merged into a run.
+#[derive(Debug)]
+pub(super) struct PendingSuccess {
+    pub success: Success,
+    pub fired: Fired,
+    /// The trigger's id. It is kept here because the lease is gone when the run is decided.
+    pub id: Arc<str>,
+    /// Whether it was already counted as late at dispatch.
+    pub is_late: bool,
+    pub to: Origin,
+    pub sequence: u64,
+}
+
+/// The proposal that a ticket identifies.
+#[derive(Debug)]
+pub(super) enum Proposal {
+    /// Merged successes of a lane, in order.
+    Run { lane: LaneId, successes: Vec<PendingSuccess> },
+    /// One outcome. `held` is its lease. `to` is the caller that waits for the verdict, with its sequence number.
+    Single {
+        command: Box<Kind>,
+        held: Option<(Generation, Token)>,
+        attempt_info: Option<AttemptInfo>,
+        to: Option<(Origin, u64)>,
+    },
+    /// A release of rows in a rate-limited lane.
+    Release { lane: LaneId, to: Position, count: u64 },
+    /// A change of this partition's share of a topic's limits.
+    Share { topic: TopicId },
+    /// A removal of ended rows.
+    Removal { lane: LaneId, removal: Removal },
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Proposals {
+    in_flight: BTreeMap<ProposalTicket, Proposal>,
+    last_ticket: u64,
+    /// Proposals and revocations for the next poll to return, in order.
+    actions: Vec<Action>,
+    /// Proposals that failed, each with the time to try again.
+    failed: VecDeque<(Uptime, Proposal)>,
+    undecided_outcomes: usize,
+}
+
+impl Proposals {
+    pub fn propose(&mut self, command: Kind, proposal: Proposal) {
+        self.last_ticket += 1;
+        let ticket = ProposalTicket(self.last_ticket);
+        self.in_flight.insert(ticket, proposal);
+        self.actions.push(Action::Propose { ticket, command });
+    }
+
+    /// Proposes to let a lane fire up to a position. The command is idempotent.
+    pub fn propose_release(&mut self, lane: LaneId, to: Position, count: u64) {
+        let command = Release { lane: lane.number(), due: to.due.as_millis(), generation: to.generation.number() };
+        self.propose(Kind::Release(command), Proposal::Release { lane, to, count });
+    }
+
+    pub fn queue_revocation(&mut self, session: SessionId, lease: HeldLease) {
+        self.actions.push(Action::Revoke { session, lease });
+    }
+
+    pub fn flush(&mut self, actions: &mut Vec<Action>) {
+        actions.append(&mut self.actions);
+    }
+
+    pub fn remove(&mut self, ticket: ProposalTicket) -> Option<Proposal> {
+        self.in_flight.remove(&ticket)
+    }
+
+    /// Keeps a failed proposal until `at`, which must not be earlier than in the previous call.
+    pub fn repeat_at(&mut self, at: Uptime, proposal: Proposal) {
+        self.failed.push_back((at, proposal));
+    }
+
+    pub fn next_repeat(&self) -> Option<Uptime> {
+        Some(self.failed.front()?.0)
+    }
+
+    pub fn pop_due_repeat(&mut self, now: Uptime) -> Option<Proposal> {
+        self.next_repeat().filter(|&at| at <= now)?;
+        Some(self.failed.pop_front()?.1)
+    }
+
+    /// Returns the number of outcomes that the log has not decided, including successes that wait for a run.
+    pub fn undecided_outcomes(&self) -> usize {
+        self.undecided_outcomes
+    }
+
+    pub fn count_new_outcome(&mut self) {
+        self.undecided_outcomes += 1;
+    }
+
+    pub fn count_decided_outcomes(&mut self, count: usize) {
+        self.undecided_outcomes -= count;
+    }
+
+    #[cfg(any(test, feature = "invariant-checks"))]
+    pub fn iter(&self) -> impl Iterator<Item = &Proposal> {
+        self.in_flight.values().chain(self.failed.iter().map(|(_, proposal)| proposal))
+    }
+}

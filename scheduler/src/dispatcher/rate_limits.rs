@@ -1,0 +1,295 @@
+//! Rate limits. A limited lane fires only as far as Release commands allow, and this module decides when to propose
+//! them. Deliveries have a second token bucket with the same rate.
+//!
+//! Rates are in thousandths of a trigger per second. The *even* rate is this partition's part when the limit is divided
+//! equally. It applies until the partition has a [share](crate::shares).
+
+use std::collections::BTreeSet;
+
+use super::lanes::LaneState;
+use super::priority::{LANES_BY_PRIORITY, YIELDING_LANES, debt_of};
+use super::proposals::Proposals;
+use super::types::{RowSource, Topic, WaitCause};
+use super::{Sessions, TopicState, Topics};
+use crate::command::TopicSettings;
+use crate::lane::{LaneId, Position, TopicId};
+use crate::planted::{self, Bug};
+use crate::reply::Reply;
+use crate::store::StoreError;
+use crate::time::{Delay, Timestamp, Uptime};
+
+/// The bucket level that stands for one trigger. A level is a rate multiplied by milliseconds.
+const LEVEL_PER_TRIGGER: u64 = 1_000_000;
+/// The capacity of a bucket, as the time that it takes to fill. It is short, because a rate limit should smooth the
+/// load.
+const FULL_AFTER_MS: u64 = 100;
+
+/// A token bucket. It starts with one trigger instead of full, so that a change of leader causes no burst.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TokenBucket {
+    level: u64,
+    filled_at: Uptime,
+}
+
+impl TokenBucket {
+    pub fn new(now: Uptime) -> Self {
+        TokenBucket { level: LEVEL_PER_TRIGGER, filled_at: now }
+    }
+
+    /// Leaves at most a part of one trigger in the bucket, so that partitions do not all deliver at one moment.
+    /// Reversing the bits spreads any number of partitions evenly over the period.
+    pub fn stagger(&mut self, now: Uptime, rate: u64, partition: u32) {
+        self.fill(now, rate);
+        self.level =
+            self.level.min(LEVEL_PER_TRIGGER - ((u64::from(partition.reverse_bits()) * LEVEL_PER_TRIGGER) >> 32));
+    }
+
+    /// Returns how many triggers a full bucket holds, at least one.
+    fn capacity(rate: u64) -> u64 {
+        (rate.saturating_mul(FULL_AFTER_MS) / LEVEL_PER_TRIGGER).max(1)
+    }
+
+    /// Fills the bucket up to `now`, and returns how many triggers it holds.
+    pub fn fill(&mut self, now: Uptime, rate: u64) -> u64 {
+        let gained = rate.saturating_mul(now.since(self.filled_at).as_millis());
+        self.filled_at = self.filled_at.max(now);
+        let full = Self::capacity(rate).saturating_mul(LEVEL_PER_TRIGGER);
+        self.level = if planted::is(Bug::IgnoresRate) { full } else { self.level.saturating_add(gained).min(full) };
+        self.level / LEVEL_PER_TRIGGER
+    }
+
+    pub fn take(&mut self, triggers: u64) {
+        self.level = self.level.saturating_sub(triggers.saturating_mul(LEVEL_PER_TRIGGER));
+    }
+
+    pub fn empty(&mut self) {
+        self.level = 0;
+    }
+
+    /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `fill`.
+    pub fn put_back(&mut self, triggers: u64) {
+        self.level = self.level.saturating_add(triggers.saturating_mul(LEVEL_PER_TRIGGER));
+    }
+
+    /// Returns when the bucket will hold one trigger.
+    pub fn ready_at(&self, rate: u64) -> Uptime {
+        self.holds_at(1, rate)
+    }
+
+    /// Returns when the bucket will hold this many triggers.
+    pub fn holds_at(&self, triggers: u64, rate: u64) -> Uptime {
+        let missing = triggers.saturating_mul(LEVEL_PER_TRIGGER).saturating_sub(self.level);
+        self.filled_at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
+    }
+}
+
+/// Returns the even share of the topic's rate limit, if it has one and is not paused.
+pub(super) fn even_rate_milli(settings: &TopicSettings) -> Option<u64> {
+    (!settings.paused && settings.rate_milli_per_second > 0).then_some(settings.rate_milli_per_second)
+}
+
+impl LaneState {
+    /// Returns where the next release starts, or `None` if there is nothing to release or a release is in flight.
+    fn release_from(&self, watermark: Timestamp) -> Option<Position> {
+        let released = self.marks.released?;
+        let needs_release = self.unreleased && !self.is_releasing && released < Position::end_of(watermark);
+        needs_release.then(|| released.next().max(self.marks.floor))
+    }
+
+    /// Returns the number of rows released but not delivered, or `None` if the unread ones must be counted first. While
+    /// a member is idle, rows that are ready for other members are not included.
+    ///
+    /// The number is derived from the lane's current state. So it is correct in any order of reads, releases and
+    /// changes of settings.
+    fn released_ahead(&self, has_idle_member: bool) -> Option<u64> {
+        let unread = match (self.marks.released, self.released_unread) {
+            (Some(released), _) if released < self.cursor => 0,
+            (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.cursor, released) => count,
+            (Some(_), _) => return None,
+            (None, _) => 0,
+        };
+        Some(if has_idle_member { unread } else { unread.saturating_add(self.ready as u64) })
+    }
+
+    /// Like `released_ahead`, but counts the unread rows if necessary, up to `count_max`.
+    fn count_released_ahead(
+        &mut self,
+        has_idle_member: bool,
+        count_max: u64,
+        source: &dyn RowSource,
+    ) -> Result<u64, StoreError> {
+        if let (None, Some(released)) = (self.released_ahead(has_idle_member), self.marks.released) {
+            let counted = source.count(self.id, self.cursor, released, to_usize(count_max))?;
+            let count = counted.map_or(0, |(_, count)| count as u64);
+            self.released_unread = Some((self.cursor, released, count));
+        }
+        Ok(self.released_ahead(has_idle_member).unwrap_or(0))
+    }
+}
+
+impl TopicState {
+    /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 without a share.
+    pub(super) fn rate(&self) -> Option<u64> {
+        let even_rate = even_rate_milli(&self.info.settings)?;
+        Some(self.rate_share().and(self.limit_share.as_ref()).map_or(even_rate, |limit_share| limit_share.rate_milli))
+    }
+
+    /// Handles the reply to a Release. The new mark arrives separately, through `set_lane`.
+    pub(super) fn finish_release(&mut self, id: LaneId, count: u64, reply: &Reply) {
+        if *reply != Reply::Done {
+            // The topic was paused meanwhile, or its limit was removed.
+            self.firing_bucket.put_back(count);
+        }
+        if let Some(lane) = self.lane_mut(id) {
+            lane.is_releasing = planted::is(Bug::ForgetsRelease);
+        }
+    }
+
+    /// Returns whether an executor could take more work, but has no ready rows.
+    fn has_idle_member(&self, sessions: &Sessions) -> bool {
+        let mut members = self.shards.members().iter().enumerate();
+        self.slots_free() != Some(0)
+            && members.any(|(index, member)| {
+                let has_room = sessions.free_credit(member.session) > 0;
+                has_room && self.lanes.iter().all(|lane| lane.head(index).is_none())
+            })
+    }
+}
+
+/// Paces the firing of all topics that have a rate limit and are not paused.
+#[derive(Debug, Default)]
+pub(super) struct RateLimiter {
+    topic_ids: BTreeSet<TopicId>,
+}
+
+impl RateLimiter {
+    pub fn set_topic(&mut self, topic: &Topic) {
+        if even_rate_milli(&topic.settings).is_some() {
+            self.topic_ids.insert(topic.id);
+        } else {
+            self.topic_ids.remove(&topic.id);
+        }
+    }
+
+    /// Proposes releases for rate-limited topics. Firing stays at most one full bucket ahead of delivery, so that
+    /// triggers that no executor can take yet can still be cancelled.
+    pub fn propose_releases(
+        &self,
+        now: Uptime,
+        watermark: Timestamp,
+        topics: &mut Topics,
+        sessions: &Sessions,
+        proposals: &mut Proposals,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        for id in &self.topic_ids {
+            let Some(topic) = topics.get_mut(id) else {
+                continue;
+            };
+            let Some(rate) = topic.rate() else {
+                continue;
+            };
+            let has_idle_member = topic.has_idle_member(sessions);
+            let mut tokens_left = if topic.is_rate_closed() { 0 } else { topic.firing_bucket.fill(now, rate) };
+            let mut releases = Vec::new();
+            // Lanes take from the bucket by priority, first attempts before retries. Retries leave some tokens to the
+            // lower priorities, and take them in a second pass if they are unused.
+            let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
+            for (index, yields) in by_priority.chain(YIELDING_LANES.map(|index| (index, false))) {
+                let lane = &mut topic.lanes[index];
+                let Some(from) = lane.release_from(watermark) else {
+                    continue;
+                };
+                let capacity = TokenBucket::capacity(rate);
+                let mut debt = debt_of(&mut topic.firing_debts, index);
+                let yielded_tokens =
+                    debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.settle());
+                let count_max = match tokens_left.saturating_sub(yielded_tokens.into()) {
+                    0 => 0,
+                    usable => usable.min(capacity.saturating_sub(lane.count_released_ahead(
+                        has_idle_member,
+                        capacity,
+                        source,
+                    )?)),
+                };
+                if count_max == 0 {
+                    lane.firing_wait = Some(WaitCause::RateLimit);
+                    continue;
+                }
+                let to = Position::end_of(watermark);
+                match source.count(lane.id, from, to, to_usize(count_max))? {
+                    Some((to, count)) if count > 0 => {
+                        topic.firing_bucket.take(count as u64);
+                        tokens_left -= (count as u64).min(tokens_left);
+                        lane.is_releasing = true;
+                        if let Some(debt) = debt {
+                            debt.add(count);
+                        }
+                        releases.push((lane.id, to, count as u64));
+                    }
+                    _ => {
+                        lane.unreleased = false;
+                        // Cancelled rows may still be counted.
+                        lane.waiting_count = None;
+                        if !lane.has_backlog() {
+                            lane.firing_wait = None;
+                        }
+                    }
+                }
+            }
+            for (lane, to, count) in releases {
+                proposals.propose_release(lane, to, count);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when a rate-limited topic may fire more, if it waits only for its bucket.
+    pub fn next_release(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
+        let topics = self.topic_ids.iter().filter_map(|id| topics.get(id));
+        let waiting = topics.filter_map(|topic| {
+            let rate = topic.rate().filter(|_| !topic.is_rate_closed())?;
+            let capacity = TokenBucket::capacity(rate);
+            let has_idle_member = topic.has_idle_member(sessions);
+            let has_room =
+                |lane: &&LaneState| lane.released_ahead(has_idle_member).is_none_or(|ahead| ahead < capacity);
+            let lanes = topic.lanes.iter().filter(has_room);
+            lanes.filter_map(|lane| lane.release_from(watermark)).next()?;
+            Some(topic.firing_bucket.ready_at(rate))
+        });
+        waiting.min()
+    }
+}
+
+fn to_usize(count: u64) -> usize {
+    count.try_into().unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fails if `fill` divides before it multiplies. Slow rates would never gain a trigger.
+    #[test]
+    fn a_slow_rate_gains_its_triggers_over_many_small_steps() {
+        let rate = 500; // One every two seconds.
+        let mut bucket = TokenBucket::new(Uptime::default());
+        bucket.take(1);
+        let mut taken = 0;
+        for ms in 1..=10_000 {
+            let triggers = bucket.fill(Uptime::from_millis(ms), rate);
+            bucket.take(triggers);
+            taken += triggers;
+        }
+        assert_eq!(taken, 5);
+    }
+
+    #[test]
+    fn ready_at_is_when_the_bucket_holds_a_trigger() {
+        let mut bucket = TokenBucket::new(Uptime::from_millis(5));
+        bucket.take(1);
+        assert_eq!(bucket.ready_at(3_000), Uptime::from_millis(5 + 334));
+        assert_eq!(bucket.fill(Uptime::from_millis(5 + 333), 3_000), 0);
+        assert_eq!(bucket.fill(Uptime::from_millis(5 + 334), 3_000), 1);
+    }
+}

@@ -1,0 +1,345 @@
+//! Executor sessions: their credit, and the adoption of leases that executors already hold.
+//!
+//! A session is an executor's stream, or one unary poll. It begins with a *hello*, which lists the leases that the
+//! executor still works on. To *adopt* such a lease is to continue it, instead of delivering its row again. A session
+//! is *stalled* while its shards are with other executors, because it accepted no deliveries for too long.
+
+mod table;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub(super) use table::{Session, Sessions};
+
+use super::Dispatcher;
+use super::lanes::DeliveryEffect;
+use super::leases::{Lease, LeaseLoss, LeasePhase};
+use super::types::{HeldLease, Hello, RowLocation, RowSource, SessionId, WaitCause, Welcome};
+use crate::lane::{Generation, TopicId};
+use crate::store::StoreError;
+use crate::time::{Delay, Now, Uptime};
+
+impl Dispatcher {
+    /// Opens a session, and adopts the leases that the executor still works on, so that they are not delivered again.
+    ///
+    /// A lease is adopted if its token is the latest known one and the row still waits for that attempt. The lease then
+    /// restarts from now.
+    ///
+    /// A stream replaces an older stream of the same executor. Work that the executor was given but does not list
+    /// counts as a failed attempt at once, so that work that crashes its executor eventually runs out of attempts. But
+    /// if the work was sent to the same instance, it never arrived, and is dispatched again without using an attempt.
+    /// And if the replaced stream is that of another process, that process may still be working, and keeps its leases.
+    ///
+    /// If the source cannot be read, the new session is closed again.
+    pub fn open(&mut self, now: Now, hello: Hello, source: &dyn RowSource) -> Result<Welcome, StoreError> {
+        let is_same_executor = |session: &Session| {
+            !session.is_poll && session.namespace == hello.namespace && session.executor == hello.executor
+        };
+        let replaced = if hello.poll {
+            None
+        } else {
+            self.sessions.iter().find(|(_, session)| is_same_executor(session)).map(|(&id, _)| id)
+        };
+        if let Some(replaced) = replaced {
+            self.displace(replaced, &hello);
+            self.close(replaced);
+        }
+        let mut topic_names = hello.topics;
+        topic_names.sort_unstable();
+        topic_names.dedup();
+        let topic = |name: &Arc<str>| self.topic_ids.get(&(hello.namespace.clone(), name.clone())).copied();
+        let session = Session {
+            topics: topic_names.iter().filter_map(topic).collect(),
+            topic_names,
+            executor: hello.executor,
+            namespace: hello.namespace,
+            is_poll: hello.poll,
+            accepts_offers: hello.accepts_offers,
+            handlers: hello.handlers.max(1),
+            instance: hello.instance,
+            credit: hello.in_flight_max,
+            in_flight_max: hello.in_flight_max,
+            bytes_left: hello.bytes_max,
+            full_since: now.up,
+            ..Session::default()
+        };
+        let executor = session.executor.clone();
+        let namespace = session.namespace.clone();
+        let id = self.sessions.insert(session);
+        let mut held = hello.held;
+        held.retain(|lease| lease.namespace == namespace);
+        let located = match self.locate(&namespace, &held, source) {
+            Ok(located) => located,
+            Err(error) => {
+                self.close(id);
+                return Err(error);
+            }
+        };
+        // Listed work has started, even if its lease cannot be adopted.
+        let listed: BTreeSet<Generation> = held.iter().map(|lease| lease.generation).collect();
+        let mut adopted = Vec::new();
+        for (lease, located) in held.into_iter().zip(located) {
+            if self.adopt(now, id, &executor, hello.poll, &lease, located) {
+                adopted.push(lease);
+            }
+        }
+        if let Some(session) = self.sessions.get_mut(id) {
+            session.credit = session.in_flight_max.saturating_sub(adopted.len().try_into().unwrap_or(u32::MAX));
+            if hello.credit > 0 {
+                session.credit = session.credit.min(hello.credit);
+            }
+        }
+        self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
+        if !hello.poll {
+            self.shares.record_hello(&mut self.topics, &namespace, &executor);
+            self.end_unadopted_leases(now, id, &namespace, &executor, hello.instance, &listed);
+        }
+        self.reassign_session_topics(id);
+        Ok(Welcome { session: id, adopted, replaced })
+    }
+
+    /// Ends the leases of an executor's earlier streams that its new session `id` has not adopted.
+    fn end_unadopted_leases(
+        &mut self,
+        now: Now,
+        id: SessionId,
+        namespace: &Arc<str>,
+        executor: &Arc<str>,
+        instance: u64,
+        listed: &BTreeSet<Generation>,
+    ) {
+        let lost = self
+            .leases
+            .select(|held| held.is_working() && !held.is_poll && held.session != id && held.executor == *executor);
+        for generation in lost {
+            let is_in_namespace = |held: &Lease| self.namespace_of(held.lane) == Some(namespace);
+            let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
+            if instance != 0 && held.instance == instance && !listed.contains(&generation) {
+                self.take_back(now, generation, DeliveryEffect::InDoubt);
+            } else if !held.is_displaced {
+                self.fail_lost_attempt(now, generation, LeaseLoss::Restarted);
+            }
+        }
+    }
+
+    /// Marks the leases of an open stream as displaced, if `hello` comes from another process with the same name.
+    fn displace(&mut self, session: SessionId, hello: &Hello) {
+        let instance = self.sessions.get(session).map_or(0, |session| session.instance);
+        // A process changes its instance when it has forgotten work, but it still lists its other leases.
+        let lists_own_lease =
+            || hello.held.iter().any(|lease| self.working_lease(lease).is_some_and(|held| held.session == session));
+        if instance == 0 || hello.instance == 0 || instance == hello.instance || lists_own_lease() {
+            return;
+        }
+        for generation in self.leases.select(|held| held.session == session) {
+            if let Some(held) = self.leases.get_mut(generation) {
+                held.is_displaced = true;
+            }
+        }
+    }
+
+    /// Looks up the rows of leases from earlier terms. Returns `None` for other leases, and for those that this
+    /// dispatcher already holds.
+    fn locate(
+        &self,
+        namespace: &str,
+        held: &[HeldLease],
+        source: &dyn RowSource,
+    ) -> Result<Vec<Option<RowLocation>>, StoreError> {
+        let is_unknown =
+            |lease: &HeldLease| self.leases.get(lease.generation).is_none() && self.is_from_earlier_term(lease);
+        let (indexes, keys): (Vec<usize>, Vec<_>) = held
+            .iter()
+            .enumerate()
+            .filter(|(_, lease)| is_unknown(lease))
+            .map(|(index, lease)| (index, (&*lease.id, lease.generation)))
+            .unzip();
+        let mut located = vec![None; held.len()];
+        if !keys.is_empty() {
+            for (index, row) in indexes.into_iter().zip(source.locate(namespace, &keys)?) {
+                located[index] = row;
+            }
+        }
+        Ok(located)
+    }
+
+    /// Adopts a lease if it is the latest one of a row that waits for this attempt.
+    fn adopt(
+        &mut self,
+        now: Now,
+        session: SessionId,
+        executor: &Arc<str>,
+        is_poll: bool,
+        lease: &HeldLease,
+        located: Option<RowLocation>,
+    ) -> bool {
+        let row = match self.leases.get(lease.generation) {
+            // If two executors claim the same row, the latest token wins.
+            Some(held) => {
+                let is_newest =
+                    held.token == lease.token || held.token < lease.token && self.is_from_earlier_term(lease);
+                let is_same_attempt = held.id == lease.id && held.attempt == lease.attempt;
+                // A lease that is listed twice is held once.
+                if !held.is_working() || held.session == session || !is_same_attempt || !is_newest {
+                    return false;
+                }
+                let Lease { lane, position, shard, attempt, fired, .. } = *held;
+                RowLocation { lane, position, shard, attempt, ended_token: None, fired }
+            }
+            None => match located {
+                Some(row)
+                    if row.attempt == lease.attempt
+                        && row.position.generation == lease.generation
+                        && row.ended_token < Some(lease.token) =>
+                {
+                    row
+                }
+                _ => return false,
+            },
+        };
+        let RowLocation { lane, position, .. } = row;
+        if self.namespace_of(lane) != Some(&lease.namespace) {
+            return false;
+        }
+        // A new leader does not know when the work started, so its maximum run time counts from the adoption.
+        let known_lease = self.leases.get(lease.generation);
+        let topic = self.topics.get(&lane.topic());
+        let longest =
+            topic.map_or(Delay::ZERO, |topic| topic.lease_duration().max(topic.lease_history.longest(position.due)));
+        let (started, length) = known_lease.map_or((now.up, longest), |held| (held.started, held.length));
+        let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
+        let is_offer = self.working_lease(lease).map_or(lists_offers, |held| held.is_offer);
+        let claim_by = self.working_lease(lease).map_or(Uptime::MAX, |held| held.claim_by);
+        let progress = lease.progress.clone().or_else(|| self.working_lease(lease)?.progress.clone());
+        self.remove_lease(now, lease.generation);
+        let deadline = self.lease_deadline(now, lane, started, length);
+        if self.lane(lane).is_none() {
+            return false;
+        }
+        self.hold_row(lane, position);
+        let instance = self.sessions.get(session).map_or(0, |session| session.instance);
+        let is_inherited = self.is_from_earlier_term(lease);
+        let Some(topic) = self.topics.get_mut(&lane.topic()) else {
+            return false;
+        };
+        if let Some(limit_share) = topic.limit_share.as_mut().filter(|_| is_inherited) {
+            limit_share.unknown_leases.adopt(lease.generation);
+        }
+        let held = Lease {
+            token: lease.token,
+            session,
+            is_poll,
+            instance,
+            is_offer,
+            claim_by,
+            length,
+            started,
+            deadline,
+            phase: LeasePhase::Working,
+            progress,
+            ..Lease::new(row, lease.id.clone(), executor.clone())
+        };
+        topic.count_started(&held);
+        self.leases.insert(held);
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.in_flight += 1;
+        }
+        true
+    }
+
+    fn is_from_earlier_term(&self, lease: &HeldLease) -> bool {
+        lease.token.epoch == self.term.epoch && lease.token.term < self.term.term
+    }
+
+    /// Grants credit for more deliveries, up to the executor's limit of deliveries in flight.
+    pub fn credit(&mut self, now: Now, session: SessionId, deliveries: u32) {
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.credit = session.credit.saturating_add(deliveries).min(session.in_flight_max);
+        }
+        self.unstall_if_free(now, session);
+    }
+
+    /// Raises a session's limit of deliveries in flight to `in_flight_max`, and takes back unused credit.
+    pub fn resize(&mut self, session: SessionId, in_flight_max: u32, withdrawn: u32) {
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.in_flight_max = session.in_flight_max.max(in_flight_max);
+            session.credit = session.credit.saturating_sub(withdrawn);
+        }
+    }
+
+    /// Stops deliveries to a session and moves its shards. The executor keeps its work in flight.
+    pub fn drain(&mut self, session: SessionId) {
+        if let Some(state) = self.sessions.get_mut(session) {
+            state.draining = true;
+            self.reassign_session_topics(session);
+        }
+    }
+
+    /// Ends a session, and moves its shards with their undelivered rows at once. Its leases run to their deadlines,
+    /// because the executor may have lost only its stream, and may continue on another stream or with unary calls.
+    /// Unknown sessions are ignored.
+    pub fn close(&mut self, session: SessionId) {
+        let Some(closed) = self.sessions.remove(session) else {
+            return;
+        };
+        for topic in closed.topics {
+            self.reassign_shards(topic);
+        }
+    }
+
+    /// Returns the shards of a stalled session to it, if it accepts deliveries again.
+    pub(super) fn unstall_if_free(&mut self, now: Now, session: SessionId) {
+        let Some(state) = self.sessions.get_mut(session) else {
+            return;
+        };
+        if state.free_credit() == 0 {
+            return;
+        }
+        state.full_since = now.up;
+        if std::mem::take(&mut state.stalled) {
+            self.reassign_session_topics(session);
+        }
+    }
+
+    /// Moves the shards of a session that accepts no deliveries to the other sessions.
+    pub(super) fn stall(&mut self, session: SessionId) {
+        if let Some(state) = self.sessions.get_mut(session)
+            && !std::mem::replace(&mut state.stalled, true)
+        {
+            self.reassign_session_topics(session);
+        }
+    }
+
+    pub(super) fn reassign_session_topics(&mut self, session: SessionId) {
+        let topics = self.sessions.get(session).map(|session| session.topics.clone()).unwrap_or_default();
+        for topic in topics {
+            self.reassign_shards(topic);
+        }
+    }
+
+    /// Redistributes a topic's shards and ready rows among its active sessions.
+    pub(super) fn reassign_shards(&mut self, id: TopicId) {
+        let Some(topic) = self.topics.get_mut(&id) else {
+            return;
+        };
+        let members =
+            self.sessions.iter().filter(|(_, session)| session.can_own_shards() && session.topics.contains(&id));
+        topic.shards.redistribute(members.map(|(&session, state)| (session, &*state.executor)));
+        for lane in &mut topic.lanes {
+            let bytes = lane.ready_bytes;
+            lane.redistribute(&topic.shards);
+            self.ready_bytes -= bytes - lane.ready_bytes;
+        }
+        // Only topics with executors take part in the round robin.
+        let served_topics = &mut self.namespaces[topic.namespace].topics;
+        match (served_topics.binary_search(&id), topic.shards.members().is_empty()) {
+            (Err(index), false) => served_topics.insert(index, id),
+            (Ok(index), true) => drop(served_topics.remove(index)),
+            _ => {}
+        }
+        for lane in topic.lanes.iter_mut().filter(|lane| lane.has_backlog() && topic.shards.members().is_empty()) {
+            lane.cause = Some(WaitCause::NoExecutor);
+        }
+        self.unannounced_topics.insert(id);
+    }
+}

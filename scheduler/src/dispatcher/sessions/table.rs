@@ -1,0 +1,175 @@
+//! The open sessions, with their credit and the messages that wait to be sent to executors.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::dispatcher::types::{Action, Config, Delivery, Origin, OutcomeResult, SessionId, Verdict};
+use crate::lane::TopicId;
+use crate::reply::Receipt;
+use crate::time::Uptime;
+
+/// Upper bound on the size of a delivery, excluding its row.
+const DELIVERY_BYTES: usize = 512;
+
+/// An executor's stream, or one unary poll.
+#[derive(Debug, Default)]
+pub struct Session {
+    pub executor: Arc<str>,
+    pub namespace: Arc<str>,
+    pub topic_names: Vec<Arc<str>>,
+    /// The subscribed topics that exist.
+    pub topics: Vec<TopicId>,
+    pub is_poll: bool,
+    pub accepts_offers: bool,
+    pub handlers: u32,
+    /// See [`crate::dispatcher::Hello::instance`].
+    pub instance: u64,
+    /// Number of further deliveries that the executor allows.
+    pub credit: u32,
+    pub in_flight: u32,
+    pub in_flight_max: u32,
+    /// Bytes of deliveries that the executor still accepts.
+    pub bytes_left: usize,
+    pub draining: bool,
+    /// Whether its shards were moved to other executors until it responds again.
+    pub stalled: bool,
+    /// Since when it has accepted no deliveries. Meaningful only while `free_credit()` is 0.
+    pub full_since: Uptime,
+    /// Deliveries collected during the current poll.
+    pub outbox: Vec<Delivery>,
+    pub outbox_bytes: usize,
+    pub delivered: u64,
+    pub expired: u64,
+}
+
+impl Session {
+    /// Returns how many deliveries it accepts now.
+    pub fn free_credit(&self) -> u32 {
+        if self.draining || self.bytes_left == 0 {
+            0
+        } else {
+            self.credit.min(self.in_flight_max.saturating_sub(self.in_flight))
+        }
+    }
+
+    pub fn can_own_shards(&self) -> bool {
+        !self.draining && !self.stalled
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Sessions {
+    by_id: BTreeMap<SessionId, Session>,
+    last_id: u64,
+    /// Sessions with deliveries in their outbox.
+    unflushed: BTreeSet<SessionId>,
+    /// Verdicts that wait to be sent, including those for unary calls.
+    results: BTreeMap<Origin, Vec<OutcomeResult>>,
+    poll_deliveries: u64,
+}
+
+impl Sessions {
+    pub fn get(&self, id: SessionId) -> Option<&Session> {
+        self.by_id.get(&id)
+    }
+
+    pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
+        self.by_id.get_mut(&id)
+    }
+
+    /// Returns the sessions in order of opening.
+    pub fn iter(&self) -> impl Iterator<Item = (&SessionId, &Session)> {
+        self.by_id.iter()
+    }
+
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Session> {
+        self.by_id.values_mut()
+    }
+
+    pub fn insert(&mut self, session: Session) -> SessionId {
+        self.last_id += 1;
+        let id = SessionId(self.last_id);
+        self.by_id.insert(id, session);
+        id
+    }
+
+    /// Removes a session, and drops its unsent verdicts.
+    pub fn remove(&mut self, id: SessionId) -> Option<Session> {
+        self.results.remove(&Origin::Session(id));
+        self.by_id.remove(&id)
+    }
+
+    /// Returns the number of deliveries that went to unary polls.
+    pub fn poll_deliveries(&self) -> u64 {
+        self.poll_deliveries
+    }
+
+    /// Returns how many deliveries the session accepts now.
+    pub fn free_credit(&self, session: SessionId) -> u32 {
+        self.by_id.get(&session).map_or(0, Session::free_credit)
+    }
+
+    /// Charges a delivery to the executor's credit and `free_credit`, and puts it into the outbox, which is sent when
+    /// full.
+    pub fn enqueue(
+        &mut self,
+        id: SessionId,
+        delivery: Delivery,
+        free_credit: &mut u32,
+        now: Uptime,
+        config: &Config,
+        actions: &mut Vec<Action>,
+    ) -> Option<()> {
+        let session = self.by_id.get_mut(&id)?;
+        let bytes = delivery.row.value.len();
+        session.credit -= 1;
+        session.in_flight += 1;
+        session.delivered += 1;
+        self.poll_deliveries += u64::from(session.is_poll);
+        if session.bytes_left != usize::MAX {
+            session.bytes_left = session.bytes_left.saturating_sub(bytes + DELIVERY_BYTES);
+        }
+        *free_credit = if session.bytes_left == 0 { 0 } else { *free_credit - 1 };
+        if *free_credit == 0 {
+            session.full_since = now;
+        }
+        if session.outbox.is_empty() {
+            self.unflushed.insert(id);
+        }
+        session.outbox_bytes += bytes;
+        session.outbox.push(delivery);
+        if session.outbox.len() >= config.batch_rows_max || session.outbox_bytes >= config.batch_bytes_max {
+            session.outbox_bytes = 0;
+            actions.push(Action::Deliver { session: id, deliveries: std::mem::take(&mut session.outbox) });
+        }
+        Some(())
+    }
+
+    /// Sends the deliveries that have accumulated in the outboxes.
+    pub fn flush_deliveries(&mut self, actions: &mut Vec<Action>) {
+        for id in std::mem::take(&mut self.unflushed) {
+            if let Some(session) = self.by_id.get_mut(&id)
+                && !session.outbox.is_empty()
+            {
+                session.outbox_bytes = 0;
+                actions.push(Action::Deliver { session: id, deliveries: std::mem::take(&mut session.outbox) });
+            }
+        }
+    }
+
+    /// Queues the verdict on an outcome, unless its session is closed.
+    pub fn queue_verdict(&mut self, to: Origin, sequence: u64, verdict: Verdict, receipt: Option<Receipt>) {
+        if let Origin::Session(session) = to
+            && !self.by_id.contains_key(&session)
+        {
+            return;
+        }
+        self.results.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
+    }
+
+    pub fn flush_verdicts(&mut self, actions: &mut Vec<Action>) {
+        for (to, results) in std::mem::take(&mut self.results) {
+            actions.push(Action::Results { to, results });
+        }
+    }
+}

@@ -1,0 +1,392 @@
+//! Keeps deliveries within this partition's [share](crate::shares) of a topic's limits, and commits the changes that
+//! the coordinator assigns.
+//!
+//! A decrease binds from the moment at which it is proposed, and an increase only when it is committed.
+//!
+//! A *slot* is the right to have one delivery in flight, and a *unit* is a fraction of the rate. The coordinator
+//! *grants* both. When a grant is lowered, the partition still *owns* the excess until its work has ended or it has
+//! saved up the tokens. Until a share is stored, the limit is divided equally: that is the *even share*.
+
+mod demand;
+mod unknown_leases;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::deliver::earlier;
+use super::leases::Leases;
+use super::proposals::{Proposal, Proposals};
+use super::types::{Config, RowSource, Term};
+use super::{Dispatcher, Sessions, TopicState, Topics};
+use crate::command::{Kind, Part, SetShare, Share};
+use crate::lane::TopicId;
+use crate::shares::{Assignment, rate_units};
+use crate::store::StoreError;
+use crate::time::{Delay, Now, Timestamp, Uptime};
+use demand::DemandReporter;
+use unknown_leases::UnknownLeases;
+
+/// How long a topic counts as having an executor after its last session or waiting poll.
+pub(super) const EXECUTOR_PRESENT_FOR: Delay = Delay::from_secs(10);
+/// How long after a poll the share still allows for polling workers.
+const POLLED_FOR: Delay = Delay::from_secs(600);
+/// The most executors that a share lists.
+const EXECUTORS_MAX: usize = 32;
+
+/// The dispatcher's state of a topic that has, or once had, a limit for all partitions together.
+#[derive(Debug, Default)]
+pub(super) struct LimitShare {
+    /// The version of the topic's settings.
+    pub version: u64,
+    /// The committed share. Without one, the even share in the settings applies.
+    pub stored: Option<Share>,
+    /// The share that is being committed.
+    proposed: Option<Share>,
+    /// The latest assignment, until it is committed.
+    assignment: Option<Assignment>,
+    pub unknown_leases: UnknownLeases,
+    /// The units of rate that the topic's buckets stand for, and their rate in thousandths of a trigger per second.
+    pub units: u32,
+    pub rate_milli: u64,
+    pub has_delivered: bool,
+    pub has_executor_until: Uptime,
+    polled_until: Uptime,
+    reporter: DemandReporter,
+}
+
+impl LimitShare {
+    /// Returns the part of a limit that holds whether or not the proposal in flight is committed. Returns `None` while
+    /// the even share applies.
+    fn in_force(&self, part: fn(&Share) -> Part) -> Option<Part> {
+        let stored = self.stored.as_ref().map(part);
+        let Some(proposed) = self.proposed.as_ref().map(part) else { return stored };
+        let stored = stored.unwrap_or_default();
+        Some(Part { granted: stored.granted.min(proposed.granted), owned: stored.owned.min(proposed.owned) })
+    }
+
+    /// Returns whether the next leader will know that this executor may hold leases.
+    fn lists_executor(&self, executor: &str, is_poll: bool) -> bool {
+        let is_listed =
+            |share: &Share| share.has_unlisted || (!is_poll && share.executors.iter().any(|listed| listed == executor));
+        self.stored.iter().chain(&self.proposed).all(is_listed)
+    }
+}
+
+impl TopicState {
+    /// Returns the number of slots that are occupied. A slot is free again when the log has decided the outcome.
+    pub(super) fn slots_used(&self) -> u32 {
+        let known: usize = self.lanes.iter().map(|lane| lane.held.len()).sum();
+        let unknown = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.unknown_leases.count());
+        u32::try_from(known).unwrap_or(u32::MAX).saturating_add(unknown)
+    }
+
+    /// Returns how many more deliveries the concurrency limit allows, or `None` if there is no limit.
+    pub(super) fn slots_free(&self) -> Option<u32> {
+        let settings = &self.info.settings;
+        match self.limit_share.as_ref().and_then(|limit_share| limit_share.in_force(|share| share.slots)) {
+            Some(part) => (settings.concurrency_total > 0).then(|| part.granted.saturating_sub(self.slots_used())),
+            None => (settings.concurrency_max > 0).then(|| settings.concurrency_max.saturating_sub(self.working)),
+        }
+    }
+
+    /// Like `slots_free`, but no slot is free until the share lists all of the topic's executors.
+    pub(super) fn slots_usable(&self, sessions: &Sessions) -> Option<u32> {
+        let free = self.slots_free()?;
+        let Some(limit_share) = self.limit_share.as_ref().filter(|_| free > 0) else { return Some(free) };
+        let mut members = self.shards.members().iter().filter_map(|member| sessions.get(member.session));
+        Some(if members.all(|session| limit_share.lists_executor(&session.executor, session.is_poll)) {
+            free
+        } else {
+            0
+        })
+    }
+
+    /// Returns this partition's part of the rate, or `None` while the even share applies.
+    pub(super) fn rate_share(&self) -> Option<Part> {
+        self.limit_share.as_ref()?.in_force(|share| share.rate)
+    }
+
+    /// Returns whether no tokens may be taken, because the partition has no rate or is about to give some away.
+    pub(super) fn is_rate_closed(&self) -> bool {
+        self.rate_share().is_some_and(|part| part.granted == 0 || part.owned > part.granted)
+    }
+
+    /// Returns how many tokens both buckets hold, under a share of the rate.
+    pub(super) fn available_rate_tokens(&mut self, now: Uptime) -> u32 {
+        let Some(limit_share) = self.limit_share.as_ref().filter(|limit_share| limit_share.units > 0) else { return 0 };
+        let rate_tokens = self
+            .firing_bucket
+            .fill(now, limit_share.rate_milli)
+            .min(self.delivery_bucket.fill(now, limit_share.rate_milli));
+        u32::try_from(rate_tokens).unwrap_or(u32::MAX)
+    }
+
+    /// Returns when both buckets will hold this many tokens.
+    pub(super) fn rate_tokens_at(&self, rate_tokens: u32) -> Uptime {
+        let rate = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.rate_milli);
+        self.firing_bucket
+            .holds_at(rate_tokens.into(), rate)
+            .max(self.delivery_bucket.holds_at(rate_tokens.into(), rate))
+    }
+
+    /// Adapts the buckets to the share. Partitions pass units of a topic's rate to each other. The giver removes one
+    /// token for each unit and the receiver adds one, so the cluster's total stays the same.
+    fn resize_buckets(&mut self, now: Uptime) {
+        let Some(Part { owned: units, .. }) = self.rate_share() else { return };
+        let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
+        for bucket in [&mut self.firing_bucket, &mut self.delivery_bucket] {
+            bucket.fill(now, limit_share.rate_milli);
+            if limit_share.units == 0 {
+                bucket.empty();
+            }
+            bucket.put_back(units.saturating_sub(limit_share.units).into());
+            bucket.take(limit_share.units.saturating_sub(units).into());
+        }
+        let total = self.info.settings.rate_per_second_total;
+        let milli = (u64::from(total) * 1_000).saturating_mul(units.into());
+        limit_share.units = units;
+        limit_share.rate_milli = milli.checked_div(rate_units(total).into()).unwrap_or(0);
+    }
+
+    /// Proposes the share that is being committed. The command is idempotent.
+    pub(super) fn propose_share(&self, proposals: &mut Proposals) {
+        let topic = self.info.id;
+        if let Some(share) = self.limit_share.as_ref().and_then(|limit_share| limit_share.proposed.clone()) {
+            proposals.propose(Kind::SetShare(SetShare { topic: topic.0, share }), Proposal::Share { topic });
+        }
+    }
+
+    /// Handles the reply to a SetShare. The stored share has arrived before, through `set_share`.
+    pub(super) fn finish_share_change(&mut self, now: Uptime) {
+        if let Some(limit_share) = &mut self.limit_share {
+            limit_share.proposed = None;
+        }
+        self.resize_buckets(now);
+    }
+
+    /// Notes which kinds of executor ask for the topic's work.
+    fn record_executors(&mut self, now: Uptime, sessions: &Sessions) {
+        let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
+        let members = self.shards.members();
+        if !members.is_empty() || self.working > 0 {
+            limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
+        }
+        if members.iter().any(|member| sessions.get(member.session).is_some_and(|session| session.is_poll)) {
+            limit_share.polled_until = now.after(POLLED_FOR);
+        }
+    }
+
+    /// Lists in `share` the executors that hold leases or may get some.
+    fn list_executors(&self, now: Uptime, sessions: &Sessions, leases: &Leases, share: &mut Share) {
+        let Some(limit_share) = &self.limit_share else { return };
+        let members = self.shards.members().iter().filter_map(|member| sessions.get(member.session));
+        let mut names: BTreeSet<&str> =
+            members.filter(|session| !session.is_poll).map(|session| &*session.executor).collect();
+        let mut has_unlisted = now < limit_share.polled_until || (share.has_unlisted && names.is_empty());
+        has_unlisted |= names.len() > EXECUTORS_MAX;
+        let is_same = has_unlisted == share.has_unlisted
+            && (has_unlisted || names.iter().copied().eq(share.executors.iter().map(String::as_str)));
+        if is_same {
+            return;
+        }
+        let (absent, may_be_unlisted) = limit_share.unknown_leases.holders();
+        names.extend(absent);
+        let positions = self.lanes.iter().flat_map(|lane| &lane.held);
+        // A withheld row has no executor.
+        for held in positions.filter_map(|at| leases.get(at.generation)).filter(|held| !held.executor.is_empty()) {
+            has_unlisted |= held.is_poll;
+            names.insert(&held.executor);
+        }
+        share.has_unlisted = has_unlisted || may_be_unlisted || names.len() > EXECUTORS_MAX;
+        share.executors = if share.has_unlisted { Vec::new() } else { names.into_iter().map(String::from).collect() };
+    }
+
+    /// Returns the share to commit next, if it differs from the stored one.
+    fn next_share(&mut self, now: Uptime, has_waiting: bool, sessions: &Sessions, leases: &Leases) -> Option<Share> {
+        let rate_tokens = self.available_rate_tokens(now);
+        let has_concurrency_limit = self.info.settings.concurrency_total > 0;
+        let slots_used = if has_concurrency_limit { self.slots_used() } else { 0 };
+        let limit_share = self.limit_share.as_deref_mut().filter(|limit_share| limit_share.proposed.is_none())?;
+        let stored = limit_share.stored.clone().unwrap_or_default();
+        limit_share
+            .assignment
+            .take_if(|assignment| assignment.id <= stored.assignment || assignment.version != limit_share.version);
+        let mut share = stored.clone();
+        if let Some(assignment) = &limit_share.assignment {
+            share.assignment = assignment.id;
+            if let Some(grants) = assignment.grants {
+                share.slots.granted = grants.slots;
+                share.rate.granted = grants.rate;
+            }
+            share.slots.owned = share.slots.granted.max(slots_used);
+            share.rate.owned = share.rate.owned.max(share.rate.granted);
+        } else if limit_share.stored.is_none() {
+            return None;
+        }
+        share.slots.owned = share.slots.owned.min(share.slots.granted.max(slots_used));
+        if rate_tokens >= share.rate.owned.saturating_sub(share.rate.granted) {
+            share.rate.owned = share.rate.granted;
+        }
+        // Executors that come and go while there is no work cause no writes.
+        if share.slots.owned > 0 && (share != stored || has_waiting || slots_used > 0) {
+            self.list_executors(now, sessions, leases, &mut share);
+        }
+        (share != stored).then_some(share)
+    }
+}
+
+impl Dispatcher {
+    /// Sets the stored share of a topic, and the version of its settings. Call it after each [`Self::set_topic`].
+    pub fn set_share(&mut self, now: Now, id: TopicId, version: u64, share: Option<&Share>) {
+        let Some(topic) = self.topics.get_mut(&id) else { return };
+        let settings = &topic.info.settings;
+        let is_limited = settings.concurrency_total > 0 || settings.rate_per_second_total > 0;
+        if !is_limited && share.is_none() && topic.limit_share.is_none() {
+            return;
+        }
+        self.shares.topic_ids.insert(id);
+        let epoch = self.term.epoch;
+        // A restore combines partitions from different moments, and may copy one share into two partitions.
+        let share = share.cloned().map(|share| match share {
+            Share { revision, long_leases_until_ms, .. } if share.epoch != epoch => {
+                Share { epoch, revision, long_leases_until_ms, ..Share::default() }
+            }
+            share => share,
+        });
+        let is_first = topic.limit_share.is_none();
+        let lease = topic.lease_duration();
+        let limit_share = topic.limit_share.get_or_insert_default();
+        if let Some(share) = share.as_ref().filter(|_| is_first) {
+            let longest = lease.max(Timestamp::from_millis(share.long_leases_until_ms).since(now.time));
+            limit_share.unknown_leases =
+                UnknownLeases::new(share, now.up.after(longest).after(self.config.lease_slack));
+        }
+        if topic.info.settings.concurrency_total == 0 {
+            limit_share.unknown_leases = UnknownLeases::default();
+        }
+        let granted = |share: &Option<Share>| {
+            share.as_ref().map_or([false; 2], |share| [share.slots.granted > 0, share.rate.granted > 0])
+        };
+        if granted(&limit_share.stored).into_iter().zip(granted(&share)).any(|(before, after)| after && !before) {
+            limit_share.has_delivered = false;
+        }
+        let has_share = share.is_some();
+        limit_share.version = version;
+        limit_share.stored = share;
+        topic.resize_buckets(now.up);
+        if is_first && has_share {
+            // The previous leader may have spent the tokens.
+            topic.firing_bucket.empty();
+            topic.delivery_bucket.empty();
+        }
+    }
+
+    /// Accepts an assignment of the coordinator. A report follows even if the assignment is outdated or repeated.
+    pub fn assign_share(&mut self, assignment: Assignment) {
+        let name = (Arc::from(assignment.namespace.as_str()), Arc::from(assignment.topic.as_str()));
+        let topic = self.topic_ids.get(&name).and_then(|id| self.topics.get_mut(id));
+        let Some(limit_share) = topic.and_then(|topic| topic.limit_share.as_deref_mut()) else { return };
+        let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment)
+            && limit_share.assignment.as_ref().is_none_or(|known| assignment.id > known.id);
+        if is_new && assignment.version == limit_share.version {
+            limit_share.assignment = Some(assignment);
+        } else {
+            limit_share.reporter.is_due = true;
+        }
+    }
+
+    /// Returns whether a concurrency limit counts leases of an earlier leader that no executor has presented.
+    pub fn has_unknown_leases(&self) -> bool {
+        let mut shares = self.shares.topic_ids.iter().filter_map(|id| self.topics.get(id)?.limit_share.as_ref());
+        shares.any(|limit_share| limit_share.unknown_leases.count() > 0)
+    }
+
+    /// Returns when a share or a report may change without an event. [`Self::next_wake`] includes it.
+    pub fn next_share_change(&self) -> Option<Uptime> {
+        self.shares.next_change
+    }
+}
+
+/// Keeps the shares of all topics up to date.
+#[derive(Debug, Default)]
+pub(super) struct ShareTracker {
+    /// The topics that have a [`LimitShare`].
+    topic_ids: BTreeSet<TopicId>,
+    /// When a share or a report on it may change without an event.
+    next_change: Option<Uptime>,
+    last_report_sequence: u64,
+}
+
+impl ShareTracker {
+    pub fn forget_topic(&mut self, id: TopicId) {
+        self.topic_ids.remove(&id);
+    }
+
+    /// Records that an executor has listed all its leases in a hello.
+    pub fn record_hello(&self, topics: &mut Topics, namespace: &str, executor: &str) {
+        for id in &self.topic_ids {
+            if let Some(TopicState { info, limit_share: Some(limit_share), .. }) = topics.get_mut(id)
+                && *info.namespace == *namespace
+            {
+                limit_share.unknown_leases.record_hello(executor);
+            }
+        }
+    }
+
+    /// Frees the slots that leases of earlier leaders cannot occupy.
+    pub fn update_unknown_leases(
+        &self,
+        now: Uptime,
+        config: &Config,
+        term: &Term,
+        topics: &mut Topics,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        for id in &self.topic_ids {
+            if let Some(TopicState { lanes, lease_history, limit_share: Some(limit_share), .. }) = topics.get_mut(id) {
+                let slack = config.lease_slack;
+                limit_share.unknown_leases.update(now, lanes, lease_history, slack, term.watermark, source)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Proposes the changes of shares that are possible now, and updates the reports.
+    #[expect(clippy::too_many_arguments, reason = "each part of the dispatcher is borrowed separately")]
+    pub fn propose_changes(
+        &mut self,
+        now: Uptime,
+        watermark: Timestamp,
+        epoch: u64,
+        topics: &mut Topics,
+        sessions: &Sessions,
+        leases: &Leases,
+        proposals: &mut Proposals,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        self.next_change = None;
+        for id in &self.topic_ids {
+            let Some(topic) = topics.get_mut(id) else { continue };
+            topic.record_executors(now, sessions);
+            let waiting = topic.count_waiting(watermark, source)?;
+            let next_share = topic.next_share(now, waiting > 0, sessions, leases);
+            let Some(limit_share) = topic.limit_share.as_deref_mut() else { continue };
+            let is_changed = next_share.is_some();
+            let expiry = limit_share.unknown_leases.until();
+            if let Some(share) = next_share {
+                let revision = share.revision.saturating_add(1);
+                limit_share.proposed = Some(Share { epoch, revision, ..share });
+                topic.resize_buckets(now);
+            }
+            let units_to_return = topic.rate_share().map_or(0, |part| part.owned.saturating_sub(part.granted));
+            let returnable_at =
+                (units_to_return > 0).then(|| topic.rate_tokens_at(units_to_return)).filter(|at| *at > now);
+            self.next_change =
+                [topic.update_demand(now, waiting), expiry, returnable_at].into_iter().fold(self.next_change, earlier);
+            if is_changed {
+                topic.propose_share(proposals);
+            }
+        }
+        Ok(())
+    }
+}
