@@ -1,7 +1,7 @@
 //! Decides which nodes are fit to serve.
 //!
 //! Raft replaces a leader that is dead. It keeps one whose disk hangs, whose links are slow, or to which other nodes
-//! cannot forward calls. So in every **round**, each node probes both ports of each other node, times its own disk, and
+//! cannot forward calls. So in a **round**, each node probes both ports of each other node, times its own disk, and
 //! sends the results to all of them as a [`Report`]. Every node applies the same rule to these reports (`verdict`), and
 //! so knows whether it must stand aside without asking a coordinator.
 //!
@@ -68,6 +68,7 @@ pub struct Monitor {
     me: u64,
     round_ms: u64,
     round: u64,
+    skips_probes: bool,
     report: Report,
     disk: Suspicion,
     peers: BTreeMap<u64, Peer>,
@@ -102,6 +103,7 @@ impl Monitor {
             me,
             round_ms: millis(timing.round_trip_max()).max(1),
             round: 0,
+            skips_probes: false,
             report: Report { process_id, ..Report::default() },
             disk: Suspicion::default(),
             peers: BTreeMap::new(),
@@ -126,6 +128,12 @@ impl Monitor {
         }
     }
 
+    /// Returns whether the current round needs no probes. Probes are much of an idle node's cost, so it sends them only
+    /// in every second round while it has nothing to report.
+    pub fn skips_probes(&self) -> bool {
+        self.skips_probes
+    }
+
     pub fn record_report(&mut self, node: u64, report: Report) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         if peer.report.as_ref().is_none_or(|previous| previous.process_id != report.process_id) {
@@ -148,11 +156,19 @@ impl Monitor {
         self.measure_links(local.task_delay);
         self.measure_disk(local.write_latency);
         self.update_findings(local);
+        self.skips_probes = self.is_uneventful();
         self.round += 1;
         if self.candidacy() == Candidacy::Unfit {
             self.recovered_round = self.round + RECOVERY_ROUNDS;
         }
         self.round
+    }
+
+    /// Returns whether every port has answered a probe of this round, and this node is neither busy nor suspicious.
+    fn is_uneventful(&self) -> bool {
+        let is_prompt = |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link == Suspicion::default();
+        let is_busy = self.report.task_delay_ms.saturating_mul(TASK_SWITCHES) >= self.round_ms;
+        self.round > 0 && !is_busy && self.disk == Suspicion::default() && self.peers.values().all(is_prompt)
     }
 
     fn measure_links(&mut self, task_delay: Duration) {
@@ -168,7 +184,8 @@ impl Monitor {
                 (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_ROUNDS_MAX.into());
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
             // No lease depends on the client port, so it may take twice as long.
-            peer.link.observe(peer_port > excused_rounds || client_port > excused_rounds + 1);
+            let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
+            peer.link.observe(is_late && !self.skips_probes);
         }
         self.report.links = self.peers.iter().map(|(node, peer)| (*node, peer.link.0)).collect();
     }

@@ -55,6 +55,9 @@ impl Cluster {
                     if self.node(from).cause(to).is_some() && !self.blamed.contains(&to) {
                         self.blamed.push(to);
                     }
+                    if self.node(from).skips_probes() {
+                        continue;
+                    }
                     for port in [Port::Peer, Port::Client] {
                         let [request, response] = [from, to].map(|node| self.node(node).report().clone());
                         let arrival = self.now + delay(from, to, port);
@@ -110,6 +113,22 @@ fn a_fault_of_either_port_in_either_direction_is_blamed_on_its_node() {
             }
         }
     }
+}
+
+#[test]
+fn a_healthy_node_probes_in_every_second_round_and_the_gaps_blame_nobody() {
+    let mut cluster = Cluster::new(3);
+    let probes = std::cell::Cell::new(0);
+    cluster.run(20, |from, to, port| {
+        probes.set(probes.get() + u32::from((from, to, port) == (1, 2, Port::Client)));
+        0
+    });
+    assert_eq!(probes.get(), 10);
+    for slow_rounds in [1, 2, 3, 20].repeat(10) {
+        cluster.run(slow_rounds, |_, to, port| u64::from(to == 2 && port == Port::Client));
+        cluster.run(1, healthy);
+    }
+    assert_eq!(cluster.blamed, []);
 }
 
 #[test]

@@ -37,7 +37,8 @@ async fn run_rounds(node: Node, handlers: Handle) {
             can_serve_in_minority: raft.is_placed() && raft.groups().iter().any(raft::Group::is_led),
         });
         raft.set_candidacy(node.fitness().monitor().candidacy());
-        for member in members.into_iter().filter(|member| member.node != raft.id()) {
+        let skips_probes = node.fitness().monitor().skips_probes();
+        for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {
             probes.spawn(probe_peer_port(node.clone(), member.node, round, timeout));
             probes.spawn_on(forwarding::probe_client_port(node.clone(), member, round, timeout), &handlers);
         }

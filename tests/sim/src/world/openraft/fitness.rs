@@ -46,9 +46,10 @@ impl World {
         }
         let wants_transfer = host.leadership.we_lead && host.avoids_leadership();
         let from = host.id;
+        let skips_probes = host.monitor.skips_probes();
         let probe =
             Body::Probe(ProbeId { boot: self.nodes[number].boot, round, sent: now }, host.monitor.report().clone());
-        for other in (0..NODES).filter(|other| *other != number) {
+        for other in (0..NODES).filter(|other| *other != number && !skips_probes) {
             let frame = Frame { from, to: replica_id(other, 1), session: 0, number: 0, body: probe.clone() };
             self.send_frame(number, Lane::Control, frame);
         }
