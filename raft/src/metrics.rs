@@ -153,7 +153,6 @@ pub(crate) fn status(status: &crate::status::GroupStatus) {
     gauge!(CHECKPOINT, &of).set(status.checkpoint_index as f64);
     gauge!(PURGED, &of).set(status.purged_index as f64);
     gauge!(HALTED, &of).set(if matches!(status.health, crate::status::Health::Halted(_)) { 1.0 } else { 0.0 });
-    start_at_zero(status.partition);
     if let Some(age) = status.checkpoint_age {
         gauge!(SNAPSHOT_AGE, &of).set(age.as_secs_f64());
     }
@@ -167,7 +166,7 @@ pub(crate) fn status(status: &crate::status::GroupStatus) {
 }
 
 /// Initializes the counters to 0. Prometheus sees no increase in a counter that first appears with the value 1.
-fn start_at_zero(partition: u32) {
+pub(crate) fn start_at_zero(partition: u32) {
     for outcome in ["applied", "refused", "unknown"] {
         counter!(PROPOSALS, &labels(partition, "outcome", outcome)).increment(0);
     }

@@ -1,8 +1,7 @@
-//! Aligns the ticks of a node's groups, so that an idle node wakes once for all of them.
+//! Aligns the timers of a node, so that it wakes once for all of them. Wakeups are most of an idle cluster's cost.
 //!
-//! openraft ticks each group every fifth of a heartbeat, at times of its own. With many groups the CPU never sleeps,
-//! and wakeups are most of an idle cluster's cost. Here each group waits for the node's next tick, of which there are
-//! two per heartbeat. Heartbeats sent at the same tick also share packets.
+//! The node's periodic tasks wait for multiples of their intervals. openraft's timer runs only in a group without a
+//! leader. It waits for the node's next tick, of which there are two per heartbeat.
 
 use std::future::Future;
 use std::sync::LazyLock;
@@ -48,10 +47,10 @@ impl Ticker {
         TICKER.sync_scope(self, start)
     }
 
-    /// Waits for the next tick. Returns how late this task woke up.
-    pub(crate) async fn tick(&self) -> Duration {
+    /// Waits for the next multiple of `period`. Returns how late this task woke up.
+    pub(crate) async fn tick(self, period: Duration) -> Duration {
         let after = TokioInstant::now() + Duration::from_nanos(1);
-        let due = after + self.until_tick(after - *ORIGIN);
+        let due = after + Ticker { period, ..self }.until_tick(after - *ORIGIN);
         TokioRuntime::sleep_until(due).await;
         TokioInstant::now() - due
     }
@@ -59,7 +58,7 @@ impl Ticker {
     /// Returns the time from `since_origin` to the first tick at or after it.
     fn until_tick(self, since_origin: Duration) -> Duration {
         let period = self.period.as_nanos();
-        let past = (since_origin + self.period - self.phase).as_nanos() % period;
+        let past = (since_origin.as_nanos() + period - self.phase.as_nanos() % period) % period;
         Duration::from_nanos(u64::try_from((period - past) % period).unwrap_or(0))
     }
 }

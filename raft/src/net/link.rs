@@ -481,9 +481,9 @@ async fn run(
         _ => dialer.rejections.lock().remove(&node),
     };
     let mut client = connected?;
-    let request = dialer.request(node, UnboundedReceiverStream::new(frames));
+    let request = dialer.request(node, gather(UnboundedReceiverStream::new(frames)));
     let response = match lane {
-        Lane::Log => client.log(request.map(gather)).await,
+        Lane::Log => client.log(request).await,
         Lane::Control => client.control(request).await,
     };
     let response = response.map_err(|e| e.message().to_owned())?;

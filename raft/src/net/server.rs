@@ -132,7 +132,7 @@ impl<H: Host> Peer for Server<H> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = control(self.host.clone(), caller, request.into_inner(), out);
-        Ok(self.run(caller.node, outgoing, work))
+        Ok(self.run(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
     }
 
     async fn snapshot(

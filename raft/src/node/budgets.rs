@@ -18,7 +18,7 @@ impl NodeInner {
 /// Gives each store its share whenever the number of replicas has changed, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut has_warned = false;
-    while node.stop.run_until_cancelled(tokio::time::sleep(CHECK_EVERY)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_EVERY)).await.is_some() {
         let replicas = node.local_replicas();
         if replicas == 0 {
             continue;

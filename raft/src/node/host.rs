@@ -156,7 +156,7 @@ impl NodeInner {
             pool: self.threads.pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);
-        replica.stand(self.avoids_leadership());
+        replica.stand(self.avoids_leadership(), false);
         Ok(replica)
     }
 

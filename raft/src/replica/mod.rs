@@ -19,7 +19,7 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config as RaftConfig, Raft, RaftMetrics, RaftNetworkFactory};
 use openraft_rt::WatchReceiver;
-use raft_tuning::leadership::{Acks, Contact};
+use raft_tuning::leadership::{Acks, Contact, allow_elections};
 use raft_tuning::timing::Timing;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -203,10 +203,20 @@ impl RunningReplica {
     }
 
     /// Enables or disables elections for this replica, depending on its contact with the leader.
-    pub(crate) fn stand(&self, reluctant: bool) {
-        self.raft
-            .runtime_config()
-            .elect(self.contact.may_start_election(reluctant) && !self.is_removed.load(Ordering::Relaxed));
+    pub(crate) fn stand(&self, reluctant: bool, we_lead: bool) {
+        let is_eligible = !we_lead && !self.is_removed.load(Ordering::Relaxed);
+        allow_elections(&self.raft, is_eligible && self.contact.may_start_election(reluctant));
+    }
+
+    /// Makes the core send a heartbeat to each follower that has not just acknowledged an append. Does not wait,
+    /// because a stuck core must not delay the other groups.
+    pub(crate) fn send_heartbeats(self: Arc<Self>) {
+        let Ok(permit) = self.control_permit() else { return };
+        tokio::spawn(async move {
+            let _permit = permit;
+            let _token = self.gate.enter()?;
+            self.raft.trigger().heartbeat().await
+        });
     }
 
     /// Stops the core and waits, without a timeout, for the last apply. Two threads writing the same rows would corrupt

@@ -7,7 +7,7 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 /// The protocol's timeouts. All nodes should use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The interval between a leader's heartbeats. Default 100 ms; 10 ms to 10 s.
+    /// The interval between a leader's heartbeats, unless it skips one. Default 100 ms; 10 ms to 10 s.
     pub heartbeat: Duration,
     /// The shortest election timeout. Default 700 ms; at least half of `election_max` plus two and a half heartbeats.
     pub election_min: Duration,

@@ -74,6 +74,8 @@ counters! {
     bare_entries: "required",
     /// Times that an entry waited for more commands.
     lingered: "required",
+    /// Successes that waited for the next entry.
+    deferred: "ideal",
     /// Terms of leadership.
     terms,
     /// Elections while another node still believed that it was the leader.
@@ -332,6 +334,8 @@ counters! {
     votes_during_lease: "openraft",
     /// Pauses of a process that it did not count as its leader's silence.
     stalls_excused: "openraft",
+    /// Ticks at which a leader needed no heartbeat.
+    heartbeats_skipped: "openraft",
     /// Heartbeats that were answered by the reply to an earlier one.
     late_replies: "openraft",
     /// Leaders that a node learned from their messages before its core reported them.

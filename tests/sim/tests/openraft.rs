@@ -40,6 +40,16 @@ fn work_goes_on_when_all_nodes_are_150_ms_apart() {
     assert!(coverage.late_replies > 0, "{coverage}");
 }
 
+/// Fails if a leader never skips a heartbeat, or if that costs it its lease.
+#[test]
+fn a_leader_that_skips_heartbeats_keeps_its_lease() {
+    for round_trip in [MS, 60 * MS] {
+        let coverage = work_despite(|_| Sickness::SlowCluster { round_trip });
+        assert!(coverage.heartbeats_skipped > 50, "{coverage}");
+        assert_eq!((coverage.terms, coverage.refused_without_lease), (1, 0), "{coverage}");
+    }
+}
+
 #[test]
 fn a_leader_with_a_hung_disk_is_replaced_once() {
     let coverage = work_despite(|node| Sickness::HungDisk { node });

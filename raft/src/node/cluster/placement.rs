@@ -12,7 +12,7 @@ use crate::group::placement::{Placement, View};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
-use crate::types::Member;
+use crate::types::{Member, node_of};
 use crate::wire::Malformed;
 use crate::wire::admin_request::Action;
 
@@ -26,10 +26,11 @@ impl NodeInner {
         // catching up, or that was removed, may list former members.
         let others = self.groups[1..].iter().filter(|group| known.is_none() || group.is_local());
         let others: Vec<_> = others.filter_map(|group| group.own_membership()).collect();
-        let mut members = BTreeMap::new();
+        let mut listed = BTreeMap::new();
         for membership in known.iter().chain(&others) {
-            members.extend(membership.nodes().map(|(_, member)| (member.node, self.current_address(member))));
+            listed.extend(membership.nodes().map(|(_, member)| (member.node, member)));
         }
+        let mut members: BTreeMap<_, _> = listed.into_iter().map(|(id, it)| (id, self.current_address(it))).collect();
         if members.is_empty() || is_starting {
             for founder in self.founders.read().iter() {
                 members.entry(founder.node).or_insert_with(|| founder.clone());
@@ -41,8 +42,11 @@ impl NodeInner {
     /// See [`Node::is_placed`](crate::Node::is_placed).
     pub(crate) fn is_placed(&self) -> bool {
         let Some(first) = self.groups[0].placement() else { return false };
-        let differs = |group: &Arc<GroupInner>| match group.placement() {
-            Some(placement) => first.voters.iter().any(|node| !placement.voters.contains(node)),
+        let differs = |group: &Arc<GroupInner>| match group.membership() {
+            Some(members) => {
+                let voters = members.membership().get_joint_config().iter().flatten();
+                first.voters.iter().any(|node| voters.clone().all(|voter| node_of(*voter) != *node))
+            }
             None => group.health() == Health::Vacant,
         };
         !first.learners.is_empty() || self.groups.iter().any(differs)

@@ -71,7 +71,7 @@ impl NodeInner {
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let checks = async {
         loop {
-            tokio::time::sleep(CHECK_EVERY).await;
+            node.ticker.tick(CHECK_EVERY).await;
             node.refresh_is_removed().await;
         }
     };

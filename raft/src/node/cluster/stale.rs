@@ -21,7 +21,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Deletes stale replicas until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(tokio::time::sleep(CHECK_EVERY)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_EVERY)).await.is_some() {
         for group in &node.groups {
             let Some((replica, leader)) = suspect(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the

@@ -110,6 +110,7 @@ async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
 /// Once a second until the node stops: updates gauges, finishes interrupted membership changes, moves leaders, and
 /// closes unused connections.
 pub(crate) async fn run(node: Arc<NodeInner>) {
+    (0..node.config.partitions).for_each(metrics::start_at_zero);
     let mut since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut beat = tokio::time::interval(Duration::from_secs(1));
     beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -1,5 +1,5 @@
-//! Decides when this node's replicas may start an election: when the leader is dead, but not when it or this node is
-//! only busy.
+//! Sends the heartbeats of this node's leaders, and decides when its other replicas may start an election: when the
+//! leader is dead, but not when it or this node is only busy.
 //!
 //! openraft measures the leader's silence inside its core. A core that got no CPU for a second sees the timeout before
 //! it sees the messages that arrived. So elections are enabled only when the arrival times (`Contact`)
@@ -10,15 +10,17 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use raft_tuning::fitness::Candidacy;
-use raft_tuning::leadership::steps_aside;
+use raft_tuning::leadership::{HeartbeatSchedule, steps_aside};
 
 use crate::node::host::NodeInner;
 
-/// Enables or disables elections for each replica at every tick, until the node stops.
+/// Applies the rules of leadership to each replica at every tick, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     let mut unfit_since = None;
-    while let Some(late) = node.stop.run_until_cancelled(node.ticker.tick()).await {
+    let mut heartbeats = HeartbeatSchedule::default();
+    while let Some(late) = node.stop.run_until_cancelled(node.ticker.tick(timing.heartbeat)).await {
+        heartbeats.tick(timing, late);
         let reluctant = node.avoids_leadership();
         let is_unfit = *node.candidacy.borrow() == Candidacy::Unfit;
         unfit_since = is_unfit.then(|| unfit_since.unwrap_or_else(Instant::now));
@@ -29,15 +31,20 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             if late >= timing.heartbeat {
                 replica.contact.excuse(late);
             }
-            if group.leadership.borrow().we_lead {
+            let we_lead = group.leadership.borrow().we_lead;
+            if we_lead {
                 replica.contact.note_leading();
             }
-            replica.stand(reluctant);
+            replica.stand(reluctant, we_lead);
             group.follow_contact(&replica);
-            let pauses = group.alone().is_some_and(|alone| steps_aside(timing, alone, unfit_for, write_latency));
+            let alone = group.alone();
+            let pauses = alone.is_some_and(|alone| steps_aside(timing, alone, unfit_for, write_latency));
             // With fewer than three voters, the others cannot work without this one.
             let is_replaceable = || group.membership().is_some_and(|members| members.voter_ids().count() > 2);
             replica.silent.store(pauses && is_replaceable(), Ordering::Relaxed);
+            if alone.is_some_and(|alone| heartbeats.is_due(timing, alone)) {
+                replica.send_heartbeats();
+            }
         }
     }
 }

@@ -5,7 +5,6 @@
 //! No hints are sent while every node votes in every partition.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use openraft_rt::WatchReceiver;
 
@@ -34,14 +33,17 @@ pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String
 
 /// Sends this node's hints and expires those of others, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    let (mut sent, mut sent_at) = (Vec::new(), Instant::now());
-    while node.stop.run_until_cancelled(node.ticker.tick()).await.is_some() {
+    let mut sent = Vec::new();
+    let mut ticks_since_sent = 0;
+    while node.stop.run_until_cancelled(node.ticker.tick(node.config.timing.heartbeat)).await.is_some() {
         let led: Vec<(&GroupInner, View)> =
             node.groups.iter().filter_map(|group| Some((&**group, own_hint(group)?))).collect();
         let state: Vec<_> =
             led.iter().map(|(group, view)| (group.partition, view.term, *view.membership.log_id())).collect();
-        if state != sent || sent_at.elapsed() >= node.config.timing.heartbeat * REPEAT_HEARTBEATS {
-            (sent, sent_at) = (state, Instant::now());
+        ticks_since_sent += 1;
+        if state != sent || ticks_since_sent >= REPEAT_HEARTBEATS {
+            sent = state;
+            ticks_since_sent = 0;
             send(&node, led);
             node.groups.iter().for_each(|group| group.follow_hint());
         }

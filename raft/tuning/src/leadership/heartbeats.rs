@@ -1,4 +1,4 @@
-//! Decides when a leader's heartbeat counts as answered, and when the leader stops sending.
+//! Decides when a leader sends a heartbeat, when that counts as answered, and when the leader stops sending.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +6,35 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::timing::Timing;
+
+/// How many ticks in a row must have been on time before a node skips heartbeats.
+const PUNCTUAL_TICKS_MIN: u64 = 50;
+
+/// Decides at which ticks of a node its leaders send heartbeats. A node ticks once per [`Timing::heartbeat`].
+///
+/// Heartbeats are most of an idle partition's cost, so a leader skips every second one while its lease can spare it.
+/// All leaders of a node skip the same ticks, and share a packet at the others.
+#[derive(Debug, Default)]
+pub struct HeartbeatSchedule {
+    punctual_ticks: u64,
+}
+
+impl HeartbeatSchedule {
+    /// Counts a tick that ran `late`. A node that has stalled may do so again, and then needs its whole lease.
+    pub fn tick(&mut self, timing: &Timing, late: Duration) {
+        self.punctual_ticks = if late < timing.heartbeat / 2 { self.punctual_ticks + 1 } else { 0 };
+    }
+
+    /// Returns whether a leader sends a heartbeat at this tick. `alone` is the age of the newest request that a
+    /// majority has acknowledged.
+    pub fn is_due(&self, timing: &Timing, alone: Duration) -> bool {
+        let is_optional_tick = self.punctual_ticks >= PUNCTUAL_TICKS_MIN && self.punctual_ticks.is_multiple_of(2);
+        let is_previous_answered = alone < timing.heartbeat * 5 / 4;
+        // The lease must last for two intervals, and for a round trip of up to another one.
+        let is_lease_long = timing.trust() >= timing.heartbeat * 3;
+        !(is_optional_tick && is_previous_answered && is_lease_long)
+    }
+}
 
 /// Waits for the reply to an append. For a heartbeat, returns `None` once the follower accepts it or an earlier one.
 ///
@@ -40,6 +69,30 @@ pub fn steps_aside(timing: &Timing, alone: Duration, unfit_for: Duration, write_
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Runs 40 punctual ticks, and returns at how many of them a heartbeat is due.
+    fn heartbeats(schedule: &mut HeartbeatSchedule, timing: &Timing, alone: Duration) -> usize {
+        let due = (0..40).filter(|_| {
+            schedule.tick(timing, MS);
+            schedule.is_due(timing, alone)
+        });
+        due.count()
+    }
+
+    #[test]
+    fn every_second_heartbeat_is_skipped_only_while_the_lease_can_spare_it() {
+        let timing = Timing::default();
+        let mut schedule = HeartbeatSchedule { punctual_ticks: PUNCTUAL_TICKS_MIN };
+        assert_eq!(heartbeats(&mut schedule, &timing, 100 * MS), 20);
+        assert_eq!(heartbeats(&mut schedule, &timing, 200 * MS), 40, "a reply is missing");
+        let short_lease = Timing { election_max: 800 * MS, ..Timing::default() };
+        assert_eq!(heartbeats(&mut schedule, &short_lease, 100 * MS), 40);
+        schedule.tick(&timing, 60 * MS);
+        assert_eq!(heartbeats(&mut schedule, &timing, 100 * MS), 40, "the node has stalled");
+        assert!(heartbeats(&mut schedule, &timing, 100 * MS) < 40, "it has recovered");
+    }
 
     fn pauses(milliseconds: [u64; 3]) -> bool {
         let [alone, unfit_for, write_latency] = milliseconds.map(Duration::from_millis);

@@ -2,6 +2,7 @@
 //!
 //! - A follower's [`Contact`] with its leader decides when it may vote or start an election.
 //! - A leader's [`Lease`] is based on the [`Acks`] of its followers, and makes reads linearizable.
+//! - A node's [`HeartbeatSchedule`] decides when its leaders send heartbeats.
 //! - [`reply_or_earlier`] keeps a leader working over long links.
 //! - [`steps_aside`] decides when a leader lets its followers elect another.
 
@@ -12,12 +13,13 @@ mod lease;
 
 use std::time::Duration;
 
+use openraft::storage::RaftStateMachine;
 use openraft::vote::leader_id_std::LeaderId;
-use openraft::{RaftMetrics, RaftTypeConfig, Vote};
+use openraft::{Raft, RaftMetrics, RaftTypeConfig, Vote};
 
 pub use acks::Acks;
 pub use contact::Contact;
-pub use heartbeats::{reply_or_earlier, steps_aside};
+pub use heartbeats::{HeartbeatSchedule, reply_or_earlier, steps_aside};
 pub use lease::Lease;
 
 /// An openraft type configuration with Bosingak's ids, and with a clock for the lease.
@@ -27,6 +29,13 @@ pub trait LeaseClock:
     /// Returns the time since boot. It must include suspends, or a leader that was suspended for an hour would still
     /// consider its lease valid.
     fn uptime() -> Duration;
+}
+
+/// Enables or disables a core's elections. Its timer runs only for them, so a replica with a leader sleeps between
+/// messages.
+pub fn allow_elections<C: LeaseClock>(raft: &Raft<C, impl RaftStateMachine<C>>, is_allowed: bool) {
+    raft.runtime_config().elect(is_allowed);
+    raft.runtime_config().tick(is_allowed);
 }
 
 /// Returns whether the metrics belong to a leader that a majority elected.

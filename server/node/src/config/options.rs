@@ -163,7 +163,7 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "raft.heartbeat",
-        meaning: "Interval at which a leader sends heartbeats to its followers.",
+        meaning: "Interval at which a leader sends heartbeats to its followers. It may skip every second one.",
         kind: Kind::Duration(10, 5 * SECOND),
         default: "100ms",
     },

@@ -10,7 +10,7 @@ use openraft::storage::ApplyResponder;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 use raft_tuning::fitness::Monitor;
-use raft_tuning::leadership::Acks;
+use raft_tuning::leadership::{Acks, HeartbeatSchedule};
 use raft_tuning::timing::Timing;
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply;
@@ -80,6 +80,7 @@ pub struct Host {
     /// The leadership on which the node acts.
     pub leadership: Leadership,
     pub leadership_since: Micros,
+    pub heartbeats: HeartbeatSchedule,
     pub monitor: Monitor,
     pub unfit_since: Option<Micros>,
     /// The start of the running write to the log.
@@ -147,6 +148,7 @@ impl Host {
             leadership: Leadership::default(),
             leadership_since: 0,
             monitor: Monitor::new(node as u64, 0, timing),
+            heartbeats: HeartbeatSchedule::default(),
             unfit_since: None,
             writing_since: None,
             disk_hangs_until: 0,

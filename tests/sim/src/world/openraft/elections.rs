@@ -1,11 +1,12 @@
-//! Applies the product's rules of leadership to a replica: when it may start an election, and when it stops sending.
+//! Applies the product's rules of leadership to a replica: when it may start an election, and when it sends heartbeats.
 
-use raft_tuning::leadership::steps_aside;
+use openraft_rt::AsyncRuntime;
+use raft_tuning::leadership::{allow_elections, steps_aside};
 
 use super::cluster::Happening;
 use super::port::Leadership;
+use super::runtime::{self, Runtime};
 use super::types::replica_id;
-use super::{runtime, setting};
 use crate::events::Micros;
 use crate::world::{NodeEvent, World, duration, micros};
 
@@ -13,12 +14,13 @@ impl World {
     /// Runs the tick that was planned for `due`, and plans the next one. A paused process runs it late.
     pub fn tick(&mut self, number: usize, due: Micros) {
         let now = self.now();
-        let Some(cluster) = &self.cluster else { return };
+        let Some(cluster) = &mut self.cluster else { return };
         let timing = &cluster.setting.timing;
-        let host = &cluster.hosts[number];
+        let host = &mut cluster.hosts[number];
+        let late = duration(now - due);
+        host.heartbeats.tick(timing, late);
         if let (Some(raft), Some(contact)) = (&host.raft, &host.contact) {
             runtime::within(number, || {
-                let late = duration(now - due);
                 if late >= timing.heartbeat {
                     contact.excuse(late);
                     self.coverage.stalls_excused += 1;
@@ -26,13 +28,13 @@ impl World {
                 if host.leadership.we_lead {
                     contact.note_leading();
                 }
-                raft.runtime_config().elect(contact.may_start_election(host.avoids_leadership()));
+                allow_elections(raft, !host.leadership.we_lead && contact.may_start_election(host.avoids_leadership()));
             });
         }
-        let next = now + self.nodes[number].clock.lasts(micros(setting::beat(timing)));
+        let next = now + self.nodes[number].clock.lasts(micros(timing.heartbeat));
         self.at_node(next, number, NodeEvent::Raft(Happening::Tick(next)));
         self.follow_contact(number);
-        self.pause_or_resume(number);
+        self.send_or_pause(number);
     }
 
     /// Publishes a new leader whose messages have arrived, even if the core still waits for its disk.
@@ -46,17 +48,19 @@ impl World {
         }
     }
 
-    fn pause_or_resume(&mut self, number: usize) {
+    fn send_or_pause(&mut self, number: usize) {
         let now = self.now();
         let Some(cluster) = &self.cluster else { return };
         let host = &cluster.hosts[number];
         let age = |since: Option<Micros>| duration(now - since.unwrap_or(now));
-        let pauses = host.leadership.we_lead && {
+        let timing = &cluster.setting.timing;
+        let alone = host.leadership.we_lead.then(|| {
             let led_for = duration(now - host.leadership_since);
             let since_quorum = runtime::within(number, || cluster.lease(number)?.since_quorum());
-            let alone = since_quorum.map_or(led_for, |since| since.min(led_for));
-            steps_aside(&cluster.setting.timing, alone, age(host.unfit_since), age(host.writing_since))
-        };
+            since_quorum.map_or(led_for, |since| since.min(led_for))
+        });
+        let pauses =
+            alone.is_some_and(|alone| steps_aside(timing, alone, age(host.unfit_since), age(host.writing_since)));
         if pauses && !host.port.is_silent() {
             match host.unfit_since {
                 Some(_) => self.coverage.pauses_while_unfit += 1,
@@ -64,5 +68,11 @@ impl World {
             }
         }
         host.port.set_silent(pauses);
+        let Some((alone, raft)) = alone.zip(host.raft.clone()) else { return };
+        if host.heartbeats.is_due(timing, alone) {
+            runtime::within(number, || Runtime::spawn(async move { drop(raft.trigger().heartbeat().await) }));
+        } else {
+            self.coverage.heartbeats_skipped += 1;
+        }
     }
 }
