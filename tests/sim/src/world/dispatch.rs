@@ -48,6 +48,8 @@ pub struct Desk {
     /// The number and time of the current timer. Timers with other numbers are stale.
     alarm: (u64, Micros),
     withheld: bool,
+    /// Whether the latest report may be deferred, until the next proposal.
+    may_defer: bool,
     /// Aborts that wait for their result, by the number of their origin.
     aborts: BTreeMap<u64, Call>,
     aborts_made: u64,
@@ -99,6 +101,7 @@ impl World {
             steps: None,
             alarm: (0, Micros::MAX),
             withheld: false,
+            may_defer: false,
             aborts: BTreeMap::new(),
             aborts_made: 0,
             rates: DeliveryRates::default(),
@@ -313,7 +316,15 @@ impl World {
             }
             Heard::Report(stream, outcomes) => {
                 if let Some((session, executor)) = desk.streams.get(&stream).cloned() {
-                    desk.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+                    let dispatcher = &mut desk.driver.dispatcher;
+                    if dispatcher.has_undecided() {
+                        self.end_deferral(number);
+                    }
+                    let node = &self.nodes[number];
+                    let from = Origin::Session(session);
+                    desk.may_defer = node.rounds.fires_soon(now.time)
+                        && matches!(dispatcher.may_defer(from, &outcomes, &Source(&node.store)), Ok(true));
+                    dispatcher.report(now, from, &executor, outcomes);
                 }
             }
         }
@@ -397,7 +408,11 @@ impl World {
                     Kind::Release(_) => self.coverage.releases += 1,
                     _ => {}
                 }
-                self.propose_internal(number, command, proposal);
+                if std::mem::take(&mut desk.may_defer) && matches!(command, Kind::CompleteRun(_)) {
+                    self.propose_deferred(number, command, proposal);
+                } else {
+                    self.propose_internal(number, command, proposal);
+                }
             }
             Action::Results { to: Origin::Session(session), results } => {
                 if let Some(&stream) = desk.sessions.get(&session) {

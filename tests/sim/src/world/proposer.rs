@@ -192,11 +192,15 @@ impl World {
         let bare = match node.dues.next_entry() {
             NextEntry::Never => None,
             NextEntry::Owed => Some(pause),
-            NextEntry::At(at) => Some(self.until(number, at).max(pause)),
+            NextEntry::At(at) => {
+                self.nodes[number].rounds.expect_firing(0, at);
+                Some(self.until(number, at).max(pause))
+            }
         };
         self.coverage.lingered += u64::from(lingers.is_some());
         if bare == Some(0) {
             let batch = self.nodes[number].queue.take(now);
+            self.end_deferral(number);
             self.coverage.bare_entries += u64::from(batch.is_empty());
             if !self.submit(number, batch) {
                 self.propose_in(number, 5 * MS);
@@ -364,6 +368,25 @@ impl World {
     /// Queues a command of the dispatcher.
     pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
         self.enqueue(number, Commands::of(kind), ReplyTo::Dispatcher(proposal));
+    }
+
+    /// Queues a command of the dispatcher that starts no round.
+    pub fn propose_deferred(&mut self, number: usize, kind: Kind, proposal: Proposal) {
+        let now = self.elapsed();
+        let node = &mut self.nodes[number];
+        node.queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
+        if node.queue.joins() {
+            node.rounds.defer(now, ());
+            self.coverage.deferred += 1;
+        }
+    }
+
+    /// Lets a deferred success be proposed now.
+    pub fn end_deferral(&mut self, number: usize) {
+        let node = &mut self.nodes[number];
+        if !node.rounds.take_deferred().is_empty() {
+            node.queue.admit();
+        }
     }
 
     /// Proposes a command whose reply nobody waits for.
