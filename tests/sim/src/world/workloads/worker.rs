@@ -370,6 +370,9 @@ impl World {
             self.handovers.took_effect(working.token.as_ref());
             self.ledger.push(Effect { trigger: working.key, generation: working.generation, executor, at_us });
             if !working.reported && !output.is_empty() {
+                if let Some(links) = &mut self.links {
+                    links.outputs.insert((working.generation, output.clone()));
+                }
                 let success = v1::Success { result: None, output: output.into() };
                 return self.report_work(number, work, delivery_outcome::Outcome::Success(success));
             }

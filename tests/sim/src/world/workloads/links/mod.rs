@@ -5,6 +5,8 @@
 
 mod observe;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use checkers::links::WITH_OUTPUT;
 use checkers::links::model::{Linked, Model, Stage};
@@ -39,6 +41,8 @@ pub struct Links {
     /// The index of the last entry that the model has seen.
     seen: u64,
     pub model: Model,
+    /// The outputs that handlers have returned, each with its generation.
+    pub outputs: BTreeSet<(u64, Vec<u8>)>,
 }
 
 impl Links {
@@ -49,7 +53,7 @@ impl Links {
         // Use a separate generator, so that this workload does not change the runs of other seeds.
         let rng = Rng::new(seed ^ 0x006c_696e_6b73);
         matches!(seed % 32, 14 | 17 | 22 | 25 | 28)
-            .then(|| Box::new(Links { rng, made: 0, seen: 0, model: Model::default() }))
+            .then(|| Box::new(Links { rng, made: 0, seen: 0, model: Model::default(), outputs: BTreeSet::new() }))
     }
 
     /// Returns the request and the generation of one of the newest triggers that fit.

@@ -75,6 +75,12 @@ impl Links {
                     self.decide(item.position.generation.number(), Outcome::Completed, Some(item.token));
                 }
             }
+            // An executor repeats a success under the token of a later delivery, with the output of the earlier one.
+            (Kind::Complete(command), Reply::Decided(receipt))
+                if self.outputs.contains(&(receipt.generation.number(), command.output.to_vec())) =>
+            {
+                self.model.decide(receipt.generation.number(), TriggerState::Completed, command.output.to_vec());
+            }
             (_, Reply::Ended(receipt) | Reply::Decided(receipt)) if receipt.outcome != Outcome::Retrying => {
                 self.decide(receipt.generation.number(), receipt.outcome, receipt.token);
             }
