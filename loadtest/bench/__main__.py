@@ -23,8 +23,10 @@ sys.dont_write_bytecode = True
 
 import chart
 import clients
+import delays
 import java
 import java_table
+import pollers
 import postgres
 import rows
 import table
@@ -68,6 +70,7 @@ def arguments() -> argparse.Namespace:
     add("--from", dest="programs", type=programs, metavar="FOLDER", help="measure these programs, not ./dev build's")
     add("--baseline", type=programs, metavar="FOLDER", help="programs of another commit, measured in turns with ours")
     add("--data", type=Path, default="/var/tmp", metavar="DIR", help="a real disk for the nodes (default: /var/tmp)")
+    add("--saved-night", type=Path, metavar="DIR", help="keep the reserved gifts of `midnight` here for later calls")
     add("--generator", type=Path, required=True, help=argparse.SUPPRESS)
     given = parser.parse_args()
     if not given.data.is_dir():
@@ -105,18 +108,26 @@ def measure_java(row: Row, generator: Path, programs: Path, data: Path, log: Pat
     return java.measure(java_row, given, "" if java_row.is_rust else java_class_path(), data, float("inf"))
 
 
-def measure(row: Row, generator: Path, programs: Path, data: Path, log: Path) -> Report:
+def measure(row: Row, given: argparse.Namespace, programs: Path, data: Path, log: Path) -> Report:
     """Runs one row. Fails unless its verdict is good."""
+    generator = given.generator.resolve()
     if row is rows.POSTGRES:
         return postgres.burst(rows.BURST_COUNT, data)
     if row in clients.SIDES:
         return clients.measure(row, programs, data, log)
+    if row is rows.KEY or row in rows.LIGHT_LOADS:
+        return pollers.measure(row, programs, data, log)
     if not row.command:
         return measure_java(row, generator, programs, data, log)
     if row.command.startswith("etcd") and not shutil.which("etcd"):
         raise RuntimeError("etcd is not installed (Debian: etcd-server)")
     path = data / "report.json"
     command = [str(generator), *row.command.split(), "--dir", str(data), "--report", str(path)]
+    if row is rows.MIDNIGHT:
+        # The baseline runs first, so the older programs write the data that both read.
+        command += ["--saved-night", str(given.saved_night or data / "night")]
+    if row.is_delayed:
+        command = delays.delayed(command)
     environment = {**os.environ, "BOSINGAK_BIN_DIR": str(programs)}
     with log.open("w") as output:
         code = subprocess.run(command, env=environment, stdout=output, stderr=output, check=False).returncode
@@ -141,7 +152,7 @@ def main() -> int:
             stem, began = folder.next_round(name), time.monotonic()
             print(f"==> {stem} {row.command}".rstrip(), file=sys.stderr, flush=True)
             try:
-                folder.keep(stem, measure(row, given.generator.resolve(), programs, Path(data), folder.log(stem)))
+                folder.keep(stem, measure(row, given, programs, Path(data), folder.log(stem)))
                 print(f"    took {time.monotonic() - began:.0f} s", file=sys.stderr)
             except FAILURES as error:
                 folder.keep_failure(stem, str(error))

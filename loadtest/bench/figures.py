@@ -22,6 +22,7 @@ SECONDS = Unit(".2f", " s")
 MILLISECONDS = Unit(".2f", " ms")
 MICROSECONDS = Unit(",.0f", " µs")
 MEBIBYTES = Unit(",.0f", " MiB")
+CORES = Unit(".3f", " cores")
 COUNT = Unit(",.0f", "")
 
 
@@ -71,7 +72,7 @@ class Floor:
     def shown(self, measured: float) -> str:
         """Returns the number as text. It has more digits if rounding would change the verdict."""
         if self.other is None:
-            return f"{measured:,.0f}"
+            return f"{measured:{self.figure.unit.form}}"
         return f"{measured:.2f}" if self.holds(round(measured, 2)) == self.holds(measured) else f"{measured:.3f}"
 
 
@@ -100,6 +101,22 @@ def gifts(name: str, row: Row) -> dict[str, Figure]:
     return {f"{name}-{key}": replace(it, work=f"{count:,} gifts: {it.work}") for key, it in figures.items()}
 
 
+def light(row: Row, load: rows.LightLoad) -> dict[str, Figure]:
+    figures = {
+        "busy": Figure("the nodes at 100 jobs/s", row, itemgetter("busy_cores"), CORES),
+        "p50": Figure("lateness, p50", row, itemgetter("lateness_p50_ms"), MILLISECONDS),
+        "p99": Figure("lateness, p99", row, itemgetter("lateness_p99_ms"), MILLISECONDS),
+    }
+    if load.measures_idle:
+        figures["idle"] = Figure("the idle nodes", row, itemgetter("idle_cores"), CORES)
+    setup = f"{load.workers} workers, {load.partitions} partitions"
+    return {f"{row.name}-{key}": replace(it, work=f"{setup}: {it.work}") for key, it in figures.items()}
+
+
+def midnight(work: str, read: Callable[[Report], float], unit: Unit) -> Figure:
+    return Figure(f"midnight with the default executor: {work}", rows.MIDNIGHT, read, unit)
+
+
 FIGURES = {
     "calls-256": Figure("single calls, 256 callers", rows.CALLS_256),
     "etcd-256": Figure("etcd's puts, 256 callers", rows.ETCD_256),
@@ -107,11 +124,16 @@ FIGURES = {
     "etcd-16": Figure("etcd's puts, 16 callers", rows.ETCD_16),
     "calls-1": latency("one caller's latency, p50", rows.CALLS_1),
     "etcd-1": latency("one caller's latency in etcd, p50", rows.ETCD_1),
+    "calls-delayed": Figure("single calls, 16 callers, slower disk and network", rows.CALLS_DELAYED),
+    "etcd-delayed": Figure("etcd's puts, 16 callers, slower disk and network", rows.ETCD_DELAYED),
     "batch": Figure("batches of 100", rows.BATCH),
     "etcd-batch": Figure("etcd's batches of 100", rows.ETCD_BATCH),
     "stream": Figure("streams", rows.STREAM),
     "burst": burst(f"a burst of {rows.BURST_COUNT:,}", rows.BURST),
     "postgres": burst("the burst in PostgreSQL", rows.POSTGRES),
+    "burst-polled": burst("the burst, polled over HTTP", rows.BURST_POLLED),
+    "key": Figure("the jobs of one concurrency key", rows.KEY),
+    **{name: figure for row, load in rows.LIGHT_LOADS.items() for name, figure in light(row, load).items()},
     "python-worker": Figure("the Python worker", rows.PYTHON, itemgetter("worked_per_s")),
     "dramatiq-worker": Figure("Dramatiq's worker", rows.DRAMATIQ, itemgetter("worked_per_s")),
     "python-many": Figure("Python's `schedule_many`", rows.PYTHON, itemgetter("scheduled_per_s")),
@@ -130,6 +152,10 @@ FIGURES = {
     "rust": burst("the Rust executor", rows.RUST),
     **gifts("few", rows.FEW_GIFTS),
     **gifts("many", rows.MANY_GIFTS),
+    "midnight-p50": midnight("reservations, p50", lambda it: it["latency_ms"]["p50"], MILLISECONDS),
+    "midnight-p99": midnight("reservations, p99", lambda it: it["latency_ms"]["p99"], MILLISECONDS),
+    "midnight-sent": midnight("last gift sent after", itemgetter("drain_s"), SECONDS),
+    "midnight-notified": midnight("slowest notification", itemgetter("slowest_notification_after_its_gift_s"), SECONDS),
 }
 
 MEMORY = (
@@ -138,6 +164,8 @@ MEMORY = (
     memory("a node under batches", rows.BATCH),
     memory("a node under streams", rows.STREAM),
     memory("a node in the burst", rows.BURST),
+    memory("a node under light load, 300 workers", rows.LIGHT_300),
+    memory("a node at midnight with the default executor", rows.MIDNIGHT),
     memory("a node with 20,000 gifts", rows.FEW_GIFTS),
     memory("a node with 150,000 gifts", rows.MANY_GIFTS),
     memory("an executor with 20,000 gifts", rows.FEW_GIFTS, "memory_bytes_of_an_executor"),
@@ -154,16 +182,28 @@ FLOORS = (
         for figure, other, bound in (
             ("calls-256", "etcd-256", 1.1),
             ("calls-16", "etcd-16", 0.9),
+            ("calls-delayed", "etcd-delayed", 0.9),
             ("burst", "postgres", 1.1),
             ("python-worker", "dramatiq-worker", 2),
             ("python-many", "dramatiq-loop", 5),
             ("typescript-worker", "bullmq-worker", 3),
-            ("java-100", "rust", 0.3),
-            ("java-100", "java-20", 1),
+            ("light-300-busy", "light-3-busy", 1.3),
             ("many-each", "few-each", 1.3),
         )
     ),
     *(Floor(FIGURES[figure], None, 0) for figure in ("few-searches", "many-searches")),
-    *(Floor(FIGURES[figure], FIGURES[figure].baseline, 1) for figure in ("calls-1", "batch", "stream")),
-    *(Floor(figure, figure.baseline, 1.2) for figure in MEMORY if figure.row.has_baseline),
+    Floor(FIGURES["midnight-p99"], None, 500),
+    Floor(FIGURES["midnight-sent"], None, 60),
+    Floor(FIGURES["midnight-notified"], None, 30),
+    *(
+        Floor(FIGURES[figure], FIGURES[figure].baseline, bound)
+        for bound, figures in (
+            (1, ("calls-1", "calls-16", "batch", "stream")),
+            (0.9, ("calls-256", "burst", "burst-polled", "key")),
+            (1.1, ("light-30-busy", "light-30-idle", "light-64-partitions-idle")),
+            (2, ("light-30-p99", "midnight-p99")),
+        )
+        for figure in figures
+    ),
+    *(Floor(figure, figure.baseline, 1.1) for figure in MEMORY if figure.row.has_baseline),
 )

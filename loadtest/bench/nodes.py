@@ -1,5 +1,6 @@
 """Three nodes on loopback, with the partitions of `bosingak setup` and the threads that bosingak-loadtest allows."""
 
+import ctypes
 import os
 import random
 import re
@@ -54,6 +55,16 @@ class Cluster:
         peaks = (PEAK.findall(Path(f"/proc/{pid}/status").read_text()) for pid in self.pids)
         return max((1024 * int(kilobytes) for found in peaks for kilobytes in found), default=0)
 
+    def processor_seconds(self) -> float:
+        """Returns the processor time of all nodes. The ticks in /proc are too coarse for idle nodes."""
+        total = 0.0
+        for pid in self.pids:
+            clock = ctypes.c_int()
+            if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+                raise RuntimeError("a node has exited")
+            total += time.clock_gettime(clock.value)
+        return total
+
     def pending(self) -> int:
         """Returns the number of triggers that wait for their due time."""
         counts: dict[str, int] = {}
@@ -74,7 +85,7 @@ class Cluster:
 
 
 @contextmanager
-def cluster(program: Path, data: Path, log: Path) -> Iterator[Cluster]:
+def cluster(program: Path, data: Path, log: Path, partitions: int = PARTITIONS) -> Iterator[Cluster]:
     """Starts an empty cluster, and deletes it afterwards."""
     addresses = free_addresses(3 * NODES)
     clients, peers, admins = addresses[0::3], addresses[1::3], addresses[2::3]
@@ -87,7 +98,7 @@ def cluster(program: Path, data: Path, log: Path) -> Iterator[Cluster]:
         for index in range(NODES):
             config = folder / f"{index}.toml"
             config.write_text(
-                f"[node]\nid = {index + 1}\n[cluster]\npartitions = {PARTITIONS}\nmembers = [{members}]\n"
+                f"[node]\nid = {index + 1}\n[cluster]\npartitions = {partitions}\nmembers = [{members}]\n"
                 f'[listen]\nclient = "{clients[index]}"\npeers = "{peers[index]}"\nadmin = "{admins[index]}"\n'
             )
             command = [str(program), "serve", f"--config={config}", f"--data={folder}/{index}"]

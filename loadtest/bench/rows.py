@@ -13,13 +13,25 @@ class Row:
     """One run on servers of its own."""
 
     name: str
-    # The arguments of bosingak-loadtest. Without them, the row belongs to postgres.py, clients.py or java.py.
+    # The arguments of bosingak-loadtest. Without them, postgres.py, clients.py, pollers.py or java.py runs the row.
     command: str = ""
     has_baseline: bool = False
+    # Whether it runs with the slower disk and network of delays.py.
+    is_delayed: bool = False
 
     @property
     def baseline(self) -> str:
         return f"{self.name}-baseline"
+
+
+@dataclass(frozen=True)
+class LightLoad:
+    """Workers that all poll the same topics, while few jobs fall due."""
+
+    workers: int
+    topics: int
+    partitions: int = 16
+    measures_idle: bool = False
 
 
 @dataclass(frozen=True)
@@ -50,11 +62,25 @@ CALLS_1 = Row("calls-1", f"{CALLS} --concurrency 1 --seconds 3", has_baseline=Tr
 ETCD_256 = Row("etcd-256", "etcd --concurrency 256 --seconds 5")
 ETCD_16 = Row("etcd-16", "etcd --concurrency 16 --seconds 5")
 ETCD_1 = Row("etcd-1", "etcd --concurrency 1 --seconds 3")
+CALLS_DELAYED = Row("calls-delayed", CALLS_16.command, has_baseline=True, is_delayed=True)
+ETCD_DELAYED = Row("etcd-delayed", ETCD_16.command, is_delayed=True)
 BATCH = Row("batch", f"schedule-batch {PARTITIONS} --seconds 4", has_baseline=True)
 ETCD_BATCH = Row("etcd-batch", "etcd-batch --seconds 4")
 STREAM = Row("stream", f"schedule-stream {PARTITIONS} --seconds 4", has_baseline=True)
 BURST = Row("burst", f"burst {PARTITIONS} --count {BURST_COUNT} --lead 7", has_baseline=True)
 POSTGRES = Row("postgres")
+BURST_POLLED = Row("burst-polled", f"{BURST.command} --polled", has_baseline=True)
+KEY = Row("key", has_baseline=True)
+LIGHT_3 = Row("light-3", has_baseline=True)
+LIGHT_30 = Row("light-30", has_baseline=True)
+LIGHT_300 = Row("light-300", has_baseline=True)
+LIGHT_64_PARTITIONS = Row("light-64-partitions", has_baseline=True)
+LIGHT_LOADS = {
+    LIGHT_3: LightLoad(workers=3, topics=1),
+    LIGHT_300: LightLoad(workers=300, topics=30),
+    LIGHT_30: LightLoad(workers=30, topics=30, measures_idle=True),
+    LIGHT_64_PARTITIONS: LightLoad(workers=30, topics=30, partitions=64, measures_idle=True),
+}
 PYTHON = Row("python")
 DRAMATIQ = Row("dramatiq")
 TYPESCRIPT = Row("typescript")
@@ -63,14 +89,22 @@ BULLMQ = Row("bullmq")
 JAVA_20, JAVA_100, RUST = Row("java-burst-20"), Row("java-burst-100"), Row("rust-burst")
 FEW_GIFTS = Row("gifts-20000", f"{GIFTS} --count 20000", has_baseline=True)
 MANY_GIFTS = Row("gifts-150000", f"{GIFTS} --count 150000")
+MIDNIGHT = Row(
+    "reservation-at-midnight",
+    f"valentine {PARTITIONS} --count 150000 --seconds 60 --concurrency 1024",
+    has_baseline=True,
+)
 
 # The rows of each round, by group. Rows that are compared are neighbours, so that they find the same machine.
 COMPARED = {
     "calls": (CALLS_256, ETCD_256, CALLS_16, ETCD_16, CALLS_1, ETCD_1),
+    "delayed": (CALLS_DELAYED, ETCD_DELAYED),
     "batches": (BATCH, ETCD_BATCH, STREAM),
-    "bursts": (BURST, POSTGRES),
+    "bursts": (BURST, POSTGRES, BURST_POLLED, KEY),
+    "light": tuple(LIGHT_LOADS),
     "clients": (PYTHON, DRAMATIQ, TYPESCRIPT, BULLMQ, JAVA_20, JAVA_100, RUST),
     "gifts": (FEW_GIFTS, MANY_GIFTS),
+    "midnight": (MIDNIGHT,),
 }
 
 RATE = "{throughput_per_s:,.0f}/s"
@@ -82,7 +116,6 @@ SCENARIOS = (
     Scenario("tls", "single calls to any node over TLS", f"{CALLS} --seconds 5 --tls", RATE),
     Scenario("echo", "empty calls to servers that do no work", "echo --seconds 5", RATE),
     Scenario("burst-one-node", "the burst on one node", f"{BURST.command} --spawn 1", DRAIN),
-    Scenario("burst-polled", "the burst, polled over HTTP", f"{BURST.command} --polled", DRAIN),
     Scenario(
         "minute",
         "batches for a minute",
@@ -131,12 +164,6 @@ SCENARIOS = (
         "reserving and paying for a gift, with 64 callers",
         "gift-midnight --partitions 16 --count 10000",
         "p99 {latency_ms[p99]:,.0f} ms, at {throughput_per_s:,.0f} a second",
-    ),
-    Scenario(
-        "reservation-at-midnight",
-        "reserving for 30 s from a midnight at which 20,000 gifts are due",
-        "valentine --partitions 16 --seconds 30",
-        "p50 {latency_ms[p50]:,.0f} ms, p99 {latency_ms[p99]:,.0f} ms, at {reservations_per_s_meant:,.0f} a second",
     ),
     Scenario(
         "flash-sale",

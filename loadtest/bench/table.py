@@ -37,7 +37,8 @@ def table(head: str, cells: Iterable[list[str]]) -> str:
 def machine(reports: Reports) -> str:
     names = [line for line in Path("/proc/cpuinfo").read_text().splitlines() if line.startswith("model name")]
     model = names[0].partition(":")[2].strip() if names else platform.machine()
-    every = [report for rounds in reports.values() for report in rounds]
+    delayed = {name for row in rows.COMPARED["delayed"] for name in (row.name, row.baseline)}
+    every = [report for name, rounds in reports.items() if name not in delayed for report in rounds]
     parts = [f"{os.cpu_count()} cores ({model})"]
     if disks := [report for report in every if report.get("sync_p50_ms")]:
         parts += [disks[0]["file_system"], f"a sync takes {median(it['sync_p50_ms'] for it in disks):.2f} ms"]
@@ -83,7 +84,7 @@ def floors(reports: Reports) -> Iterator[list[str]]:
 
 
 def burst_shares(reports: Reports) -> Iterator[list[str]]:
-    for row in (rows.BURST, *rows.named("burst-one-node"), *rows.named("burst-polled")):
+    for row in (rows.BURST, *rows.named("burst-one-node"), rows.BURST_POLLED):
         if rounds := reports.get(row.name):
             parts = ("nodes", "executors", "generator")
             each = [median(1e6 * it["processor_seconds_burst"][part] / it["count"] for it in rounds) for part in parts]

@@ -72,7 +72,7 @@ class Page(unittest.TestCase):
             "| the TypeScript worker ÷ BullMQ's worker | at least 3 | 2.50 | **no** |",
             # Times and memory have upper bounds.
             "| one caller's latency, p50 ÷ the baseline | at most 1 | 0.50 | yes |",
-            "| memory of a node under single calls, 256 callers ÷ the baseline | at most 1.2 | 1.30 | **no** |",
+            "| memory of a node under single calls, 256 callers ÷ the baseline | at most 1.1 | 1.30 | **no** |",
             "÷ 20,000 gifts: time per gift until then | at most 1.3 | 2.00 | **no** |",
             # The median would hide the searches of one round.
             "| 150,000 gifts: searches of the provider | at most 0 | 7 | **no** |",
@@ -84,6 +84,18 @@ class Page(unittest.TestCase):
             self.assertIn(line, page)
         # A floor without its figures neither holds nor fails.
         self.assertNotIn("16 callers", page)
+
+    def test_light_loads_are_compared_with_each_other_and_with_the_baseline(self) -> None:
+        cores = {"light-3": 0.2, "light-300": 0.3, "light-30": 0.25, "light-30-baseline": 1.0}
+        common = {"idle_cores": 0.1, "lateness_p50_ms": 2, "lateness_p99_ms": 5, "rss_bytes_max": MIB}
+        page = table.page({name: [common | {"busy_cores": busy}] for name, busy in cores.items()}, [])
+        self.assertIn("÷ 3 workers, 16 partitions: the nodes at 100 jobs/s | at most 1.3 | 1.50 | **no** |", page)
+        self.assertIn("the nodes at 100 jobs/s ÷ the baseline | at most 1.1 | 0.25 | yes |", page)
+
+    def test_delayed_syncs_do_not_describe_the_machine(self) -> None:
+        syncs = {"calls-16": 0.2, "calls-delayed": 2.2, "etcd-delayed": 2.2}
+        reports: Reports = {name: [{"file_system": "ext4", "sync_p50_ms": ms}] for name, ms in syncs.items()}
+        self.assertIn("a sync takes 0.20 ms", table.machine(reports))
 
     def test_a_narrow_miss_is_not_rounded_to_its_bound(self) -> None:
         page = table.page({"calls-256": [calls(1_098)], "etcd-256": [calls(1_000)]}, [])

@@ -139,7 +139,13 @@ pub async fn restart(run: &Run, world: &mut Arc<World>) -> anyhow::Result<()> {
         cluster.spawn(id)?;
         cluster.ready().await?;
     }
-    // The nodes now spread the leaders again. A transfer during the burst would make executors search the provider.
+    wait_for_stable_leaders(world).await
+}
+
+/// Waits until restarted nodes have spread the leaders again. A transfer during the burst would make executors search
+/// the provider. Fails if `world` is shared.
+pub async fn wait_for_stable_leaders(world: &mut Arc<World>) -> anyhow::Result<()> {
+    let cluster = Arc::get_mut(world).context("the world is in use")?.target.own()?;
     let (began, mut changed, mut leaders) = (Instant::now(), Instant::now(), cluster.leaders().await?);
     while cluster.ids().len() > 1 && changed.elapsed() < LEADERS_STAY && began.elapsed() < PATIENCE {
         tokio::time::sleep(Duration::from_millis(250)).await;

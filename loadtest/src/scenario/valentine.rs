@@ -37,6 +37,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     // The new reservations are for the next midnight, so they are not sent in this run.
     let date = world.clock.date_after()?;
     gifts::last_hour(run, &mut world, due).await?;
+    if run.arguments.saved_night.is_some() {
+        gifts::wait_for_stable_leaders(&mut world).await?;
+    }
     let midnight_ms = gifts::to_midnight(&mut world).await?;
     let arrivals = plan::gifts_within(factor, seconds);
     run.progress.say(&format!(
