@@ -1,31 +1,38 @@
 //! Limits the requests that wait for one node to what it answers quickly.
 //!
-//! Thousands of handlers can request turns at once. A slow node would answer each only after its time limit, and their
-//! retries would keep it overloaded.
+//! Thousands of handlers can request turns at once. Customers' calls would wait behind them. A slow node would even
+//! answer each only after its time limit, and their retries would keep it overloaded.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-const SIZE_MIN: usize = 32;
+const SIZE_MIN: usize = 64;
 const SIZE_FIRST: usize = 128;
 const SIZE_MAX: usize = 512;
-/// A full window grows by one place with each request that takes less than this.
-const FAST: Duration = Duration::from_millis(500);
-/// It shrinks by one place with each request that takes longer than this.
-const SLOW: Duration = Duration::from_secs(1);
+/// A full window grows by one place with each request that is queued for less than this.
+const FAST: Duration = Duration::from_millis(40);
+/// It shrinks by one place with each request that is queued for longer than this.
+const SLOW: Duration = Duration::from_millis(90);
 
 /// An adaptive limit on concurrent requests.
 pub(super) struct Window {
     places: Semaphore,
     size: AtomicUsize,
+    /// The time of the fastest request. That much is due to the network and the disks, and not to a queue.
+    fastest: Mutex<Duration>,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Window { places: Semaphore::new(SIZE_FIRST), size: AtomicUsize::new(SIZE_FIRST) }
+        Window {
+            places: Semaphore::new(SIZE_FIRST),
+            size: AtomicUsize::new(SIZE_FIRST),
+            fastest: Mutex::new(Duration::MAX),
+        }
     }
 }
 
@@ -36,9 +43,12 @@ impl Window {
         let began = Instant::now();
         let response = request.await;
         let took = began.elapsed();
-        if took > SLOW && self.resize(|size| (size > SIZE_MIN).then(|| size - 1)) {
+        let mut fastest = self.fastest.lock();
+        *fastest = took.min(*fastest);
+        let queued = took - *fastest;
+        if queued > SLOW && self.resize(|size| (size > SIZE_MIN).then(|| size - 1)) {
             place.forget();
-        } else if took < FAST
+        } else if queued < FAST
             && self.places.available_permits() == 0
             && self.resize(|size| (size < SIZE_MAX).then_some(size + 1))
         {
@@ -61,18 +71,26 @@ mod tests {
     use crate::providers::pace::Pace;
 
     #[tokio::test(start_paused = true)]
-    async fn it_grows_for_a_fast_node_and_keeps_the_requests_to_a_slow_one_in_time() {
-        let window = Window::default();
-        join_all((0..2_000).map(|_| window.run(async { sleep(FAST / 10).await }))).await;
-        assert_eq!(window.size.load(Ordering::Relaxed), SIZE_MAX);
+    async fn it_grows_for_a_node_without_a_queue_however_distant() {
+        for round_trip in [5, 300].map(Duration::from_millis) {
+            let window = Window::default();
+            join_all((0..2_000).map(|_| window.run(async { sleep(round_trip).await }))).await;
+            assert_eq!(window.size.load(Ordering::Relaxed), SIZE_MAX, "{round_trip:?}");
+        }
+    }
 
-        let node = Pace::new(Some(100));
-        let request = async || {
-            let began = Instant::now();
-            node.turn().await;
-            began.elapsed()
-        };
-        let times = join_all((0..2_000).map(|_| window.run(request()))).await;
-        assert!(times[1_000..].iter().all(|time| *time < 2 * SLOW), "{:?}", times[1_000..].iter().max());
+    #[tokio::test(start_paused = true)]
+    async fn it_keeps_the_queue_of_a_busy_node_short() {
+        for (requests_per_second, limit) in [(1_000, Duration::from_millis(250)), (100, Duration::from_secs(1))] {
+            let window = Window::default();
+            let node = Pace::new(Some(requests_per_second));
+            let request = async || {
+                let began = Instant::now();
+                node.turn().await;
+                began.elapsed()
+            };
+            let times = join_all((0..2_000).map(|_| window.run(request()))).await;
+            assert!(times[1_000..].iter().all(|time| *time < limit), "{:?}", times[1_000..].iter().max());
+        }
     }
 }

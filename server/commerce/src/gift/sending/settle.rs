@@ -3,17 +3,20 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use domain::gift::prepared::{self, GIFTS_MAX, Preparation, Unsettled};
+use domain::gift::prepared::{self, Preparation, Unsettled};
 use node::error::Error;
 use node::partition::{Partition, Replica};
+use node::time::clock::sleep_about;
 use parking_lot::Mutex;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// All partitions settle at once, and a customer's call waits behind their batches, so these are small.
+const BATCH_GIFTS: usize = 12;
 /// A burst counts as running for this long after a turn.
 const BURST_GAP: Duration = Duration::from_millis(500);
 /// During a burst, the pause after each batch is this multiple of the time that it took. A batch is fast if the
 /// partition has time to spare, so settling keeps up with a slow provider, and falls behind a fast one.
-const PAUSE_FACTOR: u32 = 20;
+const PAUSE_FACTOR: u32 = 2;
 /// The interval at which a pause checks whether the burst has ended.
 const PAUSE_STEP: Duration = Duration::from_millis(100);
 
@@ -36,7 +39,7 @@ pub(crate) async fn run(last_turn: LastTurn, partition: Partition) {
     // Every gift with a lower number is settled. Skipping them avoids a scan over their deleted rows.
     let mut settled = 0;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        sleep_about(LOOK_EVERY).await;
         let Some(replica) = partition.led_here() else { continue };
         if let Err(error) = pass(&replica, &last_turn, &mut settled).await {
             tracing::debug!(partition = replica.number(), %error, "settling gifts was interrupted");
@@ -49,7 +52,7 @@ async fn pass(replica: &Replica, last_turn: &LastTurn, settled: &mut u64) -> Res
     let (mut from, mut rejected) = (*settled, None);
     loop {
         let began = Instant::now();
-        let waiting = replica.find_local(|rows| prepared::unsettled(rows, from, GIFTS_MAX))?;
+        let waiting = replica.find_local(|rows| prepared::unsettled(rows, from, BATCH_GIFTS))?;
         let Some((last, _)) = waiting.last() else { break };
         from = last + 1;
         let mut waiting: Vec<_> = waiting.into_iter().map(|(_, gift)| gift).collect();
