@@ -13,8 +13,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::replica::feed::Feed;
-use node::replica::machine::Adapter;
+use node::replica::feed::ReplicaFeed;
+use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
@@ -29,7 +29,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
 
 struct Partition {
-    machine: Adapter,
+    machine: PartitionMachine,
     store: Store,
     index: u64,
 }
@@ -77,8 +77,8 @@ fn main() {
     let config = StoreConfig { write_buffer_bytes: buffers, ..StoreConfig::default() };
     let mut partitions: Vec<Partition> = (0..stores)
         .map(|number| {
-            let feed = Feed::new(u32::try_from(number).expect("few"), recounter.clone());
-            let mut machine = Adapter::new(feed);
+            let feed = ReplicaFeed::new(u32::try_from(number).expect("few"), recounter.clone());
+            let mut machine = PartitionMachine::new(feed);
             let filter = machine.compaction_filter();
             let rows = directory.path().join(number.to_string());
             let store = Store::open_alone(&rows, &config, filter).expect("opens");

@@ -82,7 +82,7 @@ async fn canary_page(State(state): State<PageState>) -> Response {
         return "ok\n".into_response();
     }
     let text: String =
-        overdue.into_iter().map(|(partition, age)| format!("{}\n", alarms::canary(partition, age))).collect();
+        overdue.into_iter().map(|(partition, age)| format!("{}\n", alarms::overdue_canary(partition, age))).collect();
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
@@ -93,7 +93,7 @@ async fn ready_page(State(state): State<PageState>) -> Response {
     if state.node.is_available() {
         return "ready\n".into_response();
     }
-    let mut reasons = alarms::of(&state.node);
+    let mut reasons = alarms::without_survey(&state.node);
     let awaited_partitions = state.node.awaited_replicas();
     if state.node.is_member() && !awaited_partitions.is_empty() {
         reasons.push(format!("this node is new, and does not vote in {} yet", partition_list(&awaited_partitions)));

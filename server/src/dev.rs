@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use node::Node;
-use node::config::{Config, Origin, Values};
+use node::config::{Config, OptionValues, ValueOrigin};
 use node::security::vault::Vault;
-use node::time::clock::{Clock, machine_time};
+use node::time::clock::{Clock, system_time};
 use scheduler::time::Timestamp;
 use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
 
@@ -35,7 +35,7 @@ impl Cluster {
     /// if the data directory belongs to something else.
     ///
     /// `values` applies to all nodes. This function sets the addresses, ids, members and data directories.
-    pub async fn start(options: &Options, values: &Values) -> anyhow::Result<Cluster> {
+    pub async fn start(options: &Options, values: &OptionValues) -> anyhow::Result<Cluster> {
         Cluster::start_with(options, values, false, None).await
     }
 
@@ -43,17 +43,17 @@ impl Cluster {
     /// the data directory. A virtual clock starts at `clock_start`, or else at the current time.
     pub async fn start_with(
         options: &Options,
-        values: &Values,
+        values: &OptionValues,
         secure: bool,
         clock_start: Option<Timestamp>,
     ) -> anyhow::Result<Cluster> {
         check_node_count(options)?;
-        let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), machine_time())).transpose()?;
+        let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), system_time())).transpose()?;
         let scheme = if secure { "https" } else { "http" };
         let mut configs = Vec::new();
         let mut listeners = Vec::new();
         let mut members = Vec::new();
-        let default_link_base = Values::defaults().text("gift.link_base")?;
+        let default_link_base = OptionValues::defaults().text("gift.link_base")?;
         let mut link_base = None;
         for node in 1..=options.nodes {
             let mut config = node_config(options, values, node, folder.as_mut())?;
@@ -74,8 +74,8 @@ impl Cluster {
         }
         let access = folder.map(|folder| write_keys(folder, &members)).transpose()?;
         let clock = match configs.first() {
-            Some(config) if !options.virtual_clock => Clock::of(config),
-            _ => clock_start.map_or_else(Clock::standing_now, Clock::standing_at),
+            Some(config) if !options.virtual_clock => Clock::from_config(config),
+            _ => clock_start.map_or_else(Clock::virtual_now, Clock::virtual_at),
         };
         let startups = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
             config.members = members.clone();
@@ -84,7 +84,7 @@ impl Cluster {
         });
         let servers = futures::future::try_join_all(startups).await?;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-        Node::introduce(&nodes);
+        Node::link_process_nodes(&nodes);
         Ok(Cluster { servers, access })
     }
 
@@ -101,7 +101,7 @@ impl Cluster {
     /// Waits until every node is ready.
     pub async fn ready(&self) {
         for server in &self.servers {
-            server.node().ready().await;
+            server.node().wait_until_ready().await;
         }
     }
 
@@ -136,23 +136,28 @@ fn check_node_count(options: &Options) -> anyhow::Result<()> {
 }
 
 /// Returns the configuration of one node, and creates the gift key and the certificate that it needs.
-fn node_config(options: &Options, values: &Values, node: u32, folder: Option<&mut Folder>) -> anyhow::Result<Config> {
+fn node_config(
+    options: &Options,
+    values: &OptionValues,
+    node: u32,
+    folder: Option<&mut Folder>,
+) -> anyhow::Result<Config> {
     let mut values = values.clone();
     let port = |offset: u16| match options.port {
         0 => 0,
         port => port + (node as u16 - 1) * 10 + offset,
     };
-    values.set("node.id", node.to_string(), Origin::Flag);
-    values.set("node.data", options.data.join(format!("node-{node}")).display().to_string(), Origin::Flag);
+    values.set("node.id", node.to_string(), ValueOrigin::Flag);
+    values.set("node.data", options.data.join(format!("node-{node}")).display().to_string(), ValueOrigin::Flag);
     for (key, offset) in [("listen.client", 0), ("listen.peers", 1), ("listen.admin", 2)] {
-        values.set(key, format!("127.0.0.1:{}", port(offset)), Origin::Flag);
+        values.set(key, format!("127.0.0.1:{}", port(offset)), ValueOrigin::Flag);
     }
     if values.text("gift.key_file")?.is_empty() {
         // All nodes share one key, which is created if it does not exist.
         std::fs::create_dir_all(&options.data)?;
         let key = options.data.join("gift.key");
         Vault::open(&key, true)?;
-        values.set("gift.key_file", key.display().to_string(), Origin::Flag);
+        values.set("gift.key_file", key.display().to_string(), ValueOrigin::Flag);
     }
     if let Some(folder) = folder {
         certify(folder, node.into(), &mut values)?;
@@ -173,13 +178,13 @@ fn node_config(options: &Options, values: &Values, node: u32, folder: Option<&mu
 }
 
 /// Issues the certificate of a node, and sets the options of TLS and keys that were not given.
-fn certify(folder: &mut Folder, node: u64, values: &mut Values) -> Result<(), tls::Error> {
+fn certify(folder: &mut Folder, node: u64, values: &mut OptionValues) -> Result<(), tls::Error> {
     folder.certify(node, &["127.0.0.1".into(), "localhost".into()], false)?;
     let files = TLS_FILES.into_iter().chain([("api.keys_file", KEYS)]);
     let files = files.map(|(option, file)| (option, folder.node(node).join(file).display().to_string()));
     for (option, value) in files.chain([("tls.mode", "on".into())]) {
         if values.is_default(option) {
-            values.set(option, value, Origin::Flag);
+            values.set(option, value, ValueOrigin::Flag);
         }
     }
     Ok(())

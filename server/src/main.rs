@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
-use node::config::{self, Config, Origin, Values};
+use node::config::{self, Config, OptionValues, ValueOrigin};
 use node::security::preflight;
 use node::security::tls::Tls;
 use node::time::clock::Clock;
@@ -217,24 +217,24 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
             let config = Config::check(&read_options(config.as_deref(), &set)?)?;
-            preflight::founding(&config)?;
-            preflight::files(&config)?;
+            preflight::check_bootstrap(&config)?;
+            preflight::check_files(&config)?;
             logs::start(&config)?;
             build_runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
         Command::Dev { nodes, replicas, clock, clock_start, secure, data, port, hosts, set, ready_file } => {
             anyhow::ensure!(clock_start.is_none() || clock == "virtual", "--clock-start needs --clock virtual");
-            let mut values = Values::defaults();
-            values.set("log.filter", "warn,openraft=error".into(), Origin::Default);
-            values.set("cluster.replicas", "3".into(), Origin::Default);
+            let mut values = OptionValues::defaults();
+            values.set("log.filter", "warn,openraft=error".into(), ValueOrigin::Default);
+            values.set("cluster.replicas", "3".into(), ValueOrigin::Default);
             values.read_environment(std::env::vars())?;
             set.iter().try_for_each(|text| values.read_flag(text))?;
             if let Some(replicas) = replicas {
-                values.set("cluster.replicas", replicas.to_string(), Origin::Flag);
+                values.set("cluster.replicas", replicas.to_string(), ValueOrigin::Flag);
             }
             if !hosts.is_empty() {
                 let hosts = [values.list("api.dev_hosts")?, hosts].concat();
-                values.set("api.dev_hosts", hosts.join(","), Origin::Flag);
+                values.set("api.dev_hosts", hosts.join(","), ValueOrigin::Flag);
             }
             logs::start(&Config::check(&values)?)?;
             let is_temporary = data.is_none();
@@ -292,11 +292,11 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     let config = Config::check(&values)?;
     let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
     values.hidden_files().into_iter().for_each(warn);
-    preflight::files(&config)?;
+    preflight::check_files(&config)?;
     Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
     // Only a warning here: the check may run in another directory, or on another machine, than the node.
-    let bootstrap_problem = preflight::founding(&config).err().map(|error| error.to_string());
-    node::health::warnings::of_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
+    let bootstrap_problem = preflight::check_bootstrap(&config).err().map(|error| error.to_string());
+    node::health::warnings::about_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
     print_line("ok");
     Ok(())
 }
@@ -305,7 +305,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     let listeners = Listeners::bind(&config).await?;
     let mut signals = Signals::install()?;
     ready_file.map(remove_ready_file).transpose()?;
-    let clock = Clock::of(&config);
+    let clock = Clock::from_config(&config);
     let json = config.log_json;
     let node = config.node;
     let startup = Server::start(config, listeners, clock);
@@ -319,7 +319,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     server::systemd::ready();
     let report_ready = async {
         if let Some(file) = ready_file {
-            server.node().ready().await;
+            server.node().wait_until_ready().await;
             write_ready_file(file, &[addresses_json(node, server.addresses())])?;
         }
         std::future::pending::<std::io::Result<()>>().await
@@ -358,7 +358,7 @@ fn parse_clock_start(text: &str) -> Result<Timestamp, &'static str> {
 
 async fn run_dev_cluster(
     options: &Options,
-    values: &Values,
+    values: &OptionValues,
     secure: bool,
     clock_start: Option<Timestamp>,
     ready_file: Option<&Path>,
@@ -405,8 +405,8 @@ async fn run_dev_cluster(
     Ok(())
 }
 
-fn read_options(file: Option<&str>, set: &[String]) -> Result<Values, config::Error> {
-    let mut values = Values::defaults();
+fn read_options(file: Option<&str>, set: &[String]) -> Result<OptionValues, config::Error> {
+    let mut values = OptionValues::defaults();
     if let Some(file) = file {
         values.read_file(file)?;
     }

@@ -9,7 +9,7 @@
 use commerce::Commerce;
 use node::cluster::fitness::Cause;
 use node::leadership::canary;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, Replica};
 use node::{Node, metrics};
 use scheduler::read;
@@ -20,10 +20,10 @@ use scheduling::Scheduling;
 /// Returns the metrics of a node in the Prometheus text format.
 pub async fn page(node: &Node) -> String {
     let config = node.config();
-    let mut page = Page::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
-    let leader_replicas = node.led();
-    node.tls().figures(&mut page);
-    node.ports().figures(&mut page);
+    let mut page = MetricsPage::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
+    let leader_replicas = node.led_replicas();
+    node.tls().write_metrics(&mut page);
+    node.ports().write_metrics(&mut page);
     write_fitness(&mut page, node);
     write_partitions(&mut page, node);
     write_canaries(&mut page, &leader_replicas);
@@ -37,30 +37,30 @@ pub async fn page(node: &Node) -> String {
     page.into_text()
 }
 
-fn write_fitness(page: &mut Page, node: &Node) {
+fn write_fitness(page: &mut MetricsPage, node: &Node) {
     page.gauge(
         metrics::UNFIT,
         "1 while this node is unfit to serve, because of its disk, clock, network or one link. Labels: cause.",
     );
-    let cause = node.fitness().cause().or(node.has_hung_disk().then_some(Cause::Disk)).map(Cause::label);
+    let cause = node.fitness().own_cause().or(node.has_hung_disk().then_some(Cause::Disk)).map(Cause::label);
     for label in [Cause::Disk, Cause::Clock, Cause::Network, Cause::Link(0)].map(Cause::label) {
         page.value(&[("cause", label.into())], (cause == Some(label)).into());
     }
 }
 
-fn write_partitions(page: &mut Page, node: &Node) {
+fn write_partitions(page: &mut MetricsPage, node: &Node) {
     page.gauge(metrics::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
     for status in node.raft().status() {
         page.value(&[("partition", status.partition.to_string())], status.led.into());
     }
     page.gauge(metrics::PENDING, "Triggers that wait for their due time. Labels: partition.");
-    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
+    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
     write_by_partition(page, &local, |partition| Some(partition.feed().pending() as f64));
     page.gauge(metrics::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
-    write_by_partition(page, &local, |partition| Some(partition.clock_hold().is_some().into()));
+    write_by_partition(page, &local, |partition| Some(partition.clock_alarm().is_some().into()));
 }
 
-fn write_canaries(page: &mut Page, leader_replicas: &[Replica]) {
+fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     page.gauge(
         metrics::CANARY_AGE,
         "Time since the last completed canary was due, or since this node started. Labels: partition.",
@@ -70,7 +70,7 @@ fn write_canaries(page: &mut Page, leader_replicas: &[Replica]) {
     write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
 }
 
-fn write_forecast(page: &mut Page, leader_replicas: &[Replica], now: Timestamp) {
+fn write_forecast(page: &mut MetricsPage, leader_replicas: &[Replica], now: Timestamp) {
     let mut due_by_hour = [0; 24];
     for replica in leader_replicas {
         let counts = replica.feed().due_by_hour(now);
@@ -85,11 +85,11 @@ fn write_forecast(page: &mut Page, leader_replicas: &[Replica], now: Timestamp) 
     }
 }
 
-fn write_dead_letters(page: &mut Page, leader_replicas: &[Replica]) {
+fn write_dead_letters(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     page.gauge(metrics::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
     write_by_partition(page, leader_replicas, |replica| {
         let topics = replica.feed().topics();
-        let user_topics = topics.iter().filter(|topic| !canary::is_own(topic));
+        let user_topics = topics.iter().filter(|topic| !canary::is_canary_topic(topic));
         let count =
             |rows: &dyn Read| user_topics.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
         // A replica that is still opening is left out.
@@ -98,7 +98,7 @@ fn write_dead_letters(page: &mut Page, leader_replicas: &[Replica]) {
 }
 
 /// Writes the current metric for each partition that has a value.
-fn write_by_partition(page: &mut Page, replicas: &[Replica], value_of: fn(&Replica) -> Option<f64>) {
+fn write_by_partition(page: &mut MetricsPage, replicas: &[Replica], value_of: fn(&Replica) -> Option<f64>) {
     for partition in replicas {
         if let Some(value) = value_of(partition) {
             page.value(&[("partition", partition.number().to_string())], value);
@@ -107,7 +107,7 @@ fn write_by_partition(page: &mut Page, replicas: &[Replica], value_of: fn(&Repli
 }
 
 /// Writes the metrics of the process. The recorder has only integer counters, which would round the CPU time.
-fn write_process(page: &mut Page, node: &Node) {
+fn write_process(page: &mut MetricsPage, node: &Node) {
     page.gauge(metrics::BUILD_INFO, "Always 1, with the version of Bosingak as a label. Labels: version.");
     page.value(&[("version", env!("CARGO_PKG_VERSION").into())], 1.0);
     page.gauge(metrics::TZDB_INFO, "Always 1, with the version of the time zone database as a label. Labels: version.");

@@ -116,7 +116,7 @@ impl Server {
                 server.stop().await;
                 anyhow::bail!(reason);
             }
-            node.end_bootstrap();
+            node.lifecycle().end_bootstrap();
         }
         Ok(server)
     }
@@ -132,7 +132,7 @@ impl Server {
         let commerce = self.commerce.clone();
         tokio::task::spawn_blocking(move || {
             node.tls().reload();
-            node.keys().reload();
+            node.api_keys().reload();
             commerce.reload();
             tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
         });
@@ -155,7 +155,7 @@ impl Server {
     /// the calls may each take up to `shutdown.grace`, but neither waits for nodes that are down or stopping too.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
-        self.node.begin_leaving();
+        self.node.lifecycle().begin_leaving();
         tracing::info!("stopping: transferring leadership");
         let is_only_member = self.node.raft().members().len() <= 1;
         if !is_only_member && !grace.is_zero() {

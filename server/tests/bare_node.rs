@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::replica::feed::Feed;
-use node::replica::machine::{Adapter, Answers};
+use node::replica::feed::ReplicaFeed;
+use node::replica::machine::{EntryReplies, PartitionMachine};
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Checkpoints, Config, Member, Node, Timing};
@@ -37,13 +37,17 @@ fn config(cluster: &str, dir: &Path, port: u16) -> Config {
 }
 
 /// Opens the only node of a cluster, with small logs and tables.
-pub async fn open(cluster: &str, dir: &Path, change: impl FnOnce(&mut Config)) -> Result<Node<Adapter>, raft::Error> {
+pub async fn open(
+    cluster: &str,
+    dir: &Path,
+    change: impl FnOnce(&mut Config),
+) -> Result<Node<PartitionMachine>, raft::Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let mut config = config(cluster, dir, listener.local_addr().expect("bound").port());
     change(&mut config);
     let member = config.member.clone();
     let recounter = Recounter::start().expect("a thread");
-    let machine = move |partition| Adapter::new(Feed::new(partition, recounter.clone()));
+    let machine = move |partition| PartitionMachine::new(ReplicaFeed::new(partition, recounter.clone()));
     let node = Node::open(config, listener, machine).await?;
     // This does nothing if the cluster already exists.
     if let Err(error) = node.init(&[member]).await {
@@ -54,13 +58,18 @@ pub async fn open(cluster: &str, dir: &Path, change: impl FnOnce(&mut Config)) -
 }
 
 /// Waits until this node leads a partition, and returns the term.
-pub async fn leads(node: &Node<Adapter>, partition: u32) -> Option<u64> {
+pub async fn leads(node: &Node<PartitionMachine>, partition: u32) -> Option<u64> {
     let mut leadership = node.group(partition)?.leadership();
     let led = tokio::time::timeout(LIMIT / 4, leadership.wait_for(|leadership| leadership.we_lead)).await;
     Some(led.ok()?.ok()?.term)
 }
 
-pub async fn propose(node: &Node<Adapter>, partition: u32, time: u64, commands: Vec<Kind>) -> Result<Answers, String> {
+pub async fn propose(
+    node: &Node<PartitionMachine>,
+    partition: u32,
+    time: u64,
+    commands: Vec<Kind>,
+) -> Result<EntryReplies, String> {
     let term = leads(node, partition).await.ok_or("no leader")?;
     let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
     let payload = Bytes::from(Entry { time, commands, level: 1 }.encode_to_vec());

@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use files::{packed, tree, unpack};
-use node::replica::machine::{Adapter, Answers, Rows};
+use node::replica::machine::{EntryReplies, PartitionMachine, RaftRows};
 use raft::Node;
 use scheduler::command::run_codec::{self, Success};
 use scheduler::command::*;
@@ -32,17 +32,17 @@ pub fn golden_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
 
-async fn open(dir: &Path) -> Node<Adapter> {
+async fn open(dir: &Path) -> Node<PartitionMachine> {
     bare_node::open("kept", dir, |config| config.checkpoints.log_bytes = 48 << 10).await.expect("it opens")
 }
 
 /// Shuts the node down and releases its data directory.
-async fn close(node: Node<Adapter>) {
+async fn close(node: Node<PartitionMachine>) {
     node.shutdown().await;
     drop(node);
 }
 
-async fn propose(node: &Node<Adapter>, partition: u32, time: u64, commands: Vec<Kind>) -> Answers {
+async fn propose(node: &Node<PartitionMachine>, partition: u32, time: u64, commands: Vec<Kind>) -> EntryReplies {
     let answers = bare_node::propose(node, partition, time, commands).await.expect("it is applied");
     let refused = answers.replies.iter().any(|reply| matches!(reply, Reply::Refused(_)));
     assert!(!refused, "{:?}", answers.replies);
@@ -73,7 +73,7 @@ fn settings(rate_milli_per_second: u64, paused: bool) -> TopicSettings {
 }
 
 /// Applies every kind of trigger command once.
-async fn run_workload(node: &Node<Adapter>, partition: u32) {
+async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     let namespace = || "shop".to_owned();
     let set = |topic: &str, settings| {
         let (topic, settings) = (topic.to_owned(), Some(settings));
@@ -172,7 +172,7 @@ async fn run_workload(node: &Node<Adapter>, partition: u32) {
 }
 
 /// Fills the log until it has several segments and its start can be purged.
-async fn fill(node: &Node<Adapter>, partition: u32) {
+async fn fill(node: &Node<PartitionMachine>, partition: u32) {
     for number in 0..10 {
         let time = BEGIN + 3_000 + number;
         let payload = Bytes::from(vec![0; 12 << 10]);
@@ -192,7 +192,7 @@ fn tables(dir: &Path, partition: u32) -> usize {
 }
 
 /// Returns one line for each readable trigger, partition by partition.
-async fn triggers(node: &Node<Adapter>) -> String {
+async fn triggers(node: &Node<PartitionMachine>) -> String {
     let mut text = String::new();
     for partition in 0..PARTITIONS {
         let group = node.group(partition).expect("there");
@@ -205,7 +205,7 @@ async fn triggers(node: &Node<Adapter>) -> String {
         let query = ListQuery { namespace: "shop".into(), ..ListQuery::default() };
         let mut after = None;
         loop {
-            let page = read::list(&Rows(&store), &query, after).expect("rows can be read");
+            let page = read::list(&RaftRows(&store), &query, after).expect("rows can be read");
             page.items.iter().for_each(|view| line(&mut text, partition, view));
             after = page.next;
             if after.is_none() {
@@ -286,7 +286,7 @@ async fn a_directory_of_format_1_is_read_and_written() {
             propose(&node, partition, BEGIN + 400 * 86_400_000, vec![Kind::Schedule(schedule("new", "mail", 0))]);
         assert_eq!(answers.await.replies.len(), 1);
         let store = node.group(partition).expect("there").store().expect("there");
-        let state = |id: &str| read::get(&Rows(&store), "shop", id).expect("readable").map(|view| view.state);
+        let state = |id: &str| read::get(&RaftRows(&store), "shop", id).expect("readable").map(|view| view.state);
         for id in ["waits", "high", "low", "moved", "fired", "newest", "new"] {
             assert_eq!(state(id), Some(Outcome::Fired), "{id}");
         }

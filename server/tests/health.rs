@@ -52,7 +52,7 @@ impl Site {
 
     async fn start_all(&self) -> Vec<Server> {
         let servers = join_all((1..=3).map(|node| self.start(node))).await;
-        within(join_all(servers.iter().map(|server| server.node().ready()))).await;
+        within(join_all(servers.iter().map(|server| server.node().wait_until_ready()))).await;
         servers
     }
 }

@@ -39,7 +39,7 @@ fn hurried<T>(message: T) -> Request<T> {
 
 /// Returns whether the topic `mail` is paused in a replica: by its own pause, and by that of a namespace.
 fn paused(node: &Node, partition: usize) -> Option<(bool, bool)> {
-    let topics = node.partitions()[partition].local()?.feed().topics();
+    let topics = node.partitions()[partition].local_replica()?.feed().topics();
     topics.iter().find(|topic| topic.name == "mail").map(|topic| (topic.settings.paused, topic.namespace_paused))
 }
 
@@ -70,7 +70,7 @@ async fn a_pause_without_partition_0_is_in_force_there_before_it_delivers_again(
     let holder = holder.expect("placed");
     // The alarm reads this node's replica of partition 0, which learns nothing after its only voter has stopped.
     until(async || {
-        let topics = holder.node().partitions()[0].local()?.feed().topics();
+        let topics = holder.node().partitions()[0].local_replica()?.feed().topics();
         topics.iter().any(|topic| topic.settings.rate_per_second_total == 5).then_some(())
     })
     .await;
@@ -123,7 +123,7 @@ async fn a_trigger_that_falls_due_during_a_missed_pause_does_not_fire() {
 
     // A virtual clock needs no other node's agreement.
     let later = holder.node().clock().wall().after(Delay::from_secs(7_200));
-    let server = restart_with(config, Clock::standing_at(later)).await;
+    let server = restart_with(config, Clock::virtual_at(later)).await;
     let first = server.node().partitions()[0].clone();
     until(async || (first.watermark_here() >= later).then_some(())).await;
     let get = v1::GetTopicRequest { name: "mail".into(), ..Default::default() };
@@ -156,7 +156,7 @@ async fn a_resume_a_pause_and_their_audit_entries_outlast_partition_0_and_a_rest
     assert_eq!((topic.paused, topic.unconfirmed), (false, vec![0]));
     assert_eq!(topic.pause.map(|pause| pause.namespace).as_deref(), Some("*"));
     assert_eq!(paused(holder.node(), 1), Some((false, true)));
-    let stopped_at = node::wire::moment(holder.node().clock().wall());
+    let stopped_at = node::wire::timestamp_to_proto(holder.node().clock().wall());
     within(holder.stop()).await;
 
     let one = One::open(dir, Clock::real(), |_| {}).await;
@@ -222,7 +222,7 @@ async fn a_partition_that_missed_the_deletion_of_a_paused_topic_gets_it_later() 
     };
     let (version, pause_stamp) = (stored(0).version + 1, stored(0).settings.pause_stamp + 1);
     let command = DeleteTopic { namespace: "default".into(), topic: "mail".into(), version, pause_stamp };
-    within(first.decide(Kind::DeleteTopic(command))).await.expect("deleted");
+    within(first.commit_scheduler_command(Kind::DeleteTopic(command))).await.expect("deleted");
     until(async || stored(1).deleted.then_some(())).await;
     assert!(stored(0).deleted && !stored(1).is_paused());
     drop(first);

@@ -92,7 +92,7 @@ async fn settings_quotas_and_reserved_topics_cover_all_partitions() {
     let (one, http) = start().await;
     let trigger = |id: &str, topic: &str| json!({ "id": id, "topic": topic, "when": { "after": "3600s" } });
     assert_eq!(http.post(&format!("{BASE}/topics/mail/pause"), json!({})).await.status, 200);
-    for replica in holder(&one).led() {
+    for replica in holder(&one).led_replicas() {
         assert!(replica.feed().topics().iter().any(|topic| topic.name == "mail" && topic.is_paused()));
     }
 
@@ -146,8 +146,8 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "remote", "mail", 0..PARTITIONS).await).await;
 
     within(node.raft().place(1, &[node.raft().id()])).await.expect("moves");
-    let feed = until(async || partition.led_here()).await.feed().clone();
-    let mut record = feed.records().wait_for("default", "gift a");
+    let feed = until(async || partition.led_replica()).await.feed().clone();
+    let mut record = feed.record_watchers().watch("default", "gift a");
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "local", "mail", [1]).await).await;
     // The leader's tasks run on the replica that has arrived.
     let series = format!("{BASE}/series/{}", ids_in(&one, 1, "often", 1)[0]);

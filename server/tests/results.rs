@@ -91,7 +91,7 @@ async fn three(dir: &tempfile::TempDir) -> (Cluster, Vec<Channel>, usize) {
     let channels = cluster.servers().iter().map(|one| channel(&one.addresses().client.to_string())).collect();
     let leader = until(async || {
         let mut partitions = cluster.servers().iter().map(|one| &one.node().partitions()[0]);
-        partitions.position(|it| it.dispatcher().is_some() && it.writes_at() == FEATURE_LEVEL)
+        partitions.position(|it| it.dispatcher().is_some() && it.write_level() == FEATURE_LEVEL)
     })
     .await;
     (cluster, channels, leader)
@@ -103,10 +103,10 @@ async fn open_wait(
     host: &server::start::Server,
     id: &'static str,
 ) -> tokio::task::JoinHandle<Result<v1::WaitResponse, Status>> {
-    let probe = replica(host.node().partition_of("default", id)).feed().triggers().wait_for("default", id);
-    let (before, channel) = (probe.others(), channel.clone());
+    let probe = replica(host.node().partition_of("default", id)).feed().trigger_watchers().watch("default", id);
+    let (before, channel) = (probe.other_watchers(), channel.clone());
     let waiting = tokio::spawn(async move { wait(&channel, id, 60).await });
-    until(async || (probe.others() > before).then_some(())).await;
+    until(async || (probe.other_watchers() > before).then_some(())).await;
     waiting
 }
 
@@ -198,8 +198,8 @@ async fn open_waits_are_limited_and_leave_room_for_other_calls() {
     });
     let hasty = hasty.await.into_inner();
     assert_eq!((hasty.ended, hasty.trigger.unwrap().state()), (false, TriggerState::Scheduled));
-    let probe = replica(one.partition_of(id)).feed().triggers().wait_for("default", id);
-    until(async || (probe.others() == 0).then_some(())).await;
+    let probe = replica(one.partition_of(id)).feed().trigger_watchers().watch("default", id);
+    until(async || (probe.other_watchers() == 0).then_some(())).await;
 
     let mut waits: FuturesUnordered<_> = (0..101).map(|_| wait(&one.channel, id, 60)).collect();
     assert_eq!(reason(within(waits.next()).await.unwrap()).1, "OVERLOADED");
@@ -213,8 +213,8 @@ async fn open_waits_are_limited_and_leave_room_for_other_calls() {
         let waiting = open_wait(&channel(&server.addresses().client.to_string()), one.host(1), other).await;
         server.node().begin_stopping();
         assert_eq!(reason(within(waiting).await.unwrap()).1, "SHUTTING_DOWN");
-        let probe = replica(one.partition_of(other)).feed().triggers().wait_for("default", other);
-        until(async || (probe.others() == 0).then_some(())).await;
+        let probe = replica(one.partition_of(other)).feed().trigger_watchers().watch("default", other);
+        until(async || (probe.other_watchers() == 0).then_some(())).await;
     }
     one.stop().await;
 }
@@ -261,7 +261,7 @@ async fn the_largest_outputs_stay_within_the_limits_of_queues_and_messages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blocked_work_and_progress_on_a_standing_clock() {
-    let clock = Clock::standing_at(Timestamp::from_millis(START_MS));
+    let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
     let one = One::open(tempfile::tempdir().unwrap(), clock.clone(), |config| config.partitions = 1).await;
     let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
 

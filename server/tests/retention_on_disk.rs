@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use bytes::Bytes;
-use node::replica::feed::Feed;
-use node::replica::machine::{Adapter, Rows};
+use node::replica::feed::ReplicaFeed;
+use node::replica::machine::{PartitionMachine, RaftRows};
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
@@ -22,14 +22,14 @@ const DAY_MS: u64 = 86_400_000;
 struct Replica {
     dir: TempDir,
     store: Store,
-    adapter: Adapter,
+    adapter: PartitionMachine,
     applied: u64,
 }
 
 impl Replica {
     /// Opens the replica on the rows in `dir`.
     fn open(dir: TempDir, applied: u64) -> Replica {
-        let mut adapter = Adapter::new(Feed::new(0, Recounter::start().unwrap()));
+        let mut adapter = PartitionMachine::new(ReplicaFeed::new(0, Recounter::start().unwrap()));
         let config = StoreConfig { memory_bytes: 16 << 20, write_buffer_bytes: 4 << 20, background_threads: 1 };
         let store = Store::open_alone(&dir.path().join("rows"), &config, adapter.compaction_filter()).unwrap();
         adapter.restored(&store).unwrap();
@@ -74,7 +74,7 @@ impl Replica {
             }
         };
         let mut replica = Replica::open(left, 0);
-        replica.applied = read::meta(&Rows(&replica.store)).unwrap().applied;
+        replica.applied = read::meta(&RaftRows(&replica.store)).unwrap().applied;
         replica
     }
 }
@@ -144,7 +144,7 @@ fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtab
     assert!(matches!(&expected[3][0], Reply::Refused(Refusal::AlreadyExists(_))), "{:?}", expected[3]);
     assert!(matches!(expected[4][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[4]);
     assert!(matches!(expected[6][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[6]);
-    let digest = |replica: &Replica| read::digest(&Rows(&replica.store)).unwrap();
+    let digest = |replica: &Replica| read::digest(&RaftRows(&replica.store)).unwrap();
 
     for flush in 0..=log.len() {
         let mut replica = Replica::fresh();

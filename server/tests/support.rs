@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node::Node;
-use node::config::{Config, Origin, Values};
+use node::config::{Config, OptionValues, ValueOrigin};
 use node::partition::Partition;
 use node::security::vault::Vault;
 use node::time::clock::Clock;
@@ -77,22 +77,22 @@ impl One {
             tokio::join!(start(config.node, config.data.clone()), start(config.node + 1, holder_data));
         let voters: Vec<_> = (0..config.partitions).map(|it| vec![config.node + u64::from(it > 0)]).collect();
         let (nodes, members) = ([server.node().clone(), holder.node().clone()], [first, second]);
-        Node::introduce(&nodes);
+        Node::link_process_nodes(&nodes);
         within(join_all(nodes.iter().map(async |node| {
             node.raft().init_placed(&members, &voters).await.expect("bootstraps");
-            node.layout().begin(node.raft(), 1).await;
-            node.ready().await;
+            node.cluster().layout.set_initial_count(node.raft(), 1).await;
+            node.wait_until_ready().await;
         })))
         .await;
         let one = One { server, channel: channel(&members[0].endpoint), dir, holder: Some(holder) };
-        until(async || one.partitions().iter().all(|it| it.writes_at() == FEATURE_LEVEL).then_some(())).await;
+        until(async || one.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
         one
     }
 
     /// Starts a cluster of one node without a replica count, for tests whose subject is that layout.
     pub async fn single(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
         let one = Self::opening(dir, clock, change).await;
-        within(one.server.node().ready()).await;
+        within(one.server.node().wait_until_ready()).await;
         one
     }
 
@@ -194,16 +194,16 @@ pub async fn assert_verified(dir: &tempfile::TempDir) {
 
 /// Returns the options from which a test of several nodes starts. Each partition has one replica, so most calls reach a
 /// node that lacks it. A test of failover or of followers sets `cluster.replicas` to 3.
-pub fn cluster_values() -> Values {
-    let mut values = Values::defaults();
-    values.set("storage.log_segment", format!("{LOG_SEGMENT_MIB}MiB"), Origin::Flag);
-    values.set("cluster.replicas", "1".into(), Origin::Flag);
+pub fn cluster_values() -> OptionValues {
+    let mut values = OptionValues::defaults();
+    values.set("storage.log_segment", format!("{LOG_SEGMENT_MIB}MiB"), ValueOrigin::Flag);
+    values.set("cluster.replicas", "1".into(), ValueOrigin::Flag);
     values
 }
 
 /// Returns the replica of a partition, which the node must have.
 pub fn replica(partition: &Partition) -> node::partition::Replica {
-    partition.local().expect("a replica")
+    partition.local_replica().expect("a replica")
 }
 
 pub fn channel(endpoint: &str) -> Channel {

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use node::config::Config;
 use node::error::Error;
 use node::partition::commands::require_level;
-use node::replica::feed::Feed;
-use node::replica::machine::Adapter;
+use node::replica::feed::ReplicaFeed;
+use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use node::time::clock::Clock;
 use prost::Message;
@@ -69,9 +69,9 @@ impl Site {
             log: raft::LogConfig { segment_bytes: SEGMENT_BYTES, ..Default::default() },
             ..raft::Config::new(cluster, self.ports.member(node), data)
         };
-        let feed = Feed::new(0, Recounter::start().unwrap());
+        let feed = ReplicaFeed::new(0, Recounter::start().unwrap());
         let fed = feed.clone();
-        let raft = raft::Node::open(config, peers, move |_| Adapter::new(fed.clone())).await.unwrap();
+        let raft = raft::Node::open(config, peers, move |_| PartitionMachine::new(fed.clone())).await.unwrap();
         raft.set_call_handler(Arc::new(OldResponder(level)));
         Old { raft, feed }
     }
@@ -87,8 +87,8 @@ impl Site {
 }
 
 struct Old {
-    raft: raft::Node<Adapter>,
-    feed: Arc<Feed>,
+    raft: raft::Node<PartitionMachine>,
+    feed: Arc<ReplicaFeed>,
 }
 
 impl Old {
@@ -176,7 +176,7 @@ async fn a_bootstrap_with_an_old_node_fails() {
 async fn a_node_below_the_level_of_the_cluster_is_not_added() {
     let site = Site::new();
     let server = site.start(Config { members: vec![site.ports.member(1)], ..site.config(1) }).await.unwrap();
-    until(async || (server.node().partitions()[0].writes_at() == FEATURE_LEVEL).then_some(())).await;
+    until(async || (server.node().partitions()[0].write_level() == FEATURE_LEVEL).then_some(())).await;
     let mut client = ClusterServiceClient::new(channel(&server.addresses().client.to_string()));
     for (node, level) in [(2, LEVEL_PREVIOUS), (3, OLD_LEVEL)] {
         let old = site.start_at_level(node, level).await;
@@ -244,7 +244,7 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
     let get = v1::GetRequest { id: "first".into(), ..Default::default() };
     let found = SchedulerServiceClient::new(channel.clone()).get(get).await.unwrap().into_inner().trigger.unwrap();
     assert_eq!(found.output, "42");
-    let leader = until(async || servers.iter().find_map(|server| server.node().led().pop())).await;
+    let leader = until(async || servers.iter().find_map(|server| server.node().led_replicas().pop())).await;
     assert!(matches!(require_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
     drop(leader);
     join_all(servers.map(Server::stop)).await;

@@ -7,7 +7,7 @@ use std::process::Command as Process;
 use std::time::Instant;
 
 use bytes::Bytes;
-use node::replica::machine::{Adapter, Rows};
+use node::replica::machine::{PartitionMachine, RaftRows};
 use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -29,7 +29,7 @@ const ROUNDS: u64 = 30;
 /// The time of the last entry.
 const END: u64 = 1_030_000;
 
-async fn open(dir: &Path) -> Result<Node<Adapter>, raft::Error> {
+async fn open(dir: &Path) -> Result<Node<PartitionMachine>, raft::Error> {
     bare_node::open("test", dir, |config| (config.checkpoints.log_bytes, config.log.segments_max) = (100 << 10, 4))
         .await
 }
@@ -55,7 +55,7 @@ fn cancel(id: String) -> Kind {
 }
 
 /// Fills a partition with scheduled, completed, retried, failed and cancelled triggers.
-async fn run_workload(node: &Node<Adapter>, partition: u32) {
+async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let mut time = END - ROUNDS * 1_000;
     for round in 0..ROUNDS {
@@ -120,7 +120,7 @@ async fn digests(dir: &Path) -> Option<Vec<[u8; 32]>> {
                 return None;
             }
         }
-        digests.push(read::digest(&Rows(&group.store()?)).ok()?);
+        digests.push(read::digest(&RaftRows(&group.store()?)).ok()?);
     }
     node.shutdown().await;
     Some(digests)
@@ -294,8 +294,8 @@ async fn a_damaged_row_is_never_answered() {
         }
         let Some(store) = group.store() else { continue };
         for id in ids.iter().filter(|_| !compared) {
-            match read::get(&Rows(&store), "shop", id) {
-                Ok(view) => assert_eq!(view, read::get(&Rows(&sound_store), "shop", id).unwrap()),
+            match read::get(&RaftRows(&store), "shop", id) {
+                Ok(view) => assert_eq!(view, read::get(&RaftRows(&sound_store), "shop", id).unwrap()),
                 Err(error) => assert!(error.to_string().contains("checksum"), "{error}"),
             }
         }

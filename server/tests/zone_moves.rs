@@ -136,7 +136,7 @@ async fn local_times_follow_new_zone_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term() {
     let (dir, clock) =
-        (tempfile::tempdir().unwrap(), Clock::standing_at(Timestamp::from_millis(ms("2027-01-10T00:00Z"))));
+        (tempfile::tempdir().unwrap(), Clock::virtual_at(Timestamp::from_millis(ms("2027-01-10T00:00Z"))));
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=2 {
         let mut config = Config::for_tests(dir.path().join(node.to_string()));

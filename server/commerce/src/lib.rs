@@ -6,7 +6,7 @@
 //! - A handler validates and normalizes input, and generates codes and links. Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
 //! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a
-//!   query (`node::cluster::at`), or ask the leader if this node has no complete replica.
+//!   query (`node::cluster::queries`), or ask the leader if this node has no complete replica.
 //!
 //! # Modules, in reading order
 //!
@@ -50,7 +50,7 @@ use axum::Router;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use rpc::auth::customers::Customers;
 use rpc::calls::{CallHandler, Handler};
@@ -92,7 +92,7 @@ impl Commerce {
         users::serve(node);
         pagination::serve::<product::ProductList>(node);
         pagination::serve::<shop::ShopList>(node);
-        node.serve::<subscription::NextChangeQuery>();
+        node.queries().serve::<subscription::NextChangeQuery>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler {
@@ -123,7 +123,11 @@ impl Commerce {
     }
 
     /// Writes the metrics that are read at scrape time. `led_replicas` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led_replicas: &'a [Replica]) -> BoxFuture<'a, ()> {
+    pub fn write_metrics<'a>(
+        page: &'a mut MetricsPage,
+        node: &'a Node,
+        led_replicas: &'a [Replica],
+    ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             gift::write_gauges(page, node);
             sale::write_gauges(page, led_replicas);

@@ -10,10 +10,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::replica::record_watchers::Waiting;
+use node::replica::record_watchers::RecordWatcher;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -26,7 +26,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 pub(crate) struct Subscription {
     node: Node,
     partition: Partition,
-    local_changes: Waiting,
+    local_changes: RecordWatcher,
     /// The next query for the leader, unless only a local replica is watched.
     query: Option<NextChangeQuery>,
     /// The query in flight. It outlives a cancelled call of `changed`.
@@ -53,18 +53,18 @@ impl Subscription {
 
     /// Subscribes to a record only while this node has a replica of it.
     pub fn local(node: &Node, partition: &Partition, namespace: &str, record: &str) -> Subscription {
-        let local_changes = partition.records().wait_for(namespace, record);
+        let local_changes = partition.record_watchers().watch(namespace, record);
         Subscription { node: node.clone(), partition: partition.clone(), local_changes, query: None, pending: None }
     }
 
     /// Returns the number of other subscriptions to the record on this node.
     pub fn other_subscribers(&self) -> usize {
-        self.local_changes.others()
+        self.local_changes.other_watchers()
     }
 
     /// Returns whether this node has a replica of the record.
     pub fn is_local(&self) -> bool {
-        self.partition.complete().is_some()
+        self.partition.complete_replica().is_some()
     }
 
     /// Waits until the record may have changed since the previous call.
@@ -88,7 +88,7 @@ impl Subscription {
 /// Returns the digest of the row when it differs from the one in the query.
 async fn next_change(node: Node, partition: Partition, query: NextChangeQuery) -> u64 {
     loop {
-        match node.at(&partition, &query, Call::within(WAIT_MAX * 2)).await {
+        match node.query_partition(&partition, &query, Call::with_timeout(WAIT_MAX * 2)).await {
             Ok(digest) if digest != query.seen_digest => return digest,
             Ok(_) => {}
             Err(_) => tokio::time::sleep(RETRY_AFTER).await,
@@ -118,7 +118,7 @@ impl Query for NextChangeQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        let mut local_changes = replica.records().wait_for(&self.namespace, &self.record);
+        let mut local_changes = replica.record_watchers().watch(&self.namespace, &self.record);
         let digest = self.digest(replica)?;
         if digest != self.seen_digest {
             return Ok(digest);

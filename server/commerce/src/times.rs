@@ -1,10 +1,10 @@
 //! Converts stored times, in Unix milliseconds, to the public protocol.
 
-use node::wire::moment;
+use node::wire::timestamp_to_proto;
 use scheduler::time::Timestamp;
 
 pub(crate) fn proto_time(ms: u64) -> prost_types::Timestamp {
-    moment(Timestamp::from_millis(ms))
+    timestamp_to_proto(Timestamp::from_millis(ms))
 }
 
 /// Converts a timestamp for which 0 means none.

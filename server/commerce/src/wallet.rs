@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
 use node::Node;
 use node::error::{Error, invalid};
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use node::validate::Violations;
 use proto::wallet::v1;
@@ -122,7 +122,7 @@ fn movement_to_proto(movement: Movement) -> v1::Movement {
 }
 
 /// Writes the total balance of the wallets in the partitions that this node leads.
-pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
+pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     let mut sums = BTreeMap::new();
     for (namespace, won) in
         led_replicas.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default())

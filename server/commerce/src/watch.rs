@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::Stream;
 use node::call::Call;
 use node::error::Error;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use rpc::calls::Handler;
 
 use crate::subscription::Subscription;
@@ -45,12 +45,12 @@ pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Re
                 Some(previous) => tokio::select! {
                     () = subscription.changed() => {}
                     () = tokio::time::sleep(if outage.is_some() { RETRY_EVERY } else { previous.poll_interval() }) => {}
-                    () = handler.node().stopping() => return Err(Error::ShuttingDown),
+                    () = handler.node().lifecycle().wait_until_stopping() => return Err(Error::ShuttingDown),
                 },
                 None => {}
             }
-            let call = Call::within(handler.node().config().call_timeout);
-            let current = tokio::time::timeout(call.left(), read(handler.clone(), call, previous.clone())).await;
+            let call = Call::with_timeout(handler.node().config().call_timeout);
+            let current = tokio::time::timeout(call.time_left(), read(handler.clone(), call, previous.clone())).await;
             match current.unwrap_or_else(|_| Err(timed_out())) {
                 Ok(current) if previous.as_ref().is_none_or(|previous| current.supersedes(previous)) => {
                     return Ok(Some((current.clone(), (handler, subscription, read, Some(current)))));
@@ -58,7 +58,11 @@ pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Re
                 Ok(_) => outage = None,
                 Err(error) => {
                     let is_brief = outage.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX;
-                    if previous.is_none() || !is_brief || !error.may_retry(Retry::Later) || subscription.is_local() {
+                    if previous.is_none()
+                        || !is_brief
+                        || !error.may_retry(RetryHorizon::Later)
+                        || subscription.is_local()
+                    {
                         return Err(error);
                     }
                 }

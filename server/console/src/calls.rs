@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use node::call::Call;
 use node::error::Error;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::calls::Request;
@@ -100,7 +100,7 @@ impl Cx {
         let gateway = &self.console.gateway;
         let caller = self.caller()?;
         let served = gateway.authorize(path, caller, &message)?;
-        let call = Call::within(gateway.node.config().call_timeout);
+        let call = Call::with_timeout(gateway.node.config().call_timeout);
         let answer = match is_audited && !self.is_audited_refresh {
             true => gateway.answer(served, caller, self.address, message, call).boxed(),
             false => gateway.answer_unaudited(served, caller, message, call).boxed(),
@@ -117,7 +117,7 @@ impl Cx {
         let key = memo::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
             let served = gateway.authorize(path, &caller, &message)?;
-            let call = Call::within(PANEL_TIMEOUT);
+            let call = Call::with_timeout(PANEL_TIMEOUT);
             with_deadline(call, gateway.answer_unaudited(served, &caller, message, call)).await
         };
         self.console.panel_responses.run(key, work.boxed()).await
@@ -129,7 +129,7 @@ pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     let began = Instant::now();
     loop {
         match call().await {
-            Err(error) if error.may_retry(Retry::Soon) && began.elapsed() < RETRY_TIME_MAX => {}
+            Err(error) if error.may_retry(RetryHorizon::Soon) && began.elapsed() < RETRY_TIME_MAX => {}
             result => return result,
         }
         tokio::time::sleep(RETRY_AFTER).await;
@@ -137,8 +137,8 @@ pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
 }
 
 async fn with_deadline(call: Call, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
-    let timed_out = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) };
-    tokio::time::timeout(call.left(), answer).await.map_err(timed_out)?
+    let timed_out = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.timeout) };
+    tokio::time::timeout(call.time_left(), answer).await.map_err(timed_out)?
 }
 
 fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Error> {

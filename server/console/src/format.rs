@@ -30,7 +30,7 @@ pub fn join_details<T: Borrow<str>>(parts: impl IntoIterator<Item = T>) -> Strin
 
 impl Cx {
     pub fn now(&self) -> Timestamp {
-        Timestamp::from_millisecond(self.node().present().as_millis() as i64).unwrap_or_default()
+        Timestamp::from_millisecond(self.node().current_time().as_millis() as i64).unwrap_or_default()
     }
 
     pub fn zone_name(&self) -> &str {

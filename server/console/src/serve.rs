@@ -14,11 +14,11 @@ use axum::http::{Method, StatusCode};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::FutureExt;
 use node::error::Error;
-use node::ports::meter::{Rejection, budget_full};
-use node::ports::{Meter, Trust};
+use node::ports::meter::{BodyRejection, budget_full};
+use node::ports::{BodyMeter, CallerTrust};
 use node::security::api_keys::Role;
 use node::validate::Violations;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use rpc::auth::caller::Caller;
 
 use crate::context::{Console, Cx};
@@ -128,12 +128,12 @@ impl<'a> RequestHandler<'a> {
     async fn admit(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
         let head = self.head;
         let cx = &mut self.cx;
-        if !cx.node().keys().are_asked_for() {
+        if !cx.node().api_keys().has_file() {
             cx.person = Some(session::local_person(head, cx.address)?);
         }
-        if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<Meter>()) {
+        if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<BodyMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
-            meter.set_trust(if is_operator { Trust::Essential } else { Trust::Key });
+            meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::Key });
         }
         let choices_result = self.read_choices();
         let cx = &mut self.cx;
@@ -179,10 +179,10 @@ impl<'a> RequestHandler<'a> {
         if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
             return Err(forged);
         }
-        let meter = head.extensions.get::<Meter>();
+        let meter = head.extensions.get::<BodyMeter>();
         (cx.params, cx.file) =
-            read_form(cx, head, body).await.map_err(|error| match meter.and_then(Meter::rejection) {
-                Some(Rejection::BudgetFull) => budget_full(),
+            read_form(cx, head, body).await.map_err(|error| match meter.and_then(BodyMeter::rejection) {
+                Some(BodyRejection::BudgetFull) => budget_full(),
                 _ => error,
             })?;
         if cx.param("csrf") != cx.csrf {
@@ -382,7 +382,7 @@ impl<'a> RequestHandler<'a> {
 
 /// Returns whether a form that failed with this error may have taken effect, at least in part.
 fn is_outcome_unknown(error: &Error) -> bool {
-    error.may_retry(Retry::Soon) || matches!(error, Error::Internal(_))
+    error.may_retry(RetryHorizon::Soon) || matches!(error, Error::Internal(_))
 }
 
 fn status_of(error: &Error) -> StatusCode {

@@ -12,7 +12,7 @@ use axum::http::header::{COOKIE, HOST, ORIGIN};
 use axum::http::request::Parts;
 use node::Node;
 use node::error::Error;
-use node::security::api_keys::Key;
+use node::security::api_keys::ApiKey;
 use rpc::auth::caller::Caller;
 
 use crate::memo;
@@ -28,7 +28,7 @@ pub const LIFETIME_S: u64 = 12 * 3_600;
 pub struct SignIn {
     pub name: String,
     pub value: String,
-    pub key: Arc<Key>,
+    pub key: Arc<ApiKey>,
     pub expires_in_s: u64,
 }
 
@@ -87,10 +87,10 @@ pub fn csrf_token(session: &str) -> String {
 }
 
 /// Returns the session cookie for a key.
-pub fn signed_cookie_value(node: &Node, key: &Key) -> String {
-    let expiry_s = node.present().as_millis() / 1_000 + LIFETIME_S;
+pub fn signed_cookie_value(node: &Node, key: &ApiKey) -> String {
+    let expiry_s = node.current_time().as_millis() / 1_000 + LIFETIME_S;
     let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster), nonce());
-    format!("{}.{text}.{}", key.id, node.keys().sign(key, &text).unwrap_or_default())
+    format!("{}.{text}.{}", key.id, node.api_keys().sign(key, &text).unwrap_or_default())
 }
 
 /// Returns the person on a node without keys.
@@ -121,10 +121,10 @@ fn verify_cookie(node: &Node, name: String, value: String) -> Option<SignIn> {
     let (id, rest) = value.split_once('.')?;
     let (text, signature) = rest.rsplit_once('.')?;
     let (expiry_s, nonce) = text.split_once('.')?;
-    let expires_in_s = expiry_s.parse::<u64>().ok()?.saturating_sub(node.present().as_millis() / 1_000);
+    let expires_in_s = expiry_s.parse::<u64>().ok()?.saturating_sub(node.current_time().as_millis() / 1_000);
     // Clusters may share a keys file.
     let is_this_cluster =
         nonce.split_once('-').is_some_and(|(cluster, _)| cluster == short_hash(&node.config().cluster));
-    let key = node.keys().signed(id, text, signature).filter(|_| is_this_cluster && expires_in_s > 0)?;
+    let key = node.api_keys().verify_signature(id, text, signature).filter(|_| is_this_cluster && expires_in_s > 0)?;
     Some(SignIn { name, value, key, expires_in_s })
 }

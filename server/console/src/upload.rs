@@ -10,7 +10,7 @@ use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use node::error::Error;
-use node::ports::Meter;
+use node::ports::BodyMeter;
 use pages::Language;
 use sha2::{Digest, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -55,7 +55,7 @@ pub async fn receive(
     body: Body,
     boundary: String,
     permits: &Arc<Semaphore>,
-    meter: Option<&Meter>,
+    meter: Option<&BodyMeter>,
     language: Language,
 ) -> Result<(Vec<(String, String)>, Upload), Error> {
     let length = body.size_hint().exact().map_or(FILE_BYTES_MAX, |length| FILE_BYTES_MAX.min(length as usize));
@@ -93,7 +93,7 @@ pub async fn receive(
                 unparsed.store(0, Ordering::Relaxed);
                 if upload.is_discarded {
                     // This releases its bytes, which would otherwise crowd out the files that have a permit.
-                    drop(meter.map(Meter::retain));
+                    drop(meter.map(BodyMeter::retain));
                 } else {
                     hash.update(&chunk);
                     upload.bytes.extend_from_slice(&chunk);

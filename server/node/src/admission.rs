@@ -1,7 +1,10 @@
 //! Prepares new triggers before the leader proposes them: checks their topics, encrypts their payloads and checks
 //! the quotas of their namespace.
 //!
-//! Every call that stores a caller's payload, or creates triggers for a caller, goes through an [`Intake`].
+//! Every call that stores a caller's payload, or creates triggers for a caller, goes through a [`TriggerIntake`].
+//!
+//! A namespace is **sealed** if its payloads are stored encrypted. A **fingerprint** is the hash of a request by which
+//! apply recognizes a retry.
 
 use std::sync::Arc;
 
@@ -14,37 +17,45 @@ use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::cluster::quota::{self, Admission};
+use crate::cluster::quota::{self, QuotaReservation};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::security::payload_keys::Key;
+use crate::security::payload_keys::PayloadKey;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
-pub struct Intake<'a> {
+pub struct TriggerIntake<'a> {
     node: &'a Node,
     partition: &'a Replica,
     namespace: &'a str,
     settings: Option<Arc<NamespaceSettings>>,
 }
 
-impl<'a> Intake<'a> {
+impl<'a> TriggerIntake<'a> {
     /// Waits until a new leader knows the current settings. Fails if this node stops leading meanwhile.
-    pub async fn of(node: &'a Node, partition: &'a Replica, namespace: &'a str) -> Result<Intake<'a>, Error> {
+    pub async fn for_namespace(
+        node: &'a Node,
+        partition: &'a Replica,
+        namespace: &'a str,
+    ) -> Result<TriggerIntake<'a>, Error> {
         partition.catch_up().await?;
         let settings = partition.feed().namespaces().settings(namespace);
-        Ok(Intake { node, partition, namespace, settings })
+        Ok(TriggerIntake { node, partition, namespace, settings })
     }
 
     /// Returns true if the call certainly needs no encryption and no checks.
-    pub fn is_needless(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
+    pub fn can_be_skipped(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
         partition.has_caught_up()
             && partition.feed().namespaces().settings(namespace).is_none()
-            && node.reserved_topics().known(node.partitions(), namespace, topic) == Some(false)
+            && node.cluster().reserved_topics.contains_locally(node.partitions(), namespace, topic) == Some(false)
     }
 
     async fn is_reserved(&self, topic: &str) -> bool {
-        self.node.reserved_topics().contains(self.node.queries(), self.node.partitions(), self.namespace, topic).await
+        self.node
+            .cluster()
+            .reserved_topics
+            .contains(self.node.queries(), self.node.partitions(), self.namespace, topic)
+            .await
     }
 
     /// Rejects a topic that a business of the namespace uses. `field` is the path of the topic in the request.
@@ -68,7 +79,7 @@ impl<'a> Intake<'a> {
         if !self.is_reserved(&command.topic).await {
             return Ok(());
         }
-        let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.present());
+        let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.current_time());
         if matches!(command.if_exists(), IfExists::Same | IfExists::Keep) && self.partition.find_local(find)?.is_some()
         {
             return Ok(());
@@ -78,7 +89,7 @@ impl<'a> Intake<'a> {
 
     /// Encrypts the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same
     /// id and payload give the same bytes. Fails if this node lacks the key.
-    pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<Key>, Error> {
+    pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<PayloadKey>, Error> {
         let Some(settings) = &self.settings else { return Ok(None) };
         if settings.key_hash.is_empty() || payload.is_empty() {
             return Ok(None);
@@ -89,7 +100,8 @@ impl<'a> Intake<'a> {
         Ok(Some(key))
     }
 
-    /// Like [`seal`](Self::seal), and also keys the fingerprint, because a plain one would confirm a guessed payload.
+    /// Like [`seal`](Self::seal), and also replaces the request's fingerprint with a keyed hash. With a plain
+    /// fingerprint, a reader of the disk could confirm a guessed payload.
     pub fn seal_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
         if command.if_exists() != IfExists::Same {
             return self.seal_operation(command);
@@ -105,12 +117,13 @@ impl<'a> Intake<'a> {
     /// fingerprint, which is already stored.
     pub fn seal_operation(&self, command: &mut Schedule) -> Result<(), Error> {
         let Some(key) = self.seal(&command.id, &mut command.payload)? else { return Ok(()) };
-        let (plain, present) = (command.fingerprint, self.partition.present());
+        let plain_fingerprint = command.fingerprint;
+        let now = self.partition.current_time();
         if !self
             .partition
-            .find_local(|rows| read::has_fingerprint(rows, &command.namespace, &command.id, plain, present))?
+            .find_local(|rows| read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now))?
         {
-            command.fingerprint = key.fingerprint(plain);
+            command.fingerprint = key.fingerprint(plain_fingerprint);
         }
         Ok(())
     }
@@ -122,7 +135,7 @@ impl<'a> Intake<'a> {
     pub async fn admit(
         &self,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
-    ) -> Result<Admission, Error> {
+    ) -> Result<QuotaReservation, Error> {
         self.admit_up_to(1, count_new).await
     }
 
@@ -130,34 +143,42 @@ impl<'a> Intake<'a> {
         &self,
         schedules_max: u64,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
-    ) -> Result<Admission, Error> {
-        let Some(settings) = &self.settings else { return Ok(Admission::default()) };
-        let Intake { node, partition, namespace, .. } = *self;
-        let (quotas, clock, partitions) = (node.quotas(), node.clock(), node.partitions());
-        let (node, queries) = (node.raft().id(), node.queries());
-        let asked = quota::QuotaCheck { node, quotas, queries, clock, partitions, partition, namespace, settings };
+    ) -> Result<QuotaReservation, Error> {
+        let Some(settings) = &self.settings else { return Ok(QuotaReservation::default()) };
+        let TriggerIntake { node, partition, namespace, .. } = *self;
+        let check = quota::QuotaCheck {
+            node: node.raft().id(),
+            quotas: &node.cluster().quotas,
+            queries: node.queries(),
+            clock: node.clock(),
+            partitions: node.partitions(),
+            partition,
+            namespace,
+            settings,
+        };
         // The future is large, and most namespaces have no quota.
-        Box::pin(asked.admit(schedules_max, &count_new)).await
+        Box::pin(check.admit(schedules_max, &count_new)).await
     }
 
     /// Like [`admit`](Self::admit), for these triggers, each of which is a schedule. Alerts for operators are never
     /// rejected.
-    pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<Admission, Error> {
+    pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<QuotaReservation, Error> {
         self.admit_transaction(commands, &[]).await
     }
 
     /// Like [`admit_schedules`](Self::admit_schedules), for commands that share the request id of their transaction.
-    pub async fn admit_transaction(&self, commands: &[&Schedule], request: &[u8]) -> Result<Admission, Error> {
-        let alerts = self.node.config().alerts_namespace.as_ref();
+    pub async fn admit_transaction(&self, commands: &[&Schedule], request: &[u8]) -> Result<QuotaReservation, Error> {
+        let alerts_namespace = self.node.config().alerts_namespace.as_ref();
         let count_new = |rows: &dyn Read| {
-            let mut new = 0;
-            for command in
-                commands.iter().filter(|command| command.topic != ALERT_TOPIC || Some(&command.namespace) != alerts)
+            let mut new_triggers = 0;
+            for command in commands
+                .iter()
+                .filter(|command| command.topic != ALERT_TOPIC || Some(&command.namespace) != alerts_namespace)
             {
                 let request = if request.is_empty() { &command.request[..] } else { request };
-                new += u64::from(adds_trigger(rows, command, request, self.partition.present())?);
+                new_triggers += u64::from(adds_trigger(rows, command, request, self.partition.current_time())?);
             }
-            Ok(new)
+            Ok(new_triggers)
         };
         self.admit_up_to(commands.len() as u64, count_new).await
     }
@@ -166,8 +187,8 @@ impl<'a> Intake<'a> {
 /// Returns whether a command adds a pending trigger: its id is free, or it restarts an ended trigger and is no retry.
 fn adds_trigger(rows: &dyn Read, command: &Schedule, request: &[u8], now: Timestamp) -> Result<bool, StoreError> {
     let Schedule { namespace, id, .. } = command;
-    let Some(found) = read::get_at(rows, namespace, id, now)? else { return Ok(true) };
-    let is_pending = matches!(found.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
+    let Some(existing) = read::get_at(rows, namespace, id, now)? else { return Ok(true) };
+    let is_pending = matches!(existing.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
     let restarts = !is_pending && command.if_exists() == IfExists::Restart;
     Ok(restarts && !remembers_request(rows, namespace, id, request, now)?)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tonic::Request;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-use crate::cluster::forward::{self, Item};
+use crate::cluster::forward::{self, ForwardedCall};
 use crate::deadline;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
@@ -18,36 +18,38 @@ const CAN_WAIT: &str = "bosingak-can-wait";
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     pub forwarded: bool,
-    /// Whether it is the report of an idle worker, which may be [deferred](leader::rounds).
+    /// Whether the call reports outcomes of a worker that is idle. The leader may then
+    /// [defer](leader::rounds) them until its next entry.
     pub can_wait: bool,
     key_id: &'static str,
-    pub given: Duration,
-    until: Instant,
+    /// The whole time that the call may take. See [`Call::time_left`] for the rest of it.
+    pub timeout: Duration,
+    deadline: Instant,
     trace: Option<TraceParent>,
 }
 
 impl Call {
-    pub fn new(metadata: &MetadataMap, cap: Duration) -> Call {
-        let given = forward::time_left(metadata, cap);
-        let trace = TraceParent::of(metadata.as_ref());
+    pub fn new(metadata: &MetadataMap, timeout_max: Duration) -> Call {
+        let timeout = forward::call_timeout(metadata, timeout_max);
+        let trace = TraceParent::from_headers(metadata.as_ref());
         let can_wait = metadata.contains_key(CAN_WAIT);
-        Call { forwarded: forward::is_forwarded(metadata), can_wait, trace, ..Call::within(given) }
+        Call { forwarded: forward::is_forwarded(metadata), can_wait, trace, ..Call::with_timeout(timeout) }
     }
 
-    /// Creates the context of a call that was not forwarded, with the timeout `given`.
-    pub fn within(given: Duration) -> Call {
-        Call { forwarded: false, can_wait: false, key_id: "", given, until: Instant::now() + given, trace: None }
+    /// Creates the context of a call that was not forwarded, with the timeout `timeout`.
+    pub fn with_timeout(timeout: Duration) -> Call {
+        Call { forwarded: false, can_wait: false, key_id: "", timeout, deadline: Instant::now() + timeout, trace: None }
     }
 
-    /// Creates the context of one item of a stream. Each item gets the full timeout `cap`.
-    pub fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
-        Call { forwarded: forward::is_forwarded(metadata), ..Call::within(cap) }
+    /// Creates the context of one item of a stream. Each item gets the full timeout `timeout_max`.
+    pub fn for_stream_item(metadata: &MetadataMap, timeout_max: Duration) -> Call {
+        Call { forwarded: forward::is_forwarded(metadata), ..Call::with_timeout(timeout_max) }
     }
 
-    /// Creates the context of a call on a stream of forwarded calls. Its timeout is at most `cap`.
-    pub fn of_forwarded(item: &Item, cap: Duration) -> Call {
-        let given: Duration = Duration::from_micros(item.timeout_us).min(cap);
-        Call { forwarded: true, trace: TraceParent::parse(&item.traceparent), ..Call::within(given) }
+    /// Creates the context of a call on a stream of forwarded calls. Its timeout is at most `timeout_max`.
+    pub fn from_forwarded(item: &ForwardedCall, timeout_max: Duration) -> Call {
+        let timeout: Duration = Duration::from_micros(item.timeout_us).min(timeout_max);
+        Call { forwarded: true, trace: TraceParent::parse(&item.traceparent), ..Call::with_timeout(timeout) }
     }
 
     /// Returns whether the metadata marks the call as forwarded by another node.
@@ -56,7 +58,7 @@ impl Call {
     }
 
     /// Sets the API key that made the call.
-    pub fn by(self, key_id: &'static str) -> Call {
+    pub fn with_key_id(self, key_id: &'static str) -> Call {
         Call { key_id, ..self }
     }
 
@@ -66,7 +68,7 @@ impl Call {
     }
 
     /// Sets the trace context.
-    pub fn traced(self, trace: Option<TraceParent>) -> Call {
+    pub fn with_trace(self, trace: Option<TraceParent>) -> Call {
         Call { trace, ..self }
     }
 
@@ -78,13 +80,13 @@ impl Call {
     }
 
     /// Restarts the call's timeout.
-    pub fn renewed(self) -> Call {
-        Call { until: Instant::now() + self.given, ..self }
+    pub fn with_new_deadline(self) -> Call {
+        Call { deadline: Instant::now() + self.timeout, ..self }
     }
 
     /// Returns the time until the deadline.
-    pub fn left(&self) -> Duration {
-        self.until.saturating_duration_since(Instant::now())
+    pub fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
     }
 
     /// Runs the work of a call that may read many rows, so that it [ends in time](crate::deadline).
@@ -92,12 +94,12 @@ impl Call {
         self,
         work: impl Future<Output = Result<T, Error>> + Send + 'static,
     ) -> Result<T, Error> {
-        deadline::detach(&tokio::runtime::Handle::current(), deadline::within(self.left(), work)).await
+        deadline::detach(&tokio::runtime::Handle::current(), deadline::with_time_limit(self.time_left(), work)).await
     }
 
     /// Returns the address to which the call should be forwarded after this error, or `None` if the caller gets the
     /// error.
-    pub fn pass_on_to(&self, error: &Error) -> Option<String> {
+    pub fn forwarding_address(&self, error: &Error) -> Option<String> {
         match error {
             Error::NotLeader { leader: Some(leader), .. } if !self.forwarded => Some(leader.clone()),
             _ => None,
@@ -105,27 +107,28 @@ impl Call {
     }
 
     /// Builds the item for a stream of forwarded calls, with the call's remaining time, API key id and trace context.
-    pub fn item(&self, path: &'static str, request: Bytes) -> Item {
-        Item {
+    pub fn to_forwarded_call(&self, path: &'static str, request: Bytes) -> ForwardedCall {
+        ForwardedCall {
             path: path.into(),
             request,
-            timeout_us: self.left().as_micros().try_into().unwrap_or(u64::MAX),
+            timeout_us: self.time_left().as_micros().try_into().unwrap_or(u64::MAX),
             key_id: self.key_id.into(),
             traceparent: self.trace.map(|trace| trace.to_string()).unwrap_or_default(),
-            ..Item::default()
+            ..ForwardedCall::default()
         }
     }
 
-    /// Builds a forwarded unary request with the same context as an [item](Self::item), and counts it.
-    pub fn passed_on<T>(&self, message: T) -> Request<T> {
-        crate::metrics::count(crate::metrics::FORWARDED);
-        self.request(message)
+    /// Builds a forwarded unary request with the same context as an [item](Self::to_forwarded_call), and
+    /// counts it in the metrics.
+    pub fn forwarded_request<T>(&self, message: T) -> Request<T> {
+        crate::metrics::increment(crate::metrics::FORWARDED);
+        self.uncounted_forwarded_request(message)
     }
 
-    /// Like [`passed_on`](Self::passed_on), for a call that has been counted.
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = forward::marked(message);
-        request.set_timeout(self.left());
+    /// Like [`forwarded_request`](Self::forwarded_request), for a call that has been counted.
+    pub(crate) fn uncounted_forwarded_request<T>(&self, message: T) -> Request<T> {
+        let mut request = forward::mark_as_forwarded(message);
+        request.set_timeout(self.time_left());
         if self.can_wait {
             request.metadata_mut().insert(CAN_WAIT, MetadataValue::from_static("1"));
         }

@@ -3,7 +3,8 @@
 //! A read of rows blocks its task. If the caller waited in the same task, it could neither time out nor notice a closed
 //! connection. So a call that may read much runs in a task of its own ([`detach`]), and its rows have two limits:
 //!
-//! - After most of the call's time ([`within`]), they report `Read::is_out_of_time`. A list then ends its page.
+//! - After most of the call's time ([`with_time_limit`]), they report `Read::is_out_of_time`. A list then ends its
+//!   page.
 //! - When the caller has stopped waiting, they fail. That ends any loop over rows, and frees its thread and snapshot.
 //!
 //! Both limits belong to the task. Apply and the background tasks have none.
@@ -25,9 +26,9 @@ const CHECK_EVERY_ROWS: u32 = 64;
 
 tokio::task_local! {
     /// Cancelled when the caller of this task has stopped waiting.
-    static CALLER: CancellationToken;
+    static CALLER_GONE: CancellationToken;
     /// The time at which lists end their pages.
-    static PAGES_END: Instant;
+    static PAGE_DEADLINE: Instant;
 }
 
 /// Starts `work` in a task of its own, and returns its result. Dropping the future ends the task, even within a read.
@@ -37,10 +38,10 @@ where
     F: Future<Output = Result<T, Error>> + Send + 'static,
 {
     let caller = CancellationToken::new();
-    let waiting = caller.clone().drop_guard();
-    let task = AbortOnDropHandle::new(runtime.spawn(CALLER.scope(caller, work)));
+    let cancel_on_drop = caller.clone().drop_guard();
+    let task = AbortOnDropHandle::new(runtime.spawn(CALLER_GONE.scope(caller, work)));
     async move {
-        let _waiting = waiting;
+        let _cancel_on_drop = cancel_on_drop;
         task.await.unwrap_or_else(|error| match error.is_panic() {
             true => Err(Error::Internal(error.to_string())),
             false => Err(Error::OutcomeUnknown { reason: "this node is shutting down".into() }),
@@ -50,23 +51,23 @@ where
 
 /// Runs `work`, whose result is needed within `time`. Its lists leave a quarter of that for their last rows and the
 /// response.
-pub fn within<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
-    PAGES_END.scope(Instant::now() + time * 3 / 4, work)
+pub fn with_time_limit<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
+    PAGE_DEADLINE.scope(Instant::now() + time * 3 / 4, work)
 }
 
 /// Returns whether the caller of this task has stopped waiting, so that its result will be discarded.
 pub fn is_abandoned() -> bool {
-    CALLER.try_with(CancellationToken::is_cancelled).unwrap_or(false)
+    CALLER_GONE.try_with(CancellationToken::is_cancelled).unwrap_or(false)
 }
 
 /// Returns whether a list should return the items that it has, with the token of the next page.
 pub fn is_out_of_time() -> bool {
-    PAGES_END.try_with(|end| Instant::now() >= *end).unwrap_or(false) || is_abandoned()
+    PAGE_DEADLINE.try_with(|end| Instant::now() >= *end).unwrap_or(false) || is_abandoned()
 }
 
 /// Runs work that computes for long or waits for the disk, while another thread takes over this thread's tasks. On a
 /// single-threaded runtime, as in tests, it blocks all tasks.
-pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
+pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     // Not generic, so that tokio's part is compiled once for all reads.
     fn run(work: &mut dyn FnMut()) {
         match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
@@ -74,7 +75,8 @@ pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
             _ => work(),
         }
     }
-    let (mut work, mut result) = (Some(work), None);
+    let mut work = Some(work);
+    let mut result = None;
     run(&mut || result = work.take().map(|work| work()));
     result.expect("`run` calls its argument once")
 }
@@ -148,12 +150,14 @@ mod tests {
     async fn a_scan_ends_when_its_caller_times_out() {
         let mut store = MemoryStore::default();
         store.write((0..1_000u32).map(|key| Write::Put { key: key.to_be_bytes().into(), value: Vec::new() }).collect());
-        let ((begin, begun), (end, ended)) = (oneshot::channel(), oneshot::channel());
+        let (begin, begun) = oneshot::channel();
+        let (end, ended) = oneshot::channel();
         let (resume, resumed) = mpsc::channel::<()>();
         let answer = detach(&Handle::current(), async move {
             let _ = begin.send(());
-            blocking(move || {
-                let (rows, mut visited) = (LimitedRows::new(&store), 0);
+            run_blocking(move || {
+                let rows = LimitedRows::new(&store);
+                let mut visited = 0;
                 let scan = rows.scan(&[0], &[1], &mut |_, _| {
                     visited += 1;
                     let _ = resumed.recv();
@@ -176,7 +180,7 @@ mod tests {
         let store = MemoryStore::default();
         let look = async || (LimitedRows::new(&store).is_out_of_time(), LimitedRows::new(&store).get(&[0]));
         assert_eq!(look().await, (false, Ok(None)));
-        assert_eq!(within(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
-        assert_eq!(within(Duration::ZERO, look()).await, (true, Ok(None)));
+        assert_eq!(with_time_limit(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
+        assert_eq!(with_time_limit(Duration::ZERO, look()).await, (true, Ok(None)));
     }
 }

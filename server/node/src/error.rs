@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use scheduler::reply::Refusal;
 
-use crate::brief;
+use crate::error_limits;
 
 /// Converts a field error that a domain found before anything was proposed.
 pub fn invalid(refusal: domain::Refusal) -> Error {
@@ -65,10 +65,10 @@ pub enum Error {
     },
     /// The namespace is sealed or about to be sealed, and this node lacks its key. The call had no effect.
     #[error("node {node} cannot seal payloads: {why}")]
-    NoPayloadKey { node: u64, why: NoKey },
+    NoPayloadKey { node: u64, why: PayloadKeyError },
     /// A quota of the namespace is exhausted. The call had no effect.
     #[error("namespace {namespace} is at its quota: {exceeded}")]
-    QuotaExceeded { namespace: String, exceeded: Exceeded },
+    QuotaExceeded { namespace: String, exceeded: ExceededQuota },
     #[error("trigger {id:?} in namespace {namespace:?}: not found")]
     NoSuchTrigger { partition: u32, namespace: String, id: String },
     #[error("topic {topic:?} does not exist in namespace {namespace:?}")]
@@ -132,7 +132,7 @@ pub enum Error {
     Internal(String),
     /// Another node's error for a forwarded call, unchanged.
     #[error("{}", .0.message())]
-    Passed(Box<tonic::Status>),
+    Remote(Box<tonic::Status>),
 }
 
 /// An invalid field.
@@ -151,21 +151,22 @@ impl Error {
     }
 }
 
-/// Returns the first invalid fields, shortened to the [limits](crate::brief) of an error, and the number of the others.
-pub fn first_violations(all: &[Violation]) -> (Vec<Violation>, usize) {
+/// Returns the first invalid fields, shortened to the [limits](crate::error_limits) of an error, and the number of the
+/// others.
+pub fn first_violations(violations: &[Violation]) -> (Vec<Violation>, usize) {
     /// The encoding overhead of one invalid field.
     const FRAME_BYTES: usize = 9;
-    let short = all.iter().map(|one| Violation {
-        field: brief::shorten(&one.field, brief::PATH_BYTES_MAX).into(),
-        description: brief::shorten(&one.description, brief::DETAIL_BYTES_MAX).into(),
+    let shortened = violations.iter().map(|violation| Violation {
+        field: error_limits::shorten(&violation.field, error_limits::PATH_BYTES_MAX).into(),
+        description: error_limits::shorten(&violation.description, error_limits::DETAIL_BYTES_MAX).into(),
     });
     let mut bytes = 0;
-    let fits = |one: &Violation| {
-        bytes += one.field.len() + one.description.len() + FRAME_BYTES;
-        bytes <= brief::FIELDS_BYTES_MAX
+    let fits = |violation: &Violation| {
+        bytes += violation.field.len() + violation.description.len() + FRAME_BYTES;
+        bytes <= error_limits::FIELDS_BYTES_MAX
     };
-    let first: Vec<Violation> = short.take_while(fits).collect();
-    let omitted = all.len() - first.len();
+    let first: Vec<Violation> = shortened.take_while(fits).collect();
+    let omitted = violations.len() - first.len();
     (first, omitted)
 }
 
@@ -173,17 +174,17 @@ pub fn first_violations(all: &[Violation]) -> (Vec<Violation>, usize) {
 pub fn describe_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, omitted: usize) -> String {
     let texts = fields.map(|(field, description)| format!("{field}: {description}"));
     let more = (omitted > 0).then(|| format!("and {omitted} more"));
-    brief::shorten(&texts.chain(more).collect::<Vec<_>>().join("; "), brief::MESSAGE_BYTES_MAX).into()
+    error_limits::shorten(&texts.chain(more).collect::<Vec<_>>().join("; "), error_limits::MESSAGE_BYTES_MAX).into()
 }
 
 fn describe(violations: &[Violation]) -> String {
     let (first, omitted) = first_violations(violations);
-    describe_fields(first.iter().map(|one| (one.field.as_str(), one.description.as_str())), omitted)
+    describe_fields(first.iter().map(|violation| (violation.field.as_str(), violation.description.as_str())), omitted)
 }
 
 /// The quota that a call would exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Exceeded {
+pub enum ExceededQuota {
     /// Too many triggers are pending.
     #[error("{used} of {limit} triggers are pending")]
     Pending {
@@ -211,7 +212,7 @@ pub enum Exceeded {
 
 /// The reason why a node lacks the key of a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoKey {
+pub enum PayloadKeyError {
     #[error("payload.key_directory is not set")]
     NoDirectory,
     #[error("{0}.key is missing in payload.key_directory")]
@@ -231,6 +232,6 @@ pub fn not_found(partition: u32, what: &str) -> Error {
 }
 
 /// Returns the internal error for a reply that does not belong to the command.
-pub fn unexpected(command: &str, reply: scheduler::reply::Reply) -> Error {
+pub fn unexpected_reply(command: &str, reply: scheduler::reply::Reply) -> Error {
     Error::Internal(format!("unexpected reply to {command}: {reply:?}"))
 }

@@ -7,8 +7,8 @@
 //!   entry, and nothing after the commit compares with a clock.
 //! - Overload is rejected before a command is proposed. Every queue has a limit.
 //! - `wire` is the only module that maps errors to gRPC codes and HTTP statuses.
-//! - Only partition 0 has a replica on every node. [`Node::at`] reads a partition wherever it is, and fails instead of
-//!   returning a partial result.
+//! - Only partition 0 has a replica on every node. [`Node::query_partition`] reads a partition wherever it is, and
+//!   fails instead of returning a partial result.
 //! - A row or an entry that cannot be read halts the replica.
 //!
 //! # Modules, in reading order
@@ -16,7 +16,7 @@
 //! A module imports only modules that are above it in this list.
 //!
 //! - [`config`]: the options, their sources and their bounds.
-//! - [`brief`], [`error`], [`validate`]: the size limits of errors, the errors of a call, and the checks of fields.
+//! - [`error_limits`], [`error`], [`validate`]: the errors of a call, their size limits, and the checks of fields.
 //! - [`deadline`]: ends reads when their time is up.
 //! - [`time`]: the clock and the time zone data.
 //! - [`alerts`], [`metrics`]: reports to operators.
@@ -36,12 +36,12 @@
 
 pub mod admission;
 pub mod alerts;
-pub mod brief;
 pub mod call;
 pub mod cluster;
 pub mod config;
 pub mod deadline;
 pub mod error;
+pub mod error_limits;
 pub mod health;
 pub mod leadership;
 pub mod metrics;
@@ -56,4 +56,4 @@ pub mod time;
 pub mod validate;
 pub mod wire;
 
-pub use node::{Node, WeakNode};
+pub use node::{Lifecycle, Node, WeakNode};

@@ -12,12 +12,13 @@ use crate::health::{review, warnings, watch};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
-use crate::security::api_keys::Keys;
+use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::{Clock, sleep_about};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
-/// A node opens only a few stores in this time, and the files that no budget uses are enough for them.
+/// How often the client port's limit follows the files that the stores need. Only a few stores open in this time, and
+/// the spare file descriptors are enough for them.
 const FILES_EVERY: Duration = Duration::from_millis(250);
 const API_KEYS_EVERY: Duration = Duration::from_secs(2);
 const TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
@@ -25,20 +26,22 @@ const TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 /// Opens the data directory, and answers the other nodes on `listener`.
 pub fn open(
     config: Config,
-    me: raft::Member,
+    member: raft::Member,
     listener: TcpListener,
     clock: Clock,
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
     Box::pin(async {
-        let node = Node::open(config, me, listener, clock).await?;
-        node.serve::<quota::PendingQuery>();
-        node.serve_node::<quota::LeaderQuery>((node.quotas().clone(), node.partitions().to_vec()));
-        node.serve::<reserved_topics::BusinessesQuery>();
-        node.serve::<settings_sync::VersionsQuery>();
-        node.serve::<settings_sync::Deletion>();
+        let node = Node::open(config, member, listener, clock).await?;
+        node.queries().serve::<quota::PendingQuery>();
+        node.queries()
+            .serve_node::<quota::LeaderUsageQuery>((node.cluster().quotas.clone(), node.partitions().to_vec()));
+        node.queries().serve::<reserved_topics::BusinessesQuery>();
+        node.queries().serve::<settings_sync::VersionsQuery>();
+        node.queries().serve::<settings_sync::DeleteTopicQuery>();
         pause_sync::serve(&node);
         peers::topic_allowance::serve(&node);
-        let responder = peers::Responder { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
+        let responder =
+            peers::PeerRequestHandler { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
         node.raft().set_call_handler(std::sync::Arc::new(responder));
         Ok(node)
     })
@@ -47,24 +50,31 @@ pub fn open(
 /// Returns the tasks that must run for as long as the node serves.
 pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     // Export these counters as 0, so that Prometheus sees the first burst as an increase.
-    node.partitions().iter().for_each(|partition| crate::metrics::targets(partition.number(), (0, 0)));
-    let lead = |partition: &Partition| {
-        let (node, led) = (node.clone(), partition.clone());
-        partition.clone().run(Box::new(move |is_new_term| pause_sync::missed(&node, &led, is_new_term))).boxed()
+    node.partitions().iter().for_each(|partition| crate::metrics::record_target_results(partition.number(), (0, 0)));
+    let run_partition = |partition: &Partition| {
+        let node = node.clone();
+        let led = partition.clone();
+        partition.clone().run(Box::new(move |is_new_term| pause_sync::find_missed(&node, &led, is_new_term))).boxed()
     };
-    let mut tasks: Vec<_> = node.partitions().iter().map(lead).collect();
+    let mut tasks: Vec<_> = node.partitions().iter().map(run_partition).collect();
     tasks.extend(node.partitions().iter().map(|partition| partition.clone().forget_removed().boxed()));
-    let initial = node.config().members.clone();
+    let initial_members = node.config().members.clone();
     tasks.extend([
-        peers::ask(node.clone()).boxed(),
-        node.pins().clone().run(node.raft().clone()).boxed(),
-        node.layout().clone().run(node.raft().clone()).boxed(),
-        feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec(), initial).boxed(),
+        peers::poll_clocks(node.clone()).boxed(),
+        node.cluster().pins.clone().run(node.raft().clone()).boxed(),
+        node.cluster().layout.clone().run(node.raft().clone()).boxed(),
+        feature_levels::poll_peers(
+            node.raft().clone(),
+            node.cluster().levels.clone(),
+            node.partitions().to_vec(),
+            initial_members,
+        )
+        .boxed(),
         warnings::exchange(node.clone()).boxed(),
         peers::probes::run(node.clone()).boxed(),
         watch::run(node.clone()).boxed(),
         review::run(node.clone()).boxed(),
-        quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
+        quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),
         guard_disk(node.clone()).boxed(),
         guard_files(node.clone()).boxed(),
@@ -73,7 +83,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     ]);
     let config = node.config();
     if config.api_keys_file.is_some() {
-        tasks.push(poll_files(API_KEYS_EVERY, node.keys().clone(), Keys::poll_file).boxed());
+        tasks.push(poll_files(API_KEYS_EVERY, node.api_keys().clone(), ApiKeys::poll_file).boxed());
     }
     if config.tls.is_some() {
         tasks.push(poll_files(TLS_AND_PAYLOAD_KEYS_EVERY, node.tls().clone(), |tls| tls.poll_files()).boxed());
@@ -98,7 +108,7 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 async fn guard_files(node: Node) {
     loop {
         sleep_about(FILES_EVERY).await;
-        node.ports().make_room(node.raft().store_files_max()).await;
+        node.ports().reserve_store_files(node.raft().store_files_max()).await;
     }
 }
 

@@ -22,7 +22,7 @@ pub fn client_address(connection: IpAddr, headers: &HeaderMap, trusted_proxies: 
     let mut client = connection;
     let forwarded = headers.get_all(FORWARDED_FOR).iter().rev().filter_map(|value| value.to_str().ok());
     for hop in forwarded.flat_map(|value| value.rsplit(',')) {
-        if !trusted_proxies.contain(client) {
+        if !trusted_proxies.contains(client) {
             break;
         }
         // A reliable proxy does not write an invalid address. Use the address of the hop that sent it.
@@ -34,7 +34,7 @@ pub fn client_address(connection: IpAddr, headers: &HeaderMap, trusted_proxies: 
 
 /// Returns whether an untrusted peer sent `X-Forwarded-For`: either a proxy that is not configured, or an attacker.
 pub fn is_forwarded_by_untrusted_peer(connection: IpAddr, headers: &HeaderMap, trusted_proxies: &Networks) -> bool {
-    headers.contains_key(FORWARDED_FOR) && !trusted_proxies.contain(connection)
+    headers.contains_key(FORWARDED_FOR) && !trusted_proxies.contains(connection)
 }
 
 /// Parses an address, with or without brackets and a port.

@@ -22,10 +22,10 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use node::Node;
 use node::call::Call;
-use node::cluster::forward::{CALLS_MAX, Item, Reply};
+use node::cluster::forward::{CALLS_MAX, ForwardedCall, ForwardedReply};
 use node::error::Error;
-use node::ports::{FORWARD_PATH, Meter};
-use node::security::api_keys::{Identity, intern};
+use node::ports::{BodyMeter, FORWARD_PATH};
+use node::security::api_keys::{CallerIdentity, intern};
 use prost::Message;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -59,7 +59,7 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
     let handlers: Arc<HandlersByPath> =
         Arc::new(gateway.calls.iter().map(|handler| (handler.call.path.as_bytes(), handler.clone())).collect());
     let gateway: Arc<Gateway> = gateway.clone();
-    grpc::stream_router(FORWARD_PATH, move |request: Request<MessageStream<Item>>| {
+    grpc::stream_router(FORWARD_PATH, move |request: Request<MessageStream<ForwardedCall>>| {
         ready(
             ForwardedStream::open(gateway.clone(), handlers.clone(), request)
                 .map(ForwardedStream::replies)
@@ -75,25 +75,25 @@ struct ForwardedStream {
     /// The header with the sender's node secret. `None` if the sender needs no key.
     secret: Option<HeaderValue>,
     address: Option<IpAddr>,
-    meter: Meter,
+    meter: BodyMeter,
     drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
     connection_calls: TaskTracker,
     /// `None` after the last item.
-    items: Option<MessageStream<Item>>,
+    items: Option<MessageStream<ForwardedCall>>,
     /// The id of the newest call that was started.
     last_id: u64,
     is_closing: bool,
-    running: JoinSet<Reply>,
+    running: JoinSet<ForwardedReply>,
     tasks: HashMap<u64, AbortHandle>,
     /// Large responses are sent in parts, so that they do not delay small ones. Their remainders take turns here.
-    unsent_remainders: VecDeque<Reply>,
+    unsent_remainders: VecDeque<ForwardedReply>,
 }
 
 impl ForwardedStream {
     fn open(
         gateway: Arc<Gateway>,
         handlers: Arc<HandlersByPath>,
-        request: Request<MessageStream<Item>>,
+        request: Request<MessageStream<ForwardedCall>>,
     ) -> Result<ForwardedStream, Error> {
         let (metadata, mut extensions, items) = request.into_parts();
         let mut headers: http::HeaderMap = metadata.into_headers();
@@ -103,7 +103,8 @@ impl ForwardedStream {
             // The calls on the stream are not authorized or audited again, so not even an operator may send them.
             _ => return Err(Error::Forbidden { why: "only a node may forward calls".into() }),
         };
-        let (Some(meter), Some(drain)) = (extensions.remove::<Meter>(), extensions.remove::<ConnectionDrain>()) else {
+        let (Some(meter), Some(drain)) = (extensions.remove::<BodyMeter>(), extensions.remove::<ConnectionDrain>())
+        else {
             return Err(Error::Internal("a stream of forwarded calls has not passed the listener".into()));
         };
         Ok(ForwardedStream {
@@ -125,15 +126,15 @@ impl ForwardedStream {
 
     fn replies(self) -> MessageStream<Bytes> {
         Box::pin(stream::unfold(Box::new(self), |mut forwarded: Box<ForwardedStream>| async move {
-            let reply: Reply = forwarded.next_reply().await?;
+            let reply: ForwardedReply = forwarded.next_reply().await?;
             Some((Ok::<Bytes, Status>(reply.encode_to_vec().into()), forwarded))
         }))
     }
 
     /// Starts and cancels calls until there is a reply. Returns `None` after the last one.
-    async fn next_reply(&mut self) -> Option<Reply> {
+    async fn next_reply(&mut self) -> Option<ForwardedReply> {
         while !(self.is_closing && self.running.is_empty() && self.unsent_remainders.is_empty()) {
-            let reply: Option<Reply> = match self.running.try_join_next() {
+            let reply: Option<ForwardedReply> = match self.running.try_join_next() {
                 Some(result) => self.finish(result),
                 None => tokio::select! {
                     biased;
@@ -157,7 +158,7 @@ impl ForwardedStream {
         None
     }
 
-    fn receive(&mut self, item: Option<Item>) -> Option<Reply> {
+    fn receive(&mut self, item: Option<ForwardedCall>) -> Option<ForwardedReply> {
         let Some(item) = item else {
             self.items = None;
             return self.close();
@@ -174,22 +175,22 @@ impl ForwardedStream {
     }
 
     /// Starts a call, or returns `None` if this stream cannot take it.
-    fn start(&mut self, item: Item) -> Option<()> {
+    fn start(&mut self, item: ForwardedCall) -> Option<()> {
         let node: &Node = &self.gateway.node;
         if !node.is_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_MAX {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
         // The gateway rejects a request whose lists are too long.
-        let meter: Meter =
-            self.meter.detach(node::ports::count(handler.call.request, &item.request).unwrap_or(0)).ok()?;
+        let meter: BodyMeter =
+            self.meter.detach(node::ports::check_list_limits(handler.call.request, &item.request).unwrap_or(0)).ok()?;
         let caller: Caller = self.caller_of(&item)?;
-        let call: Call = Call::of_forwarded(&item, node.config().call_timeout);
+        let call: Call = Call::from_forwarded(&item, node.config().call_timeout);
         let guards = (meter, self.connection_calls.token());
-        let (gateway, address, Item { id, request, .. }) = (self.gateway.clone(), self.address, item);
+        let (gateway, address, ForwardedCall { id, request, .. }) = (self.gateway.clone(), self.address, item);
         let task: AbortHandle = self.running.spawn(async move {
             let _guards = guards;
-            Reply::new(id, grpc::answer(&gateway, &handler, caller, address, request, call).await)
+            ForwardedReply::new(id, grpc::answer(&gateway, &handler, caller, address, request, call).await)
         });
         self.tasks.insert(id, task);
         self.last_id = id;
@@ -197,24 +198,28 @@ impl ForwardedStream {
     }
 
     /// Returns the caller of an item, or `None` if the stream's secret has been removed from the keys file.
-    fn caller_of(&self, item: &Item) -> Option<Caller> {
-        let keys = self.gateway.node.keys();
+    fn caller_of(&self, item: &ForwardedCall) -> Option<Caller> {
+        let keys = self.gateway.node.api_keys();
         let Some(secret) = &self.secret else {
-            if keys.are_asked_for() {
-                node::metrics::count(node::metrics::CALLS_WITHOUT_KEY);
+            if keys.has_file() {
+                node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             }
             return Some(Caller::Anonymous);
         };
-        matches!(keys.caller(Some(secret.as_bytes())), Ok(Identity::Node)).then(|| Caller::Node(intern(&item.key_id)))
+        matches!(keys.identify_caller(Some(secret.as_bytes())), Ok(CallerIdentity::Node))
+            .then(|| Caller::Node(intern(&item.key_id)))
     }
 
     /// Returns the first reply of a call that has ended, unless the call was cancelled.
-    fn finish(&mut self, result: Result<Reply, JoinError>) -> Option<Reply> {
-        let reply: Reply = match result {
+    fn finish(&mut self, result: Result<ForwardedReply, JoinError>) -> Option<ForwardedReply> {
+        let reply: ForwardedReply = match result {
             Ok(reply) => reply,
             Err(error) if error.is_panic() => {
                 let (id, _) = self.tasks.iter().find(|(_, task)| task.id() == error.id())?;
-                Reply::new(*id, Err(Error::OutcomeUnknown { reason: "the leader's handler failed".into() }.into()))
+                ForwardedReply::new(
+                    *id,
+                    Err(Error::OutcomeUnknown { reason: "the leader's handler failed".into() }.into()),
+                )
             }
             Err(_) => return None,
         };
@@ -223,21 +228,21 @@ impl ForwardedStream {
     }
 
     /// Returns the next part of a reply, and queues the rest.
-    fn next_part(&mut self, mut reply: Reply) -> Reply {
+    fn next_part(&mut self, mut reply: ForwardedReply) -> ForwardedReply {
         let Some(part) = reply.split_part() else { return reply };
         self.unsent_remainders.push_back(reply);
         part
     }
 
     /// Stops starting calls. Returns the notice for the sender, unless it has been sent.
-    fn close(&mut self) -> Option<Reply> {
+    fn close(&mut self) -> Option<ForwardedReply> {
         let was_closing: bool = std::mem::replace(&mut self.is_closing, true);
-        (!was_closing).then(|| Reply { id: self.last_id, is_closing: true, ..Reply::default() })
+        (!was_closing).then(|| ForwardedReply { id: self.last_id, is_closing: true, ..ForwardedReply::default() })
     }
 }
 
 /// Returns the next item, or `None` when the items end or hit a limit. It never resolves once they have been dropped.
-async fn next_item(items: &mut Option<MessageStream<Item>>) -> Option<Item> {
+async fn next_item(items: &mut Option<MessageStream<ForwardedCall>>) -> Option<ForwardedCall> {
     let Some(items) = items else { return pending().await };
     items.next().await?.ok()
 }

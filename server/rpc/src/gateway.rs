@@ -56,7 +56,7 @@ impl Gateway {
         mut message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
-        node::ports::count(handler.call.request, &message)?;
+        node::ports::check_list_limits(handler.call.request, &message)?;
         check_scope(caller, handler, &message)?;
         check_content(caller, handler, &message)?;
         if caller.is_customer() {
@@ -104,7 +104,7 @@ impl Gateway {
         message: Bytes,
         call: Call,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        let call = call.by(caller.key_id());
+        let call = call.with_key_id(caller.key_id());
         let is_marketer = caller.role() == Some(Role::Marketer);
         match is_marketer.then(|| staff::topic_rule(handler.call)) {
             Some(TopicRule::Sale) => sale_topics::put_sale(&self.calls, caller, message, call).boxed(),
@@ -120,7 +120,7 @@ impl Gateway {
         if let Some(role) = caller.role().filter(|role| !role.may_call(path)) {
             return Err(Error::Denied { role: role.name(), method: path.trim_start_matches('/').into() });
         }
-        node::ports::count(handler.call.request, message)?;
+        node::ports::check_list_limits(handler.call.request, message)?;
         check_scope(caller, handler, message)?;
         check_content(caller, handler, message)?;
         Ok(handler)
@@ -149,7 +149,7 @@ impl Gateway {
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let entry = self.audit.with_caller(caller, address, details);
-        self.audit.run_with_entry(entry, Call::within(self.node.config().call_timeout), action).await
+        self.audit.run_with_entry(entry, Call::with_timeout(self.node.config().call_timeout), action).await
     }
 
     /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.

@@ -18,7 +18,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use node::call::Call;
-use node::cluster::forward::AsBytes;
+use node::cluster::forward::BytesCodec;
 use node::error::Error;
 use node::ports::PREFIX_BYTES;
 use prost::Message;
@@ -73,7 +73,7 @@ where
             handle(request.map(|_| inbound)).map_ok(Response::new).boxed()
         });
         async move {
-            let mut grpc = tonic::server::Grpc::new(AsBytes).accept_compressed(CompressionEncoding::Gzip);
+            let mut grpc = tonic::server::Grpc::new(BytesCodec).accept_compressed(CompressionEncoding::Gzip);
             Ok::<_, Infallible>(grpc.streaming(method, HttpRequest::from_parts(head, Body::empty())).await)
         }
         .boxed()
@@ -107,7 +107,7 @@ where
     let serve = move |request: HttpRequest| {
         let method = method.clone();
         async move {
-            let mut grpc = with_gzip!(tonic::server::Grpc::new(AsBytes), gzip::SMALL_BYTES_MAX);
+            let mut grpc = with_gzip!(tonic::server::Grpc::new(BytesCodec), gzip::SMALL_BYTES_MAX);
             Ok::<_, Infallible>(grpc.server_streaming(method, request).await)
         }
         .boxed()

@@ -30,7 +30,7 @@ pub(crate) async fn keep_unknown_sale_settings(
         GetSaleRequest { namespace: request.namespace.clone(), sale_id: sale.id.clone(), ..Default::default() };
     let response = match get.answer(get_request.encode_to_vec().into(), call).await {
         // PutSale has its own errors for these.
-        Err(error) if Reason::NotFound.is_of(&error) || Reason::InvalidField.is_of(&error) => return Ok(message),
+        Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => return Ok(message),
         response => GetSaleResponse::decode(response?).map_err(|error| Error::Internal(error.to_string()))?,
     };
     let given = sale.clone();

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::deadline::is_out_of_time;
 use node::error::Error;
 use node::partition::Replica;
@@ -80,7 +80,7 @@ pub type ScannedRows<T> = Vec<(String, Option<T>)>;
 
 /// Lets the other nodes read this list. Call it once, when the handlers are created.
 pub fn serve<L: PagedList>(node: &Node) {
-    node.serve::<PartQuery<L>>();
+    node.queries().serve::<PartQuery<L>>();
 }
 
 /// Returns a page of a list, and the token of the next page. The page has every write that was acknowledged before the
@@ -101,7 +101,7 @@ pub async fn list<L: PagedList>(
     let mut remaining = match only_partition {
         Some(number) => {
             let partition = node.partition(number)?;
-            partition.barrier().await?;
+            partition.read_barrier().await?;
             position.partition = number;
             std::slice::from_ref(partition)
         }
@@ -115,8 +115,12 @@ pub async fn list<L: PagedList>(
     let mut queries_max = 1;
     while !remaining.is_empty() {
         // If a partition does not fill the page, ask several of those on other nodes at once.
-        let query_count =
-            remaining.iter().take(queries_max).take_while(|partition| partition.local().is_none()).count().max(1);
+        let query_count = remaining
+            .iter()
+            .take(queries_max)
+            .take_while(|partition| partition.local_replica().is_none())
+            .count()
+            .max(1);
         let mut queries = Vec::new();
         for partition in &remaining[..query_count] {
             let query = PartQuery {
@@ -126,7 +130,7 @@ pub async fn list<L: PagedList>(
                 bytes: budget.bytes as u64,
                 skipped,
             };
-            queries.push(async move { node.at(partition, &query, call).await });
+            queries.push(async move { node.query_partition(partition, &query, call).await });
         }
         for part in futures::future::join_all(queries).await {
             let part = part?;

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use node::alerts::raised;
+use node::alerts::pending_alerts;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::{Node, wire};
@@ -38,14 +38,14 @@ const DELIVERY_ATTEMPTS: u32 = 100;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<WatermarkQuery>();
+    node.queries().serve::<WatermarkQuery>();
 }
 
 /// Runs for as long as the node does, if `alerts.namespace` is set.
 pub(crate) async fn run(handler: AlertHandler) {
     let Some(namespace) = &handler.node.config().alerts_namespace else { return };
     loop {
-        let next = raised().next(handler.node.clock().mono());
+        let next = pending_alerts().next(handler.node.clock().mono());
         match next {
             Some(text) => schedule_until_stored(&handler, namespace, &text).await,
             None => sleep(POLL_INTERVAL).await,
@@ -58,7 +58,8 @@ async fn schedule_until_stored(handler: &AlertHandler, namespace: &str, text: &s
         let request = alert_request(&handler.node, namespace, text).await;
         for _ in 0..CALLS_PER_ID {
             if let Ok(Ok(_)) =
-                timeout(CALL_TIMEOUT, handler.triggers.call_leader(request.clone(), Call::within(CALL_TIMEOUT))).await
+                timeout(CALL_TIMEOUT, handler.triggers.call_leader(request.clone(), Call::with_timeout(CALL_TIMEOUT)))
+                    .await
             {
                 return;
             }
@@ -84,9 +85,11 @@ async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::Schedule
     let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
     let id = format!("alert-{}", uuid::Uuid::now_v7());
     // A due time in the past fires at once, even while the clock is held after a jump.
-    let watermark = node.at(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::within(POLL_INTERVAL)).await;
-    let due = watermark.map_or_else(|_| node.present(), Timestamp::from_millis);
-    let at = v1::when::When::At(wire::moment(due));
+    let watermark = node
+        .query_partition(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::with_timeout(POLL_INTERVAL))
+        .await;
+    let due = watermark.map_or_else(|_| node.current_time(), Timestamp::from_millis);
+    let at = v1::when::When::At(wire::timestamp_to_proto(due));
     v1::ScheduleRequest {
         namespace: namespace.to_owned(),
         id,

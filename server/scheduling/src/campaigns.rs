@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Replica, backlog};
-use node::security::api_keys::Scope;
-use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED, Violations};
+use node::security::api_keys::KeyScope;
+use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED_PREFIX, Violations};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, CampaignQuery};
@@ -21,7 +21,7 @@ use crate::topics::{TopicHandler, delivery};
 
 /// Lets the other nodes send the query of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<CampaignsQuery>();
+    node.queries().serve::<CampaignsQuery>();
 }
 
 impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
@@ -46,12 +46,12 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         let (after_topic, after_name) = v.finish(after.unwrap_or_default())?;
         // The gateway has checked the request's topic against the key.
         let topics = match message.topic.is_empty() {
-            true => self.node.keys().topic_scope(call.key_id()).unwrap_or_default().topics,
+            true => self.node.api_keys().topic_scope(call.key_id()).unwrap_or_default().topics,
             false => vec![message.topic],
         };
         let limit = size as u64 + 1;
         let query = CampaignsQuery { namespace, topics, name: message.name, after_topic, after_name, limit };
-        Ok(merge_page(self.node.at_all(&query, call).await?, size))
+        Ok(merge_page(self.node.query_all_partitions(&query, call).await?, size))
     }
 }
 
@@ -151,10 +151,10 @@ impl Query for CampaignsQuery {
     type Response = PartitionCampaigns;
 
     async fn run(&self, replica: &Replica) -> Result<PartitionCampaigns, Error> {
-        let dispatch_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader())?;
         let namespace = self.namespace.as_str();
-        let scope = Scope { topics: self.topics.clone(), ..Scope::default() };
-        let has_topic = |topic: &str| scope.has_topic(topic) && !topic.starts_with(RESERVED);
+        let scope = KeyScope { topics: self.topics.clone(), ..KeyScope::default() };
+        let has_topic = |topic: &str| scope.has_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
         let served = delivery::served_topics(&dispatch_state);
         let stored = replica.feed().topics();
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);

@@ -39,7 +39,7 @@ use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use node::Node;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use prost::Message;
 use proto::v1::executor_service_server::ExecutorServiceServer;
@@ -106,7 +106,11 @@ impl Scheduling {
     }
 
     /// Writes the metrics that are read at scrape time. `led_replicas` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led_replicas: &'a [Replica]) -> BoxFuture<'a, ()> {
+    pub fn write_metrics<'a>(
+        page: &'a mut MetricsPage,
+        node: &'a Node,
+        led_replicas: &'a [Replica],
+    ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             topics::delivery_metrics::delivery_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;

@@ -17,11 +17,11 @@ const UNBLOCK_DELAY: Delay = Delay::from_millis(1);
 
 /// Moves the virtual clock whenever an unblocked trigger of this partition waits for it.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.dispatchers();
+    let mut terms = partition.watch_dispatcher();
     loop {
         terms.mark_unchanged();
         let follow = async {
-            let Some(replica) = partition.led_here() else { return };
+            let Some(replica) = partition.led_replica() else { return };
             let mut progress = replica.feed().progress();
             loop {
                 let now = node.clock().wall();

@@ -23,8 +23,8 @@ use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::zones::Zones;
-use node::validate::RESERVED;
+use node::time::zones::TimeZones;
+use node::validate::RESERVED_PREFIX;
 use scheduler::command::{Kind, LocalTime, Reschedule, When};
 use scheduler::read::{self, LocalTrigger};
 use scheduler::reply::Reply;
@@ -39,7 +39,7 @@ const LOGGED_MAX: u64 = 100;
 
 /// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.dispatchers();
+    let mut terms = partition.watch_dispatcher();
     let mut handled_agreement = None;
     loop {
         let leads = terms.borrow_and_update().is_some();
@@ -59,7 +59,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 async fn run_pass_with_retry(node: &Node, partition: &Partition) {
     // Without a replica the term is about to end.
-    let Some(partition) = &partition.local() else { return std::future::pending().await };
+    let Some(partition) = &partition.local_replica() else { return std::future::pending().await };
     let number = partition.number();
     let mut pass = ZoneMovePass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
     while let Err(error) = pass.move_all().await {
@@ -83,14 +83,14 @@ async fn run_pass_with_retry(node: &Node, partition: &Partition) {
 struct ZoneMovePass<'a> {
     node: &'a Node,
     partition: &'a Replica,
-    zones: &'a Zones,
+    zones: &'a TimeZones,
     moved: u64,
     unresolved: u64,
 }
 
 impl ZoneMovePass<'_> {
     async fn move_all(&mut self) -> Result<(), Error> {
-        self.partition.barrier().await?;
+        self.partition.read_barrier().await?;
         self.move_gifts().await?;
         // A trigger that moves may pass the slot of its key to a blocked one, which then moves behind the cursor.
         let unresolved = self.unresolved;
@@ -143,7 +143,7 @@ impl ZoneMovePass<'_> {
             let (page, next) = self.partition.read_local(|rows| read::local_triggers(rows, after, PAGE_ROWS))?;
             let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
-            for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED)) {
+            for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED_PREFIX)) {
                 let LocalTrigger { namespace, id, generation, resolved, local } = trigger;
                 if let Some((to, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
                     let expected_generation = generation.number();
@@ -200,8 +200,8 @@ impl ZoneMovePass<'_> {
         }
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
             // A zone that the directory lacks comes from the built-in data, with its version.
-            Ok(resolved) => (resolved.moment.as_millis() != at && is_newer(&resolved.tzdb, &local.tzdb))
-                .then(|| (resolved.moment.as_millis(), LocalTime { tzdb: resolved.tzdb, ..local })),
+            Ok(resolved) => (resolved.timestamp.as_millis() != at && is_newer(&resolved.tzdb, &local.tzdb))
+                .then(|| (resolved.timestamp.as_millis(), LocalTime { tzdb: resolved.tzdb, ..local })),
             Err(error) => {
                 self.unresolved += 1;
                 if self.unresolved <= LOGGED_MAX {

@@ -2,7 +2,7 @@
 
 use node::cluster::{partition_list, protocol, replace_command, wrong_state};
 use node::error::Error;
-use node::health::report::{self, PATIENT, Report};
+use node::health::report::{self, HealthReport, LONG_SURVEY_TIMEOUT};
 use node::health::{alarms, forwarding};
 use node::partition::Partition;
 use raft::{CallError, ChangeError, Member};
@@ -34,7 +34,7 @@ impl AdminHandler {
                 });
             }
         };
-        if let Some(mismatch) = forwarding::stranger_at(&self.node, member).await {
+        if let Some(mismatch) = forwarding::describe_wrong_responder(&self.node, member).await {
             let expected = format!("expected the client port of node {node}, got {}: {mismatch}", member.endpoint);
             return Err(Error::invalid("endpoint", expected));
         }
@@ -55,14 +55,14 @@ impl AdminHandler {
     }
 
     /// Returns the report of the node at a member's address. The error is [`CallError::Refused`] if it can never join.
-    async fn probe_candidate(&self, member: &Member) -> Result<Report, CallError> {
+    async fn probe_candidate(&self, member: &Member) -> Result<HealthReport, CallError> {
         let raft = self.node.raft();
-        raft.probe(member, PATIENT).await?;
-        let level = self.node.partitions().iter().map(Partition::writes_at).max().unwrap_or(0);
-        if let Some(reason) = self.node.levels().objection(raft, member, level).await {
+        raft.probe(member, LONG_SURVEY_TIMEOUT).await?;
+        let level = self.node.partitions().iter().map(Partition::write_level).max().unwrap_or(0);
+        if let Some(reason) = self.node.cluster().levels.reason_not_to_join(raft, member, level).await {
             return Err(CallError::Refused(reason));
         }
-        let report = protocol::HEALTH.ask_at(raft, member, &(), PATIENT).await;
+        let report = protocol::HEALTH.ask_at(raft, member, &(), LONG_SURVEY_TIMEOUT).await;
         let report = report.map_err(|error| CallError::Unreachable(error.to_string()))?;
         if report.node != member.node {
             return Err(CallError::Refused(format!("the node there has node.id = {}", report.node)));
@@ -79,12 +79,12 @@ impl AdminHandler {
     }
 
     /// Rejects a member that lacks its replicas: adding it would succeed and repair nothing.
-    async fn check_replicas(&self, member: &Member, report: &Report) -> Result<(), Error> {
-        if self.node.layout().replicas().is_some() && !report.is_empty() {
+    async fn check_replicas(&self, member: &Member, report: &HealthReport) -> Result<(), Error> {
+        if self.node.cluster().layout.replicas().is_some() && !report.is_empty() {
             return Ok(());
         }
-        let survey = report::survey(&self.node, PATIENT).await;
-        match alarms::lost_replicas(&report::groups(&self.node, &survey), member.node, report).as_slice() {
+        let survey = report::survey(&self.node, LONG_SURVEY_TIMEOUT).await;
+        match alarms::lost_replicas(&report::group_statuses(&self.node, &survey), member.node, report).as_slice() {
             [] => Ok(()),
             lost_partitions => Err(needs_replacement_error(
                 member,

@@ -19,7 +19,7 @@ const FIRST_ATTEMPT_CLASSES: [Class; 3] = [Class::High, Class::Normal, Class::Lo
 
 /// Returns the sum of all topics without canaries, or `None` if the partition is not open on this node.
 pub(super) async fn count_triggers(partition: &Partition) -> Option<TopicCounts> {
-    let replica = partition.local()?;
+    let replica = partition.local_replica()?;
     let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     match tokio::time::timeout(WHEEL_TIMEOUT, wheel).await {
         Ok(wheel) => {
@@ -36,7 +36,7 @@ fn sum_topics(
     not_due: Option<&BTreeMap<LaneId, u64>>,
 ) -> Result<TopicCounts, StoreError> {
     let mut sum = TopicCounts::default();
-    for topic in topics.iter().filter(|topic| !canary::is_own(topic)) {
+    for topic in topics.iter().filter(|topic| !canary::is_canary_topic(topic)) {
         // In a lane that a pause or a rate holds back, only the rows show which due triggers have fired.
         let is_held_back = FIRST_ATTEMPT_CLASSES.iter().any(|class| topic.lanes[*class as usize].released.is_some());
         let counts = match not_due.filter(|_| !is_held_back) {

@@ -4,7 +4,7 @@ use std::collections::hash_map::{Entry, HashMap};
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::health::report;
 use node::leadership::{canary, dispatch};
@@ -14,7 +14,7 @@ use scheduling::executors::process;
 
 /// Lets the other nodes ask for the executors of the partitions that this node leads.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<ExecutorsQuery>();
+    node.queries().serve::<ExecutorsQuery>();
 }
 
 /// Returns the executors, and the partitions whose leaders have reported theirs in time.
@@ -30,8 +30,9 @@ async fn query_leader(node: &Node, partition: &Partition) -> Option<Vec<Executor
     if !partition.has_leader() {
         return None;
     }
-    let response = node.at(partition, &ExecutorsQuery {}, Call::within(report::QUICK));
-    Some(tokio::time::timeout(report::QUICK, response).await.ok()?.ok()?.executors)
+    let response =
+        node.query_partition(partition, &ExecutorsQuery {}, Call::with_timeout(report::SHORT_SURVEY_TIMEOUT));
+    Some(tokio::time::timeout(report::SHORT_SURVEY_TIMEOUT, response).await.ok()?.ok()?.executors)
 }
 
 #[derive(prost::Message)]
@@ -49,8 +50,9 @@ impl Query for ExecutorsQuery {
     type Response = ExecutorsResponse;
 
     async fn run(&self, replica: &Replica) -> Result<ExecutorsResponse, Error> {
-        let dispatcher_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
-        let sessions = dispatcher_state.status.sessions.iter().filter(|session| !canary::is_session(session));
+        let dispatcher_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader())?;
+        let sessions =
+            dispatcher_state.dispatcher.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let mut executors = Vec::<ExecutorStatus>::new();
         let mut index_by_process = HashMap::<_, usize>::new();
         for session in sessions {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{FutureExt, future, stream};
 use node::Node;
 use node::error::Error;
-use node::health::forwarding::{self, Identity};
+use node::health::forwarding::{self, NodeIdentity};
 use node::leadership::canary;
 use node::partition::Partition;
 use rpc::calls::MessageStream;
@@ -44,8 +44,10 @@ impl Health for AdminHandler {
 
 /// Returns the route that answers the probes of other nodes. On the wire, a stream of one message is a unary response.
 pub(crate) fn identity_route(node: &Node) -> axum::Router {
-    let identity = Identity::of(node);
-    rpc::grpc::watch_router(forwarding::PATH, move |_, ()| future::ok(stream::iter([Ok(identity.clone())])).boxed())
+    let identity = NodeIdentity::of(node);
+    rpc::grpc::watch_router(forwarding::IDENTIFY_PATH, move |_, ()| {
+        future::ok(stream::iter([Ok(identity.clone())])).boxed()
+    })
 }
 
 async fn send_changes(
@@ -63,7 +65,7 @@ async fn send_changes(
         if is_stopping {
             return events.send(Err(Error::ShuttingDown.into())).await.ok();
         }
-        is_stopping = tokio::time::timeout(WATCH_INTERVAL, node.stopping()).await.is_ok();
+        is_stopping = tokio::time::timeout(WATCH_INTERVAL, node.lifecycle().wait_until_stopping()).await.is_ok();
     }
     None
 }
@@ -81,7 +83,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     };
     match is_serving {
         None => ServingStatus::ServiceUnknown,
-        Some(true) if !node.is_leaving() => ServingStatus::Serving,
+        Some(true) if !node.lifecycle().is_leaving() => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
     }
 }

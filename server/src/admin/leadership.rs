@@ -10,7 +10,7 @@ use node::cluster::fitness::Cause;
 use node::cluster::{partition_list, wrong_state};
 use node::error::Error;
 use node::health::drain;
-use node::health::report::{self, Missing, Survey};
+use node::health::report::{self, MissingReport, Survey};
 use proto::admin::v1;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use rpc::calls::AnyNodeHandler;
@@ -33,17 +33,21 @@ impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
         if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let survey = report::survey(&self.node, report::QUICK).await;
+        let survey = report::survey(&self.node, report::SHORT_SURVEY_TIMEOUT).await;
         let status = partition.group().status();
         let target = choose_new_leader(&status, self.node.raft().id(), message.to, &survey)?;
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
-        if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
-            self.check_reachable(partition.number(), target, "lead", report::PATIENT).await?;
+        if matches!(survey.get(&target), Some(Err(MissingReport::Unreachable))) {
+            self.check_reachable(partition.number(), target, "lead", report::LONG_SURVEY_TIMEOUT).await?;
         }
         // Transfer even if this node is the target: that confirms that it still leads.
         partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
         let leadership = partition.group().leadership().borrow().clone();
-        self.node.pins().change(self.node.raft(), partition.number(), status.leadership.term, Some(target)).await;
+        self.node
+            .cluster()
+            .pins
+            .change(self.node.raft(), partition.number(), status.leadership.term, Some(target))
+            .await;
         let leader = leadership.leader.map_or(0, |leader| leader.node);
         Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned: true })
     }
@@ -60,9 +64,10 @@ impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
         if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let was_pinned_to = self.node.pins().of(partition.number()).unwrap_or(0);
+        let was_pinned_to = self.node.cluster().pins.pinned_node(partition.number()).unwrap_or(0);
         self.node
-            .pins()
+            .cluster()
+            .pins
             .change(self.node.raft(), partition.number(), partition.group().status().leadership.term, None)
             .await;
         Ok(v1::UnpinLeaderResponse { was_pinned_to })
@@ -78,7 +83,7 @@ impl AdminHandler {
     ) -> Result<v1::DrainNodeResponse, Status> {
         let member = self.find_member(message.node)?;
         let (action, timeout) =
-            if message.undo { ("be undrained", RESTART_TIMEOUT) } else { ("be drained", report::PATIENT) };
+            if message.undo { ("be undrained", RESTART_TIMEOUT) } else { ("be drained", report::LONG_SURVEY_TIMEOUT) };
         let unfit_cause = self.node.fitness().cause_of(message.node);
         let is_this_node = message.node == self.node.raft().id();
         // An unfit node cannot reliably tell whether it is safe to stop. So it relies on the check of the node that
@@ -101,16 +106,17 @@ impl AdminHandler {
         }
         let drained = !message.undo;
         // The change takes effect even if the disk fails: that is a common reason for a drain.
-        self.node.drained().set(message.node, drained);
+        self.node.cluster().drained.set(message.node, drained);
         self.node.raft().set_draining(drained);
         let node = self.node.clone();
-        let save_task = tokio::task::spawn_blocking(move || node.drained().save(message.node, &node.config().data));
+        let save_task =
+            tokio::task::spawn_blocking(move || node.cluster().drained.save(message.node, &node.config().data));
         if drained {
             self.hand_over_to_unfit_voters().await?;
             self.run_membership_change(|node| async move { node.raft().drain().await }).await?;
         }
         // A disk that hangs must not make the drain hang. The task saves the change when the disk responds again.
-        if let Ok(save_result) = tokio::time::timeout(report::PATIENT, save_task).await
+        if let Ok(save_result) = tokio::time::timeout(report::LONG_SURVEY_TIMEOUT, save_task).await
             && let Err(error) = save_result.unwrap_or_else(|panic| Err(panic.into()))
         {
             let node = message.node;
@@ -128,13 +134,13 @@ impl AdminHandler {
         call: Call,
     ) -> Result<v1::DrainNodeResponse, Status> {
         let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
-        let Some(endpoint) = call.pass_on_to(&error) else {
+        let Some(endpoint) = call.forwarding_address(&error) else {
             return Err(Error::UnknownNode { node: message.node }.into());
         };
         let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
-        match client.drain_node(call.passed_on(message)).await {
+        match client.drain_node(call.forwarded_request(message)).await {
             Ok(response) => Ok(response.into_inner()),
-            Err(status) => Err(match node::cluster::forward::failed(status) {
+            Err(status) => Err(match node::cluster::forward::error_from_status(status) {
                 Error::OutcomeUnknown { .. } => {
                     Error::OutcomeUnknown { reason: format!("node {} did not answer at {endpoint}", message.node) }
                 }
@@ -148,7 +154,7 @@ impl AdminHandler {
     /// wait for them forever, and stopping the node would give them to such a voter anyway.
     async fn hand_over_to_unfit_voters(&self) -> Result<(), Error> {
         let own_id = self.node.raft().id();
-        let survey = report::survey(&self.node, report::PATIENT).await;
+        let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT).await;
         let mut sole_voter_partitions = Vec::new();
         for partition in self.node.partitions() {
             let status = partition.group().status();
@@ -173,7 +179,7 @@ impl AdminHandler {
 
     /// Rejects a request about a node that does not answer. Clients do not retry this error.
     async fn check_reachable(&self, partition: u32, node: u64, action: &str, timeout: Duration) -> Result<(), Error> {
-        if report::answers(&self.node, node, timeout).await {
+        if report::responds_within(&self.node, node, timeout).await {
             return Ok(());
         }
         let reason = format!("node {node} is unreachable, so it cannot {action}. Try again when it is up");
@@ -220,7 +226,9 @@ fn choose_new_leader(status: &raft::GroupStatus, own_id: u64, to: u64, survey: &
         }
         // It may have the whole log, but would serve nothing until it has applied it.
         _ => match unapplied_entries(target).filter(|entries| *entries > 0 && target != own_id) {
-            Some(entries) => Err(Error::MembershipBusy { reason: drain::behind(target, status.partition, entries) }),
+            Some(entries) => {
+                Err(Error::MembershipBusy { reason: drain::lag_message(target, status.partition, entries) })
+            }
             None => Ok(target),
         },
     }

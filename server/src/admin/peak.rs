@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
 use node::partition::Replica;
@@ -25,7 +25,7 @@ const MINUTE: Delay = Delay::from_secs(60);
 
 /// Lets other nodes query this node's backlog. Returns the handler of `Forecast`, which must be among `calls`.
 pub(super) fn serve(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
-    node.serve::<BacklogQuery>();
+    node.queries().serve::<BacklogQuery>();
     calls.iter().find(|handler| handler.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
 }
 
@@ -35,8 +35,8 @@ pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Res
     let threshold = node.config().peak_per_minute;
     let request = ForecastRequest {
         topic: String::new(),
-        step: Some(wire::delay(MINUTE)),
-        span: Some(wire::delay(FORECAST_SPAN)),
+        step: Some(wire::delay_to_proto(MINUTE)),
+        span: Some(wire::delay_to_proto(FORECAST_SPAN)),
     };
     let response = forecast.answer(request.encode_to_vec().into(), call).await?;
     let cells = ForecastResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?.cells;
@@ -45,7 +45,7 @@ pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Res
         return Ok(Some(format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)));
     }
     // Count the backlog second, so that a peak that fires between the two reads is not missed.
-    let backlog: u64 = node.at_all(&BacklogQuery {}, call).await?.into_iter().sum();
+    let backlog: u64 = node.query_all_partitions(&BacklogQuery {}, call).await?.into_iter().sum();
     Ok((backlog >= threshold).then(|| format!("a peak is in progress: {backlog} triggers are due and have not ended")))
 }
 
@@ -63,7 +63,7 @@ impl Query for BacklogQuery {
         let (not_due, topics, snapshot) = wheel.await?;
         replica.read_snapshot(&snapshot, |rows| {
             let mut backlog = 0;
-            for topic in topics.iter().filter(|topic| !topic.is_paused() && !canary::is_own(topic)) {
+            for topic in topics.iter().filter(|topic| !topic.is_paused() && !canary::is_canary_topic(topic)) {
                 for lane in Class::DELIVERED.map(|class| topic.lane(class)) {
                     let (live, _) = read::lane_counts(rows, lane)?;
                     backlog += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));

@@ -114,11 +114,11 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
         let running_move =
             state.latest_move.clone().filter(|(_, move_task)| move_task.clone().now_or_never().is_none());
         let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, context.call).await?;
-        let is_new_count = self.node.layout().replicas() != Some(plan.replicas);
+        let is_new_count = self.node.cluster().layout.replicas() != Some(plan.replicas);
         if running_move.is_none() || is_new_count {
             // A move that failed between two calls must not start again unnoticed.
             if let Some((failed_move, error)) = state.take_failure()
-                && !error.may_retry(node::wire::Retry::Later)
+                && !error.may_retry(node::wire::RetryHorizon::Later)
                 && plan.moves.first() == Some(&failed_move)
             {
                 return Err(error);
@@ -133,7 +133,7 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
         if is_new_count {
             let term = context.partition.group().status().leadership.term;
             tracing::info!(replicas = plan.replicas, "an operator changed the number of replicas");
-            self.node.layout().change(self.node.raft(), term, plan.replicas).await;
+            self.node.cluster().layout.change_count(self.node.raft(), term, plan.replicas).await;
         }
         if without != 0 {
             state.removal = Some((without, Instant::now()));
@@ -146,7 +146,10 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
         let mut response = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
         let Some((current_move, move_task)) = current_move else { return Ok(response) };
         response.moves.retain(|planned| *planned != current_move);
-        match tokio::time::timeout(context.call.left() / 2, move_task).await.unwrap_or(Ok(MoveProgress::Unfinished)) {
+        match tokio::time::timeout(context.call.time_left() / 2, move_task)
+            .await
+            .unwrap_or(Ok(MoveProgress::Unfinished))
+        {
             Ok(MoveProgress::Finished) => response.finished = Some(current_move),
             Ok(MoveProgress::Unfinished) => response.moves.insert(0, current_move),
             Err(error) => {
@@ -164,7 +167,7 @@ impl AdminHandler {
         let started_at = Instant::now();
         while started_at.elapsed() < CHANGE_TIMEOUT {
             // Boxing keeps the future of the caller small.
-            let rebalance = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout)));
+            let rebalance = Box::pin(self.call_leader(request, Call::with_timeout(self.node.config().call_timeout)));
             if rebalance.await?.moves.is_empty() {
                 return Ok(());
             }
@@ -196,8 +199,8 @@ impl AdminHandler {
         }
         let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
         // The survey also updates this node's replica count.
-        let survey = report::survey(&self.node, report::PATIENT.min(call.left() / 2)).await;
-        let current_count = self.node.layout().replicas();
+        let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT.min(call.time_left() / 2)).await;
+        let current_count = self.node.cluster().layout.replicas();
         let replicas = Some(replicas).filter(|count| *count > 0).or(current_count).or(self.node.config().replicas);
         let replicas = replicas.ok_or_else(|| {
             Error::invalid("replicas", "expected a number such as 3, because this cluster has no replica count yet")
@@ -211,7 +214,11 @@ impl AdminHandler {
                 let remedy = format!("Start it, or run `bosingak cluster replace-node {node}`");
                 return Err(wrong_state(0, format!("node {node} does not respond, or has lost its data. {remedy}")));
             }
-            hosts.push(Host { node: *node, zone: self.node.layout().zone(*node).unwrap_or_default(), available });
+            hosts.push(Host {
+                node: *node,
+                zone: self.node.cluster().layout.zone(*node).unwrap_or_default(),
+                available,
+            });
         }
 
         let placement = (0..).zip(self.node.raft().placement().await);

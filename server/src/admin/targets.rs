@@ -99,21 +99,25 @@ impl TargetNode {
 
 #[cfg(test)]
 mod tests {
-    use node::health::report::{ReplicaReport, Report};
+    use node::health::report::{HealthReport, ReplicaReport};
 
     use super::*;
 
     /// Node 1 has three partitions of 100 MiB, and node 2 has only partition 0.
-    fn targets(second: Report) -> MoveTargets {
+    fn targets(second: HealthReport) -> MoveTargets {
         let replicas =
             |vacant: [bool; 3]| vacant.map(|vacant| ReplicaReport { vacant, ..ReplicaReport::default() }).into();
-        let first = Report { replicas: replicas([false; 3]), replica_bytes: vec![100 * MIB; 3], ..Report::default() };
-        let second = Report { replicas: replicas([false, true, true]), ..second };
+        let first = HealthReport {
+            replicas: replicas([false; 3]),
+            replica_bytes: vec![100 * MIB; 3],
+            ..HealthReport::default()
+        };
+        let second = HealthReport { replicas: replicas([false, true, true]), ..second };
         MoveTargets::from_survey(&Survey::from([(1, Ok(first)), (2, Ok(second))]), true)
     }
 
     fn with_room(mib: u64) -> MoveTargets {
-        targets(Report { spare_bytes: Some(mib * MIB), ..Report::default() })
+        targets(HealthReport { spare_bytes: Some(mib * MIB), ..HealthReport::default() })
     }
 
     fn obstacle(targets: &MoveTargets, moves: &[(u32, u64, u64)]) -> Option<String> {
@@ -137,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_drained_node_can_be_accepted() {
-        let drained = Report { drained: true, unfit: "it is drained".into(), ..Report::default() };
+        let drained = HealthReport { drained: true, unfit: "it is drained".into(), ..HealthReport::default() };
         let survey = Survey::from([(2, Ok(drained))]);
         let is_rejected =
             |accepts_drained| obstacle(&MoveTargets::from_survey(&survey, accepts_drained), &[(1, 0, 2)]).is_some();
@@ -147,8 +151,8 @@ mod tests {
     #[test]
     fn an_unhealthy_node_may_only_lose_replicas() {
         for (report, reason) in [
-            (Report { unfit: "its clock is wrong".into(), ..Report::default() }, "its clock is wrong"),
-            (Report { halted: vec![0], ..Report::default() }, "its replica of partition 0 has halted"),
+            (HealthReport { unfit: "its clock is wrong".into(), ..HealthReport::default() }, "its clock is wrong"),
+            (HealthReport { halted: vec![0], ..HealthReport::default() }, "its replica of partition 0 has halted"),
         ] {
             let targets = targets(report);
             assert_eq!(obstacle(&targets, &[(1, 1, 2)]).unwrap(), format!("node 2 cannot take partition 1: {reason}"));

@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 
 use leader::dues::NextEntry;
 use node::error::Error;
-use node::leadership::dispatch::Standing;
+use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
 use node::validate::Violations;
-use node::wire::{self, Range};
+use node::wire::{self, MillisRange};
 use proto::admin::v1;
 use scheduler::dispatcher::{SessionlessWork, Status, WaitCause};
 use scheduler::time::{Delay, Timestamp};
@@ -37,7 +37,7 @@ impl AdminHandler {
     /// finished. A real clock that runs behind the machine's is moved in one step.
     pub(super) async fn advance(&self, message: v1::AdvanceClockRequest) -> Result<v1::AdvanceClockResponse, Error> {
         let clock = self.node.clock();
-        let behind = clock.behind_machine();
+        let behind = clock.lag();
         if !clock.is_virtual() && behind.is_none() {
             return Err(Error::ClockNotVirtual);
         }
@@ -45,12 +45,12 @@ impl AdminHandler {
         use v1::advance_clock_request::Target;
         let target = match message.target {
             Some(Target::By(by)) => {
-                clock.wall().after(wire::delay_of(&mut violations, "by", &by, Range(0, ADVANCE_MS_MAX)))
+                clock.wall().after(wire::delay_from_proto(&mut violations, "by", &by, MillisRange(0, ADVANCE_MS_MAX)))
             }
             Some(Target::To(to)) => {
-                let to = wire::moment_of(&mut violations, "to", &to);
+                let to = wire::timestamp_from_proto(&mut violations, "to", &to);
                 violations.require(to.since(clock.wall()).as_millis() <= ADVANCE_MS_MAX, "to", || {
-                    format!("expected a time at most 20 years from now, got {}", wire::moment(to))
+                    format!("expected a time at most 20 years from now, got {}", wire::timestamp_to_proto(to))
                 });
                 to
             }
@@ -64,7 +64,9 @@ impl AdminHandler {
             let by = match message.target {
                 // Use the duration directly. The clock is running, and nodes that move by the same duration stay in
                 // step.
-                Some(Target::By(by)) => wire::delay_of(&mut Violations::new(), "by", &by, Range(0, ADVANCE_MS_MAX)),
+                Some(Target::By(by)) => {
+                    wire::delay_from_proto(&mut Violations::new(), "by", &by, MillisRange(0, ADVANCE_MS_MAX))
+                }
                 _ => target.since(clock.wall()),
             };
             if !clock.catch_up(by) {
@@ -72,7 +74,7 @@ impl AdminHandler {
                     format!("expected at most {behind} (how far this clock is behind the machine's), got {by}");
                 return Err(Error::invalid("target", expected));
             }
-            return Ok(v1::AdvanceClockResponse { now: Some(wire::moment(clock.wall())), fired: 0 });
+            return Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall())), fired: 0 });
         }
         let unfired_before = self.unfired_count();
         let started_at = Instant::now();
@@ -85,7 +87,7 @@ impl AdminHandler {
             clock.advance_to(next.map_or(target, |next| next.min(target)));
         }
         let fired = unfired_before.saturating_sub(self.unfired_count());
-        Ok(v1::AdvanceClockResponse { now: Some(wire::moment(clock.wall())), fired })
+        Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall())), fired })
     }
 
     fn unfired_count(&self) -> u64 {
@@ -94,7 +96,7 @@ impl AdminHandler {
 
     /// Returns the leader replicas among the nodes that share the clock.
     fn leader_replicas(&self) -> Vec<Replica> {
-        self.node.companions().iter().flat_map(node::Node::led).collect()
+        self.node.process_nodes().iter().flat_map(node::Node::led_replicas).collect()
     }
 
     /// Waits until everything due has fired and no work is in progress. Returns the present time and the next stop.
@@ -120,18 +122,19 @@ impl AdminHandler {
 
     /// Returns the state of every partition, and when shares of limits may move next. Returns `None` if they are
     /// moving, or if a partition has no leader, does not answer, or has changed meanwhile.
-    async fn partition_states(&self) -> Option<(Vec<(Standing, NextEntry)>, Option<Timestamp>)> {
+    async fn partition_states(&self) -> Option<(Vec<(DispatchStatus, NextEntry)>, Option<Timestamp>)> {
         let leaders = self.leader_replicas();
         if leaders.len() != self.node.partitions().len() {
             return None;
         }
-        let dispatchers = futures::future::join_all(leaders.iter().map(|replica| backlog::standing(replica))).await;
+        let dispatchers =
+            futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
         let next_share_move = node::peers::shares::settle(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so no entry may have been applied since any report.
         let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
             let next = partition.feed().next_entry();
             let index = partition.feed().progress().borrow().index;
-            dispatcher.filter(|dispatcher| dispatcher.index == index).map(|dispatcher| (dispatcher, next))
+            dispatcher.filter(|dispatcher| dispatcher.applied_index == index).map(|dispatcher| (dispatcher, next))
         });
         Some((states.collect::<Option<_>>()?, next_share_move))
     }
@@ -147,7 +150,7 @@ enum ClockMove {
 
 /// Decides from one view of all partitions whether the clock may move, and how far.
 fn next_stop(
-    states: Vec<(Standing, NextEntry)>,
+    states: Vec<(DispatchStatus, NextEntry)>,
     now: Timestamp,
     real_elapsed: Duration,
     absent: &mut AbsentExecutors,
@@ -165,12 +168,12 @@ fn next_stop(
         }
         // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
         // delivered than the rate allows.
-        if dispatcher.status.lanes.iter().any(|lane| lane.cause == Some(WaitCause::RateLimit)) {
-            stops.extend(dispatcher.wake);
+        if dispatcher.dispatcher.lanes.iter().any(|lane| lane.cause == Some(WaitCause::RateLimit)) {
+            stops.extend(dispatcher.next_wake);
         }
-        is_idle &= !dispatcher.is_proposing && dispatcher.status.undecided == 0;
+        is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided == 0;
         renewals += dispatcher.renewals;
-        statuses.push(dispatcher.status);
+        statuses.push(dispatcher.dispatcher);
     }
     let abandoned = absent.abandoned_work(&statuses, renewals, now, real_elapsed);
     is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
@@ -254,7 +257,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
-    fn standing(left: usize, polled: usize, polls: u64) -> [Status; 1] {
+    fn statuses(left: usize, polled: usize, polls: u64) -> [Status; 1] {
         let until = |count: usize| (count > 0).then(|| Timestamp::from_millis(1_030_000));
         [Status {
             sessions: Vec::new(),
@@ -277,7 +280,7 @@ mod tests {
     fn an_executor_that_lost_its_stream_has_two_seconds_to_reconnect() {
         let mut absent = AbsentExecutors::default();
         let mut abandoned_work = |left, ms, checks| {
-            let mut look = || absent.abandoned_work(&standing(left, 0, 0), 0, NOW, Duration::from_millis(ms)).count;
+            let mut look = || absent.abandoned_work(&statuses(left, 0, 0), 0, NOW, Duration::from_millis(ms)).count;
             (0..checks).map(|_| look()).last()
         };
         assert_eq!(abandoned_work(3, 100, 1), Some(0));
@@ -293,7 +296,7 @@ mod tests {
     fn polled_work_has_the_time_of_its_lease() {
         let mut absent = AbsentExecutors::default();
         let mut abandoned_work =
-            |polls, now, s| absent.abandoned_work(&standing(0, 2, polls), 0, now, Duration::from_secs(s));
+            |polls, now, s| absent.abandoned_work(&statuses(0, 2, polls), 0, now, Duration::from_secs(s));
         assert_eq!(abandoned_work(5, NOW, 1).count, 0);
         assert_eq!(abandoned_work(6, NOW, 21).count, 0);
         assert_eq!(abandoned_work(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
@@ -306,7 +309,7 @@ mod tests {
     fn a_renewal_gives_polled_work_another_lease() {
         let mut absent = AbsentExecutors::default();
         let mut abandoned_work =
-            |renewals, s| absent.abandoned_work(&standing(0, 1, 1), renewals, NOW, Duration::from_secs(s));
+            |renewals, s| absent.abandoned_work(&statuses(0, 1, 1), renewals, NOW, Duration::from_secs(s));
         assert_eq!(
             [(0, 0), (1, 20), (1, 49), (1, 50)].map(|(renewals, s)| abandoned_work(renewals, s).count),
             [0, 0, 0, 1]
@@ -317,18 +320,18 @@ mod tests {
     fn the_clock_moves_only_when_every_partition_knows_its_next_due_time() {
         let stop = |entries: [NextEntry; 2]| {
             let states = entries.map(|next| {
-                let [status] = standing(0, 0, 0);
+                let [status] = statuses(0, 0, 0);
                 let (lateness, targets) = Default::default();
                 (
-                    Standing {
-                        status,
-                        polled: Vec::new(),
+                    DispatchStatus {
+                        dispatcher: status,
+                        polled_topics: Vec::new(),
                         lateness,
                         targets,
-                        index: 1,
+                        applied_index: 1,
                         is_proposing: false,
                         renewals: 0,
-                        wake: None,
+                        next_wake: None,
                     },
                     next,
                 )

@@ -31,7 +31,7 @@ struct CheckpointAddress {
 impl CheckpointHandle {
     /// Takes a checkpoint that contains the entry `index`: on this node if it has a replica, and else on the leader.
     pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<CheckpointHandle, Error> {
-        let has_local_replica = partition.complete().is_some();
+        let has_local_replica = partition.complete_replica().is_some();
         let leader = partition.leader();
         let keeper = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
             Error::NoQuorum { partition: partition.number(), reason: "this node does not know its leader".into() }
@@ -53,8 +53,11 @@ impl CheckpointHandle {
 
 impl CheckpointAddress {
     async fn request(&self, action: Action, timeout: Duration) -> Result<CheckpointResponse, Error> {
-        let response =
-            self.node.at_node(self.keeper, &self.partition, CheckpointRequest { id: self.id, action: Some(action) });
+        let response = self.node.queries().query_node(
+            self.keeper,
+            &self.partition,
+            CheckpointRequest { id: self.id, action: Some(action) },
+        );
         tokio::time::timeout(timeout, response).await.map_err(|_| Error::NoQuorum {
             partition: self.partition.number(),
             reason: format!("node {} did not take or read its checkpoint within {timeout:?}", self.keeper),

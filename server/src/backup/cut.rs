@@ -79,9 +79,11 @@ async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<Check
 /// Calls a partition's leader, and returns its applied index. `Action::Unspecified` neither holds nor releases.
 async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold_id: u64) -> Result<u64, Error> {
     let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold: hold_id };
-    let response =
-        tokio::time::timeout(CLUSTER_TIMEOUT, handler.handle_on_any_node("", request, Call::within(CLUSTER_TIMEOUT)))
-            .await;
+    let response = tokio::time::timeout(
+        CLUSTER_TIMEOUT,
+        handler.handle_on_any_node("", request, Call::with_timeout(CLUSTER_TIMEOUT)),
+    )
+    .await;
     let timed_out = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };
     Ok(response.map_err(timed_out)??.index)
 }

@@ -24,7 +24,7 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         let current_term = || partition.group().leadership().borrow().term;
         if message.action() == Action::Release {
             let term_of_hold = self.fences.release(number, message.hold);
-            partition.barrier().await?;
+            partition.read_barrier().await?;
             if term_of_hold != Some(current_term()) {
                 let reason = "its leader changed during the backup, or the checkpoints took too long".into();
                 return Err(Error::NoQuorum { partition: number, reason });

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::cluster::at::NodeQuery;
+use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::machine::Rows;
+use node::replica::machine::RaftRows;
 use parking_lot::Mutex;
 use prost::Message;
 use raft::backup::Checkpoint;
@@ -145,7 +145,7 @@ struct LocalCheckpoint {
 
 impl LocalCheckpoint {
     fn describe(&self) -> anyhow::Result<CheckpointResponse> {
-        let meta = scheduler::read::meta(&Rows(&self.checkpoint.open()?))?;
+        let meta = scheduler::read::meta(&RaftRows(&self.checkpoint.open()?))?;
         let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             path.metadata().map(|metadata| File { name, bytes: metadata.len() })
@@ -161,7 +161,7 @@ impl LocalCheckpoint {
 
     fn accounts(&self, time_ms: u64) -> anyhow::Result<CheckpointResponse> {
         let mut accounts = Accounts::default();
-        accounts.add(&Rows(&self.checkpoint.open()?), time_ms)?;
+        accounts.add(&RaftRows(&self.checkpoint.open()?), time_ms)?;
         Ok(CheckpointResponse { data: serde_json::to_vec(&accounts)?.into(), ..CheckpointResponse::default() })
     }
 
@@ -181,7 +181,8 @@ impl LocalCheckpoint {
 
 async fn take(partition: &Partition, index: u64) -> Result<LocalCheckpoint, Error> {
     let unavailable = |reason: &str| Error::NoQuorum { partition: partition.number(), reason: reason.into() };
-    let group = partition.local().ok_or_else(|| unavailable("the chosen node has no replica of it"))?.group().clone();
+    let group =
+        partition.local_replica().ok_or_else(|| unavailable("the chosen node has no replica of it"))?.group().clone();
     let mut applied = group.applied();
     let catch_up = async { applied.wait_for(|applied| *applied >= index).await.map(drop) };
     let too_far_behind = "the chosen replica is too far behind";

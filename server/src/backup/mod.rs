@@ -18,11 +18,11 @@ use std::time::Duration;
 use domain::recovery::{self, Command, Recovery};
 use node::Node;
 use node::error::Error;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
-use node::partition::commands::wrapped;
+use node::partition::commands::wrap_business_command;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
-use node::wire::moment_of;
+use node::wire::timestamp_from_proto;
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
@@ -36,7 +36,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Lets backups take checkpoints on this node.
 pub(crate) fn serve(node: &Node) {
-    node.serve_node::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
+    node.queries().serve_node::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
 }
 
 impl LeaderHandler<RecordBackupRequest> for AdminHandler {
@@ -46,7 +46,7 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
         message: RecordBackupRequest,
     ) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
-        let backup_at = Violations::check(|violations| moment_of(violations, "time", &time))?.as_millis();
+        let backup_at = Violations::check(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
         commit(context.partition, Command { backup_at, ..Command::default() }).await?;
         Ok(RecordBackupResponse {})
     }
@@ -54,8 +54,9 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
 
 /// Commits a command, also while the disk is low.
 async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
-    let proposal = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
-    proposal.answer().await?.accepted(partition.number()).map(drop)
+    let proposal =
+        partition.proposer().propose_internal(wrap_business_command::<Recovery>(DEFAULT_NAMESPACE, &command))?;
+    proposal.answer().await?.into_result(partition.number()).map(drop)
 }
 
 fn backup_error(error: impl std::fmt::Display) -> Error {
@@ -63,7 +64,7 @@ fn backup_error(error: impl std::fmt::Display) -> Error {
 }
 
 /// Writes the age of the newest backup.
-pub(crate) fn write_age_metric(page: &mut Page, node: &Node) {
+pub(crate) fn write_age_metric(page: &mut MetricsPage, node: &Node) {
     page.gauge(
         AGE_METRIC,
         "Age of the newest complete backup, or of this node's data directory if there is no backup.",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use node::error::Error;
-use node::wire::moment;
+use node::wire::timestamp_to_proto;
 use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::recovery_service_server::RecoveryService;
 use proto::admin::v1::{BackupChunk, BackupManifest, BackupRequest, BackupResponse};
@@ -42,7 +42,7 @@ impl RecoveryService for AdminHandler {
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = send_all(&handler, &parts) => result,
-                () = handler.node.stopping() => Err(Error::ShuttingDown),
+                () = handler.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             };
             if let Err(error) = result {
                 tracing::warn!(%error, "a backup did not finish");
@@ -75,7 +75,7 @@ async fn send_all(handler: &AdminHandler, parts: &PartSender) -> Result<(), Erro
     }
     let manifest_part = BackupManifest {
         json: manifest.text().map_err(backup_error)?,
-        time: Some(moment(Timestamp::from_millis(manifest.time_ms))),
+        time: Some(timestamp_to_proto(Timestamp::from_millis(manifest.time_ms))),
         needs_gift_key: manifest.gift_key_fingerprint.is_some(),
         cluster: manifest.cluster,
     };

@@ -13,8 +13,8 @@ use std::sync::LazyLock;
 
 use fuzz::Target;
 use node::config::units::{format_duration, format_size, parse_size};
-use node::config::{Config, Values};
-use node::time::zones::Zones;
+use node::config::{Config, OptionValues};
+use node::time::zones::TimeZones;
 
 /// Every target of this crate.
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];
@@ -36,7 +36,7 @@ pub const CONFIG: Target = Target::new("server-config", config).rounds(4_000).al
 pub const UNITS: Target = Target::new("server-units", units);
 
 /// The bundled time zones, which are the same on every machine.
-static ZONES: LazyLock<Zones> = LazyLock::new(Zones::bundled);
+static ZONES: LazyLock<TimeZones> = LazyLock::new(TimeZones::bundled);
 
 fn local_time(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
@@ -59,14 +59,14 @@ fn local_time(input: &[u8]) -> bool {
 
 fn config(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
-    let mut values = Values::defaults();
+    let mut values = OptionValues::defaults();
     let file_result = values.read_text("node.toml", text).and_then(|()| Config::check(&values).map(drop));
     let mut lines = text.lines();
     if let (Some(flag), Some(variable)) = (lines.next(), lines.next()) {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         let _ = values.read_flag(flag).and_then(|()| Config::check(&values).map(drop));
         let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         let variable = (format!("BOSINGAK__{name}"), value.to_owned());
         let _ = values.read_environment([variable]).and_then(|()| Config::check(&values).map(drop));
     }

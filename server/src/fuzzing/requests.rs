@@ -4,11 +4,11 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use node::cluster::protocol::{ClockReport, Wire};
+use node::cluster::protocol::{ClockReport, WireFormat};
 use node::error::Error;
 use node::replica::routing;
 use node::validate::Violations;
-use node::wire::{self, Range};
+use node::wire::{self, MillisRange};
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::v1;
@@ -130,12 +130,12 @@ fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
     let defaults = record::default_settings();
     let settings = accepted_value(convert::topic_settings(&defaults, &request.limits.unwrap_or_default()))?;
     for partition in 0..PARTITIONS {
-        let share = node::cluster::shares::share_of(&settings, partition, PARTITIONS);
+        let share = node::cluster::shares::even_share(&settings, partition, PARTITIONS);
         let command =
             SetTopic { namespace: namespace.clone(), topic: request.name.clone(), version: 1, settings: Some(share) };
         assert_applies(Kind::SetTopic(command));
     }
-    let settings = Some(node::cluster::shares::share_of(&settings, 0, PARTITIONS));
+    let settings = Some(node::cluster::shares::even_share(&settings, 0, PARTITIONS));
     Some(Kind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
 }
 
@@ -263,10 +263,10 @@ fn watch(request: v1::WatchRequest) -> bool {
 
 fn forecast(request: v1::ForecastRequest) -> bool {
     let mut violations = Violations::new();
-    let any_duration = Range(1, u64::MAX);
-    let step = request.step.map(|step| wire::delay_of(&mut violations, "step", &step, any_duration));
+    let any_duration = MillisRange(1, u64::MAX);
+    let step = request.step.map(|step| wire::delay_from_proto(&mut violations, "step", &step, any_duration));
     let step = step.unwrap_or(Delay::from_millis(60_000));
-    let span = request.span.map(|span| wire::delay_of(&mut violations, "span", &span, any_duration));
+    let span = request.span.map(|span| wire::delay_from_proto(&mut violations, "span", &span, any_duration));
     let span = span.unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(60)));
     if accepted_value(violations.finish(())).is_none() {
         return false;

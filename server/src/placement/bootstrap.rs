@@ -34,7 +34,7 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
     let members = if config.members.is_empty() { vec![own_member] } else { config.members.clone() };
     let mut first_layout = read_layout(&config.data)
         .with_context(|| format!("cannot read {}", config.data.join(LAYOUT_FILE).display()))?;
-    let was_removed = first_layout.is_some() && node.layout().replicas().is_some();
+    let was_removed = first_layout.is_some() && node.cluster().layout.replicas().is_some();
     if raft.status().iter().all(|group| group.health == raft::Health::Vacant) && !was_removed {
         first_layout = match config.replicas {
             Some(replicas) => {
@@ -57,7 +57,7 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
         }
     };
     if let Some(replicas) = replicas {
-        node.layout().begin(raft, replicas).await;
+        node.cluster().layout.set_initial_count(raft, replicas).await;
     }
     Ok(())
 }

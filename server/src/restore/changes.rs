@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 use domain::calendar::{self, Calendars};
 use domain::recovery::{self, Recovery};
 use domain::sale::{self, Order, Sale, Sales, VoucherState};
-use node::cluster::shares::share_of;
-use node::partition::commands::wrapped;
+use node::cluster::shares::even_share;
+use node::partition::commands::wrap_business_command;
 use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
 use scheduler::command::{DeleteTopic, Kind, Pause, SetPause, SetTopic};
@@ -68,7 +68,7 @@ pub(super) fn align_topics(replicas: &mut [RestoredReplica]) -> Result<(), Error
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
                 partition_zero.apply_command_at_level(LEVEL_0_4, Kind::DeleteTopic(command))?;
             } else {
-                let settings = Some(share_of(&settings, 0, partitions));
+                let settings = Some(even_share(&settings, 0, partitions));
                 partition_zero.apply_command(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
             }
         }
@@ -84,7 +84,8 @@ pub(super) fn align_calendars(replicas: &mut [RestoredReplica]) -> Result<(), Er
             for copy in calendar::rows(&replica.rows(), &namespace)? {
                 if copy.version > calendar::row(&partition_zero.rows(), &namespace, &copy.id)?.version {
                     let command = calendar::Command { id: copy.id.clone(), kind: Some(calendar::Kind::Copy(copy)) };
-                    partition_zero.apply_command_at_level(LEVEL_0_3, wrapped::<Calendars>(&namespace, &command))?;
+                    partition_zero
+                        .apply_command_at_level(LEVEL_0_3, wrap_business_command::<Calendars>(&namespace, &command))?;
                 }
             }
         }
@@ -108,7 +109,7 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
     })?;
     for closed in &sales {
         let kind = Some(sale::Kind::Close(sale::CloseSale { sale: closed.sale.clone() }));
-        replica.apply_command(wrapped::<Sales>(&closed.namespace, &sale::Command { kind }))?;
+        replica.apply_command(wrap_business_command::<Sales>(&closed.namespace, &sale::Command { kind }))?;
     }
     Ok(sales)
 }
@@ -132,7 +133,7 @@ pub(super) fn mark_gifts(
             former: former_secrets,
             ..Default::default()
         };
-        replica.apply_command_at_level(LEVEL_0_4, wrapped::<Recovery>(namespace, &command))?;
+        replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(namespace, &command))?;
     }
     Ok(gifts.len())
 }
@@ -149,7 +150,7 @@ pub(super) fn mark_key_lost(
     lost.gifts_for_review += sent.len();
     for (namespace, gift) in unsent.into_iter().chain(sent) {
         let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
-        replica.apply_command_at_level(LEVEL_0_4, wrapped::<Recovery>(&namespace, &command))?;
+        replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
         let states = order.vouchers.iter().map(|voucher| order.voucher_state(voucher, now, LEVEL_0_4));
@@ -163,6 +164,8 @@ pub(super) fn mark_key_lost(
 
 /// Records the backup's time, because a backup does not contain the record of its own completion.
 pub(super) fn record_backup(partition_zero: &mut RestoredReplica, backup_at: u64) -> Result<(), Error> {
-    partition_zero
-        .apply_command(wrapped::<Recovery>(DEFAULT_NAMESPACE, &recovery::Command { backup_at, ..Default::default() }))
+    partition_zero.apply_command(wrap_business_command::<Recovery>(
+        DEFAULT_NAMESPACE,
+        &recovery::Command { backup_at, ..Default::default() },
+    ))
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::Domains;
-use node::replica::machine::{self, Rows};
+use node::replica::machine::{self, RaftRows};
 use prost::Message;
 use raft::restore::Source;
 use raft::{Batch, Store};
@@ -40,7 +40,7 @@ impl RestoredReplica {
 
     /// Opens rows whose last entry has this index.
     pub fn new(partition: u32, store: Store, index: u64) -> Result<RestoredReplica, Error> {
-        let machine = Machine::open(Domains, &Rows(&store))?;
+        let machine = Machine::open(Domains, &RaftRows(&store))?;
         Ok(RestoredReplica { partition, store, machine, index, is_read_only: false })
     }
 
@@ -60,8 +60,8 @@ impl RestoredReplica {
         Ok(self.store.write(batch).map_err(raft::Error::from)?)
     }
 
-    pub fn rows(&self) -> Rows<'_> {
-        Rows(&self.store)
+    pub fn rows(&self) -> RaftRows<'_> {
+        RaftRows(&self.store)
     }
 
     pub fn watermark(&self) -> Timestamp {
@@ -86,7 +86,7 @@ impl RestoredReplica {
         batch.put(&scheduler::keys::meta(), &meta.to_value());
         self.write(batch)?;
         self.index = self.index.max(index);
-        Ok(self.machine.restored(&Rows(&self.store))?)
+        Ok(self.machine.restored(&RaftRows(&self.store))?)
     }
 
     /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
@@ -114,7 +114,7 @@ impl RestoredReplica {
     }
 
     fn apply(&mut self, index: u64, entry: Bytes) -> Result<Vec<Reply>, Error> {
-        let rows = Rows(&self.store);
+        let rows = RaftRows(&self.store);
         let mut overlay = Overlay::new(&rows);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay).map_err(|halt| {
             let reason = format!("partition {} {halt}", self.partition);
@@ -124,7 +124,7 @@ impl RestoredReplica {
             }
         })?;
         let mut batch = Batch::default();
-        machine::write(&overlay, &mut batch);
+        machine::write_overlay(&overlay, &mut batch);
         self.store.write(batch).map_err(raft::Error::from)?;
         Ok(applied.replies)
     }

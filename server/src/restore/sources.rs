@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use node::cluster::partition_list;
-use node::replica::machine::Rows;
+use node::replica::machine::RaftRows;
 use raft::restore::{Source, Survivor};
 use scheduler::record::Meta;
 
@@ -149,7 +149,7 @@ impl SourceDirectory {
             SourceContent::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
         };
         let Some(source) = source else { return Ok(None) };
-        let meta = scheduler::read::meta(&Rows(&source.open_rows()?))?;
+        let meta = scheduler::read::meta(&RaftRows(&source.open_rows()?))?;
         let info = CopyInfo { dir: self.path.clone(), is_backup: self.manifest().is_some(), last: source.last(), meta };
         Ok(Some((source, info)))
     }

@@ -5,7 +5,7 @@
 //!
 //! The old partition is called the **parent**, and the new ones are its **children**.
 
-use node::cluster::shares::share_of;
+use node::cluster::shares::even_share;
 use node::replica::routing;
 use raft::restore::Target;
 use raft::{Batch, Store};
@@ -96,7 +96,7 @@ impl Children for PartitionSplit {
     }
 
     fn share(&self, child: usize, settings: &TopicSettings) -> TopicSettings {
-        share_of(settings, self.children[child].partition, self.count)
+        even_share(settings, self.children[child].partition, self.count)
     }
 
     fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {

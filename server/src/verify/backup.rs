@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
-use node::replica::machine::Rows;
+use node::replica::machine::RaftRows;
 use raft::verify::{Damage, Finding, Partition};
 use scheduler::upgrade::build_level;
 use sha2::{Digest, Sha256};
@@ -63,7 +63,7 @@ fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
                 store: &store,
                 applied: partition.index,
             }));
-            Ok(accounts.add(&Rows(&store), manifest.time_ms)?)
+            Ok(accounts.add(&RaftRows(&store), manifest.time_ms)?)
         };
         if let Err(error) = check() {
             report.findings.push(damage(path, error));

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use node::replica::machine::Rows;
+use node::replica::machine::RaftRows;
 use raft::verify::{Finding, Partition};
 use scheduler::upgrade::build_level;
 use scheduler::verify::{Problem, Summary};
@@ -80,7 +80,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let mut newer_build_error = None;
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If this record is unreadable, the check of the rows reports it.
-        let level = scheduler::read::meta(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
+        let level = scheduler::read::meta(&RaftRows(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > build_level() {
             newer_build_error = Some(Error::Newer { dir: dir.to_owned(), level });
         } else {
@@ -100,10 +100,10 @@ fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
             problems.push(problem);
         }
     };
-    let result = scheduler::verify::rows(&Rows(partition.store), &mut record_problem).and_then(|mut summary| {
+    let result = scheduler::verify::rows(&RaftRows(partition.store), &mut record_problem).and_then(|mut summary| {
         // Series are checked against their triggers, so those must be consistent first.
         if summary.problems == 0 {
-            domain::series::verify(&Rows(partition.store), &mut |problem| {
+            domain::series::verify(&RaftRows(partition.store), &mut |problem| {
                 summary.problems += 1;
                 record_problem(problem);
             })?;

@@ -56,7 +56,7 @@ async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
     assert_eq!(subjects, [&["namespace=shop"; 4][..], &["namespace=shop sender_id=kim"]].concat());
     // Each leader runs the pass over older gifts by itself.
     let is_cleaned = |partition: &&node::partition::Partition| {
-        partition.led_here().is_some_and(|replica| replica.read_local(domain::gift::is_cleaned).expect("read"))
+        partition.led_replica().is_some_and(|replica| replica.read_local(domain::gift::is_cleaned).expect("read"))
     };
     until(async || (partitions().filter(is_cleaned).count() == 3).then_some(())).await;
     nodes.cluster.shutdown().await;

@@ -45,7 +45,7 @@ async fn prepared(clock: &Clock) -> (World, Timestamp) {
     }
     world.put_product("coffee", 4_500).await;
     let due = clock.wall().after(Delay::from_secs(1_800));
-    let send = Some(gift::SendTime { when: Some(gift::send_time::When::At(node::wire::moment(due))) });
+    let send = Some(gift::SendTime { when: Some(gift::send_time::When::At(node::wire::timestamp_to_proto(due))) });
     for id in GIFTS {
         world.gifts().reserve(gift::ReserveRequest { send: send.clone(), ..reservation(id) }).await.unwrap();
     }
@@ -73,7 +73,7 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
     world.gifts().cancel_gift(gift::CancelGiftRequest { gift_id: "g0".into(), ..Default::default() }).await.unwrap();
 
     world.advance(1_800).await;
-    until(async || world.one.partitions().iter().all(|it| replica(it).present() >= due).then_some(())).await;
+    until(async || world.one.partitions().iter().all(|it| replica(it).current_time() >= due).then_some(())).await;
     let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
     assert!(cancelled.over && !first.resumed && !duplicate.resumed);
     assert!(row(&world, "g1").is_some_and(|row| row.begun.is_some()), "the turn did not use the preparation");
@@ -97,7 +97,7 @@ async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now
     use gift::Channel::{Email, Kakao, Sms};
     let (world, due) = prepared(&Clock::behind(Delay::from_days(1))).await;
     world.advance(1_800).await;
-    until(async || world.one.partitions().iter().all(|it| replica(it).present() >= due).then_some(())).await;
+    until(async || world.one.partitions().iter().all(|it| replica(it).current_time() >= due).then_some(())).await;
     let begin = async |busy: gift::Channel| {
         let (without_provider, busy) = (vec![Kakao.into()], vec![busy.into()]);
         let request = gift::BeginSendRequest {
@@ -141,7 +141,7 @@ async fn a_day_has_the_same_gifts_once_they_are_indexed() {
     }
     let midnight = crate::world::NOON_BEFORE + 43_200_000;
     let [send_from, send_to] =
-        [0, 86_400_000].map(|ms| Some(node::wire::moment(Timestamp::from_millis(midnight + ms))));
+        [0, 86_400_000].map(|ms| Some(node::wire::timestamp_to_proto(Timestamp::from_millis(midnight + ms))));
     let (later, earlier) = (send_to, send_from);
     let search = gift::SearchGiftsRequest { send_from: later, send_to: earlier, ..Default::default() };
     let summary = gift::SummarizeGiftsRequest { send_from: later, send_to: earlier, ..Default::default() };

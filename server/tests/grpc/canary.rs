@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use node::leadership::canary::{NAMESPACE, TOPIC};
 use node::partition::Partition;
-use node::replica::change_buffer::Changed;
+use node::replica::change_buffer::ChangeKind;
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::v1;
@@ -140,12 +140,12 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
         let changes = replica(partition).feed().changes_after(started.index, |_| true).expect("kept");
         let mut told = 0;
         for change in &changes {
-            match &change.what {
-                Changed::Trigger { namespace, id } => {
+            match &change.kind {
+                ChangeKind::Trigger { namespace, id } => {
                     assert!(**namespace == *NAMESPACE && id.starts_with(TOPIC), "{namespace}/{id}");
                     told += u64::from(change.index <= index);
                 }
-                Changed::Released { .. } => panic!("{change:?}"),
+                ChangeKind::Released { .. } => panic!("{change:?}"),
             }
         }
         // A canary needs up to four entries: to schedule it, fire it, complete it and raise the floor.
@@ -163,7 +163,7 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
 /// deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
-    let clock = Clock::standing_now();
+    let clock = Clock::virtual_now();
     let one = One::open(tempfile::tempdir().expect("a directory"), clock.clone(), |_| {}).await;
     let advance = async |seconds: i64| {
         advance_clock(&one.channel, seconds).await;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::join_all;
 use node::call::Call;
-use node::cluster::forward::{AsBytes, CallStream, Item, Reply};
+use node::cluster::forward::{BytesCodec, CallStream, ForwardedCall, ForwardedReply};
 use node::error::Error;
 use node::ports::FORWARD_PATH;
 use node::wire::status::{self, Reason};
@@ -54,7 +54,7 @@ impl Leader {
 
     fn set_secrets(&self, secrets: &[&str]) {
         std::fs::write(self.dir.path().join("keys.toml"), format!("node_secrets = {secrets:?}")).expect("written");
-        self.node().keys().reload();
+        self.node().api_keys().reload();
     }
 
     async fn open(&self, key: &str) -> Result<RawStream, Status> {
@@ -63,31 +63,31 @@ impl Leader {
         request.metadata_mut().insert("authorization", format!("Bearer {key}").parse().expect("a header"));
         let mut grpc = tonic::client::Grpc::new(channel(&self.endpoint));
         grpc.ready().await.expect("connected");
-        let replies = within(grpc.streaming(request, FORWARD_PATH.parse().expect("a path"), AsBytes)).await?;
+        let replies = within(grpc.streaming(request, FORWARD_PATH.parse().expect("a path"), BytesCodec)).await?;
         Ok(RawStream { items, replies: replies.into_inner() })
     }
 }
 
 impl RawStream {
     /// Sends the last items, and returns the ids of the calls that are answered, in order.
-    async fn finish(mut self, items: &[Item]) -> Vec<u64> {
+    async fn finish(mut self, items: &[ForwardedCall]) -> Vec<u64> {
         items.iter().for_each(|item| self.items.unbounded_send(item.encode_to_vec().into()).expect("open"));
         self.items.close_channel();
         let mut ids: Vec<u64> = Vec::new();
         while let Some(reply) = within(self.replies.message()).await.expect("no error") {
-            let reply: Reply = Reply::decode(reply).expect("a reply");
+            let reply: ForwardedReply = ForwardedReply::decode(reply).expect("a reply");
             ids.extend((!reply.is_closing).then_some(reply.id));
         }
         ids
     }
 }
 
-fn item<R: Request>(id: u64, request: &R) -> Item {
-    Item { id, ..Call::within(PATIENCE).item(R::CALL.path, request.encode_to_vec().into()) }
+fn item<R: Request>(id: u64, request: &R) -> ForwardedCall {
+    ForwardedCall { id, ..Call::with_timeout(PATIENCE).to_forwarded_call(R::CALL.path, request.encode_to_vec().into()) }
 }
 
 async fn send<R: Request>(stream: &CallStream, call: Call, request: &R) -> Option<Result<R::Response, Error>> {
-    let result = stream.call(call.item(R::CALL.path, request.encode_to_vec().into())).await?;
+    let result = stream.call(call.to_forwarded_call(R::CALL.path, request.encode_to_vec().into())).await?;
     Some(result.map(|response| R::Response::decode(response).expect("a response")))
 }
 
@@ -98,23 +98,23 @@ fn get(id: &str) -> v1::GetRequest {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
     let leader = Leader::start("limits.connection_age_max=0ms").await;
-    let (stream, call) = (leader.stream().await, Call::within(PATIENCE));
+    let (stream, call) = (leader.stream().await, Call::with_timeout(PATIENCE));
     let found = async |id: &str| send(&stream, call, &get(id)).await.expect("started").expect("found").trigger.unwrap();
 
     let headers = http::HeaderMap::from_iter([("traceparent".parse().unwrap(), http::HeaderValue::from_static(TRACE))]);
-    let traced: Call = call.traced(TraceParent::of(&headers));
+    let traced: Call = call.with_trace(TraceParent::from_headers(&headers));
     send(&stream, traced, &after("a", "t", HOUR)).await.expect("started").expect("scheduled");
     assert_eq!(found("a").await.traceparent, TRACE);
 
     let taken = send(&stream, call, &after("a", "other", HOUR)).await.expect("started").expect_err("taken");
-    assert!(Reason::AlreadyExists.is_of(&taken), "{taken:?}");
+    assert!(Reason::AlreadyExists.matches(&taken), "{taken:?}");
     assert!(status::rpc_status(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
 
     let code: String = rpc::codes::generate(domain::product::CodeForm::Base32, 0);
     let voucher = sale::v1::UseVoucherRequest { code, ..Default::default() };
     for (key, is_denied) in [("unknown", true), ("operator", false)] {
-        let error = send(&stream, call.by(key), &voucher).await.expect("started").expect_err("no voucher");
-        assert_eq!(Reason::PermissionDenied.is_of(&error), is_denied, "{key}: {error:?}");
+        let error = send(&stream, call.with_key_id(key), &voucher).await.expect("started").expect_err("no voucher");
+        assert_eq!(Reason::PermissionDenied.matches(&error), is_denied, "{key}: {error:?}");
     }
 
     // The request is a unary call, and the response has several parts.
@@ -132,7 +132,7 @@ async fn a_slow_call_is_overtaken_and_can_be_cancelled() {
     let secret: String = "a".repeat(32);
     leader.set_secrets(&[&secret]);
     let (slow, invalid) = (item(1, &after("", "t", HOUR)), item(2, &get("")));
-    let cancel = Item { id: 1, is_cancelled: true, ..Item::default() };
+    let cancel = ForwardedCall { id: 1, is_cancelled: true, ..ForwardedCall::default() };
     for (items, expected) in [([slow.clone(), invalid], &[2, 1][..]), ([slow, cancel], &[])] {
         let answered = async || leader.open(&format!("node.{secret}")).await.expect("open").finish(&items).await;
         until(async || (answered().await == expected).then_some(())).await;
@@ -152,7 +152,7 @@ async fn only_a_current_node_secret_may_forward_and_a_rotation_fails_no_call() {
     leader.set_secrets(&[&new]);
     assert!(raw.finish(&[item(1, &get("a"))]).await.is_empty());
 
-    let (request, call) = (after("a", "t", HOUR), Call::within(PATIENCE));
+    let (request, call) = (after("a", "t", HOUR), Call::with_timeout(PATIENCE));
     assert!(!leader.node().forward_to(&leader.endpoint, &request, call).await.expect("scheduled").replayed);
     assert!(!Arc::ptr_eq(&stream, &leader.stream().await));
     leader.cluster.shutdown().await;
@@ -167,15 +167,15 @@ async fn a_closing_connection_answers_or_hands_back_each_call() {
         let mut ids = (0_u32..).map(|number| format!("{caller}-{number}"));
         loop {
             let id: String = ids.next().expect("an id");
-            match send(&stream, Call::within(PATIENCE), &after(&id, "t", HOUR)).await {
+            match send(&stream, Call::with_timeout(PATIENCE), &after(&id, "t", HOUR)).await {
                 Some(result) => drop(result.expect("scheduled")),
                 None => return id,
             }
         }
     };
     for id in within(join_all((0..8).map(&until_handed_back))).await {
-        let found = until(async || send(&*leader.stream().await, Call::within(PATIENCE), &get(&id)).await).await;
-        assert!(Reason::NotFound.is_of(&found.expect_err("never started")));
+        let found = until(async || send(&*leader.stream().await, Call::with_timeout(PATIENCE), &get(&id)).await).await;
+        assert!(Reason::NotFound.matches(&found.expect_err("never started")));
     }
     leader.cluster.shutdown().await;
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use node::cluster::forward::AsBytes;
+use node::cluster::forward::BytesCodec;
 use node::validate::{BATCH_ITEMS_MAX, EXECUTOR_TOPICS_MAX};
 use prost_reflect::{Kind, MessageDescriptor};
 use proto::limits::max_items;
@@ -41,7 +41,7 @@ async fn send(one: &One, path: &str, message: Vec<u8>, is_compressed: bool) -> R
     let client = tonic::client::Grpc::new(one.channel.clone());
     let mut client = if is_compressed { client.send_compressed(Gzip) } else { client };
     client.ready().await.expect("connected");
-    let responses = client.server_streaming(Request::new(message.into()), path.parse().expect("a path"), AsBytes);
+    let responses = client.server_streaming(Request::new(message.into()), path.parse().expect("a path"), BytesCodec);
     responses.await?.into_inner().try_collect().await
 }
 

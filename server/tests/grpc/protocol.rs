@@ -32,7 +32,7 @@ async fn health_covers_every_service_and_reports_each_change_once() {
     assert_eq!(next(&mut process).await, Some(ServingStatus::Serving));
     assert_eq!(next(&mut gifts).await, Some(ServingStatus::Serving));
     for (drained, status, ready) in [(true, ServingStatus::NotServing, "503"), (false, ServingStatus::Serving, "200")] {
-        one.server.node().drained().set(one.server.node().raft().id(), drained);
+        one.server.node().cluster().drained.set(one.server.node().raft().id(), drained);
         assert_eq!(next(&mut gifts).await, Some(status));
         assert!(page(one.server.addresses().admin, "/readyz").await.starts_with(&format!("HTTP/1.1 {ready}")));
     }

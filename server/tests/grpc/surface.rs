@@ -136,7 +136,7 @@ async fn a_malformed_request_to_watch_a_record_is_an_invalid_argument() {
         let mut client = tonic::client::Grpc::new(one.channel.clone());
         client.ready().await.expect("connected");
         let request = tonic::Request::new(bytes::Bytes::from_static(&[0xff]));
-        let call = client.server_streaming(request, path.parse().expect("a path"), node::cluster::forward::AsBytes);
+        let call = client.server_streaming(request, path.parse().expect("a path"), node::cluster::forward::BytesCodec);
         let status = within(call).await.expect_err(path);
         assert_eq!(status.code(), Code::InvalidArgument, "{path}: {status}");
     }

@@ -149,14 +149,18 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     assert!(site.get("w-0").await.unreadable);
     assert!(site.schedule("new", PHONE).await.unwrap_err().message().contains("is not the key"));
     assert!(
-        node::health::warnings::of(site.one.server.node(), Vec::new()).iter().any(|text| text.contains("default.key"))
+        node::health::warnings::for_cluster(site.one.server.node(), Vec::new())
+            .iter()
+            .any(|text| text.contains("default.key"))
     );
 
     site.write_key("a");
     letters.requeue_dead_letter(v1::RequeueDeadLetterRequest { id: "w-0".into(), ..Default::default() }).await.unwrap();
     assert_eq!(work.deliveries().await[0].payload, PHONE);
     assert!(
-        node::health::warnings::of(site.one.server.node(), Vec::new()).iter().all(|text| !text.contains("default.key"))
+        node::health::warnings::for_cluster(site.one.server.node(), Vec::new())
+            .iter()
+            .all(|text| !text.contains("default.key"))
     );
 
     // After a key is destroyed, the namespace can continue with a new one.
@@ -226,7 +230,7 @@ fn encrypted_payloads_stay_readable_in_their_namespace() {
     for name in ["shop.key", "mall.key"] {
         std::fs::write(keys.path().join(name), "0123456789abcdef".repeat(4)).unwrap();
     }
-    let keyring = Keyring::of(Some(keys.path())).unwrap();
+    let keyring = Keyring::from_directory(Some(keys.path())).unwrap();
     let key = keyring.key("shop").unwrap();
     let mut golden = golden::Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sealed"));
     let kept = Bytes::from(golden.bytes("payload", &key.seal("order-1", PHONE.as_bytes())));
@@ -234,8 +238,8 @@ fn encrypted_payloads_stay_readable_in_their_namespace() {
     golden.bytes("fingerprint", &key.fingerprint(7).to_be_bytes());
     golden.done();
     assert_eq!(plain_len(&kept), PHONE.len());
-    assert_eq!(keyring.open("shop", kept.clone()), Ok(PHONE.into()));
-    assert!(keyring.open("mall", kept).is_err());
+    assert_eq!(keyring.unseal("shop", kept.clone()), Ok(PHONE.into()));
+    assert!(keyring.unseal("mall", kept).is_err());
 }
 
 /// Release 0.3.0 stored `1.1` for a `payloadJson` of `1.10`.

@@ -55,7 +55,7 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
     let new = Placed::start(planned, &clock).await;
     let mut hosts: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
     for node in new.all().map(|one| one.server.node()) {
-        assert_eq!(node.layout().replicas(), Some(3));
+        assert_eq!(node.cluster().layout.replicas(), Some(3));
         for partition in replicas(node) {
             hosts.entry(partition).or_default().push(&node.config().zone);
         }

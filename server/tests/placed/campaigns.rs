@@ -18,7 +18,7 @@ async fn a_campaign_continues_in_more_partitions() {
     let (dir, new_dir) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let backup = dir.path().join("backup");
     let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partitions = 2).await;
-    until(async || old.partitions().iter().all(|it| it.writes_at() == FEATURE_LEVEL).then_some(())).await;
+    until(async || old.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
     let (labels, when) = (json!({ "campaign": "spring" }), json!({ "after": "0s" }));
     let member = |at| json!({ "id": format!("m{at}"), "topic": "mail", "labels": labels, "when": when });
     schedule_all(&old.channel, (0..100).map(member)).await;

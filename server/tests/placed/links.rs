@@ -22,7 +22,7 @@ async fn keys_chains_and_a_parent_continue_in_sixteen_partitions() {
     let (dir, new_dir) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let backup = dir.path().join("backup");
     let old = One::single(tempfile::tempdir().expect("a directory"), Clock::real(), |it| it.partitions = 4).await;
-    until(async || old.partitions().iter().all(|it| it.writes_at() == FEATURE_LEVEL).then_some(())).await;
+    until(async || old.partitions().iter().all(|it| it.write_level() == FEATURE_LEVEL).then_some(())).await;
     let keyed = |key, at| json!({ "id": format!("{{key{key}}}-{at}"), "concurrency": { "key": format!("key{key}") } });
     schedule_all(&old.channel, (0..10).flat_map(|at| (0..100).map(move |key| keyed(key, at)))).await;
     let step = |chain, at: u32| match at {

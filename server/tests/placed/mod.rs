@@ -12,7 +12,7 @@ use client::Client;
 use client::retry::Policy;
 use futures::future::join_all;
 use node::Node;
-use node::config::{Config, Values};
+use node::config::{Config, OptionValues};
 use node::security::vault::Vault;
 use node::time::clock::Clock;
 use proto::calls::Request;
@@ -41,7 +41,7 @@ async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=NODES {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         let own = [
             format!("node.id={node}"),
             format!("node.data={}", dir.path().join("data").display()),
@@ -80,7 +80,7 @@ struct Placed {
 impl Placed {
     /// Starts a cluster with one replica of each partition, in which one node has only partition 0.
     async fn new(key: &Path) -> Placed {
-        let clock = Clock::standing_at(Timestamp::from_millis(NOON_BEFORE));
+        let clock = Clock::virtual_at(Timestamp::from_millis(NOON_BEFORE));
         let placed = Placed::start(plan(key, &["cluster.replicas=1"]).await, &clock).await;
         assert_eq!(replicas(placed.node()), [0]);
         placed.work().await;
@@ -90,11 +90,11 @@ impl Placed {
     async fn start(planned: Vec<Planned>, clock: &Clock) -> Placed {
         let starting = planned.into_iter().map(async |Planned { config, listeners, dir }| {
             let server = Server::start(config, listeners, clock.clone()).await.expect("starts");
-            server.node().ready().await;
+            server.node().wait_until_ready().await;
             One { channel: channel(&server.addresses().client.to_string()), server, dir, holder: None }
         });
         let mut others = within(join_all(starting)).await;
-        Node::introduce(&others.iter().map(|one| one.server.node().clone()).collect::<Vec<_>>());
+        Node::link_process_nodes(&others.iter().map(|one| one.server.node().clone()).collect::<Vec<_>>());
         others.sort_by_key(|one| replicas(one.server.node()).len());
         let one = others.remove(0);
         Placed { client: connect(&one).await, world: World { one, script: Default::default() }, others }
@@ -188,5 +188,5 @@ async fn connect(one: &One) -> Client {
 
 /// Returns the partitions of which a node has a replica.
 pub fn replicas(node: &Node) -> Vec<u32> {
-    node.partitions().iter().filter_map(|partition| partition.local()).map(|replica| replica.number()).collect()
+    node.partitions().iter().filter_map(|partition| partition.local_replica()).map(|replica| replica.number()).collect()
 }

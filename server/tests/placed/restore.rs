@@ -76,7 +76,7 @@ async fn only_the_lost_partition_comes_from_the_backup() {
 
     let config = planned[0].config.clone();
     let new = Placed::start(planned, &clock).await;
-    let topics = new.leader(lost).await.server.node().partitions()[lost].local().expect("a replica");
+    let topics = new.leader(lost).await.server.node().partitions()[lost].local_replica().expect("a replica");
     until(async || topics.feed().topics().iter().any(|it| it.name == "mail" && it.settings.paused).then_some(())).await;
     drop(topics);
     new.send(v1::ResumeNamespaceRequest { namespace: "*".into() }).await;

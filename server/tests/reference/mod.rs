@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
-use node::config::{Kind, OPTIONS, units};
+use node::config::{OPTIONS, ValueKind, units};
 use node::wire::status::{REASONS, http_status};
 use parking_lot::Mutex;
 
@@ -59,13 +59,13 @@ fn the_configuration_page_is_current() {
     check("configuration.md", &text);
 }
 
-fn values(kind: Kind) -> String {
+fn values(kind: ValueKind) -> String {
     let duration = |ms| units::format_duration(Duration::from_millis(ms));
     match kind {
-        Kind::Duration(min, max) => format!("a duration from {} to {}", duration(min), duration(max)),
-        Kind::Size(min, max) => format!("a size from {} to {}", units::format_size(min), units::format_size(max)),
-        Kind::Address => "an IP address and a port".into(),
-        Kind::Integer(..) | Kind::Text | Kind::OneOf(_) | Kind::List => kind.expectation(),
+        ValueKind::Duration(min, max) => format!("a duration from {} to {}", duration(min), duration(max)),
+        ValueKind::Size(min, max) => format!("a size from {} to {}", units::format_size(min), units::format_size(max)),
+        ValueKind::Address => "an IP address and a port".into(),
+        ValueKind::Integer(..) | ValueKind::Text | ValueKind::OneOf(_) | ValueKind::List => kind.expectation(),
     }
 }
 

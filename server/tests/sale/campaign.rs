@@ -69,7 +69,7 @@ async fn concurrent_requests_at_three_nodes_take_effect_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_vouchers_expire_together_silently() {
     const NOW: u64 = 1_800_000_000_000;
-    let one = start(Clock::standing_at(moment(NOW))).await;
+    let one = start(Clock::virtual_at(moment(NOW))).await;
     let (http, client) = (Http::of(&one).await, client(&one).await);
     let mut sale = open(1_000);
     sale["closesAt"] = "2027-01-16T00:00:00Z".into();

@@ -1,7 +1,7 @@
 //! A follower whose clock is ahead reports the same states as the leader.
 
 use futures::future::try_join_all;
-use node::config::{Config, Origin, Values};
+use node::config::{Config, OptionValues, ValueOrigin};
 use node::time::clock::Clock;
 use scheduler::time::Delay;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
     node::security::vault::Vault::open(&key, true).expect("a key");
     let mut configs = Vec::new();
     for node in 1..=3 {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         for (option, value) in [
             ("node.id", node.to_string().as_str()),
             ("node.data", &dir.path().join(node.to_string()).display().to_string()),
@@ -34,7 +34,7 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
             ("raft.election_min", "4s"),
             ("raft.election_max", "5s"),
         ] {
-            values.set(option, value.to_owned(), Origin::Flag);
+            values.set(option, value.to_owned(), ValueOrigin::Flag);
         }
         configs.push(Config::check(&values).expect("valid"));
     }
@@ -42,7 +42,7 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
     let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, Clock::behind(BEHIND)));
     let servers = within(try_join_all(starting)).await.expect("started");
     for server in &servers {
-        within(server.node().ready()).await;
+        within(server.node().wait_until_ready()).await;
     }
     servers
 }

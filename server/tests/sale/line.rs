@@ -41,7 +41,7 @@ async fn a_user_has_one_place_and_polls_write_nothing() {
     // Every entry with a command moves the watermark. The blank entry of a new leader does not.
     let written = || {
         let partitions = three.cluster.servers().iter().map(|one| one.node().partition_of("default", "spring"));
-        partitions.filter_map(|partition| Some(partition.local()?.feed().watermark())).max()
+        partitions.filter_map(|partition| Some(partition.local_replica()?.feed().watermark())).max()
     };
     let before = written();
     let poll = async |node, token: &str, seen| {

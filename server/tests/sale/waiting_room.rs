@@ -73,12 +73,12 @@ async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
             ..Config::for_tests(dir.join(format!("node-{node}")))
         });
     }
-    let clock = Clock::standing_now();
+    let clock = Clock::virtual_now();
     let nodes = bind_members(configs).await.into_iter();
     let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, clock.clone()));
     let servers = within(try_join_all(starting)).await.expect("starts");
     let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-    Node::introduce(&nodes);
+    Node::link_process_nodes(&nodes);
     until(async || nodes.iter().all(Node::is_ready).then_some(())).await;
     servers
 }

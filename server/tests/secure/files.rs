@@ -52,7 +52,10 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
         (&[exposed, auto, no_keys, ("cluster.join", "true")], &[]),
     ];
     for (settings, said) in cases {
-        match files.config(1, settings).and_then(|config| preflight::files(&config).and(preflight::founding(&config))) {
+        match files
+            .config(1, settings)
+            .and_then(|config| preflight::check_files(&config).and(preflight::check_bootstrap(&config)))
+        {
             Err(error) if !said.is_empty() => assert_mentions(error, said),
             outcome => assert!(outcome.is_ok() && said.is_empty(), "{settings:?}: {outcome:?}"),
         }
@@ -76,11 +79,11 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
     // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);
-    assert_eq!([all(warnings, "differs"), all(alarms::of, "differs")].concat(), [""; 0]);
+    assert_eq!([all(warnings, "differs"), all(alarms::without_survey, "differs")].concat(), [""; 0]);
     advance(1);
     for (found, parts) in [
         (all(warnings, "differs"), ["api.keys_file", "node 3"]),
-        (all(alarms::of, "differs"), ["gift.key_file", "node 2"]),
+        (all(alarms::without_survey, "differs"), ["gift.key_file", "node 2"]),
     ] {
         assert_eq!(found.len(), 4, "{found:?}");
         found.iter().for_each(|text| assert_mentions(text, &parts));
@@ -104,5 +107,5 @@ fn a_report_keeps_its_bytes() {
 }
 
 fn warnings(node: &node::Node) -> Vec<String> {
-    warnings::of(node, Vec::new())
+    warnings::for_cluster(node, Vec::new())
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use client::{Access, Builder, Client};
-use node::config::{Config, Origin, Values};
+use node::config::{Config, OptionValues, ValueOrigin};
 use node::time::clock::Clock;
 use parking_lot::Mutex;
 use server::start::{Listeners, Server};
@@ -77,8 +77,8 @@ impl Files {
             ("tls.public_certificate_file", "../public.pem"),
             ("tls.public_private_key_file", "../public.key"),
         ];
-        let origin = Origin::File(self.folder.node(node).join("bosingakd.toml").display().to_string());
-        let mut values = Values::defaults();
+        let origin = ValueOrigin::File(self.folder.node(node).join("bosingakd.toml").display().to_string());
+        let mut values = OptionValues::defaults();
         for (key, value) in usual.iter().chain(&TLS_FILES).chain(settings) {
             values.set(key, (*value).into(), origin.clone());
         }
@@ -118,7 +118,7 @@ struct Nodes {
 
 impl Nodes {
     async fn start(files: &Files, count: u64, settings: &[(&str, &str)]) -> Nodes {
-        let (traffic, clock) = (Recording::default(), Clock::standing_now());
+        let (traffic, clock) = (Recording::default(), Clock::virtual_now());
         let (mut members, mut bound) = (Vec::new(), Vec::new());
         for node in 1..=count {
             let mut config = files.config(node, settings).unwrap();
@@ -135,7 +135,7 @@ impl Nodes {
         });
         let servers = within(futures::future::try_join_all(starting)).await.unwrap();
         for server in &servers {
-            within(server.node().ready()).await;
+            within(server.node().wait_until_ready()).await;
         }
         Nodes { servers, members, traffic, clock }
     }

@@ -22,7 +22,7 @@ fn rule(mut fields: Value) -> Value {
 
 /// Returns the due time of the stored next date, which is that of the timer.
 fn stored_next(node: &node::Node, id: &str) -> Option<u64> {
-    let found = node.partition_of("default", id).local()?.find_local(|rows| series::get(rows, "default", id));
+    let found = node.partition_of("default", id).local_replica()?.find_local(|rows| series::get(rows, "default", id));
     Some(found.ok()??.next?.at)
 }
 
@@ -123,7 +123,7 @@ async fn timers_of_all_partitions_follow_a_calendar_after_a_restart() {
         let series = v1::Series { id: id.clone(), calendars, day_off, ..job("0 9 25 * *", "Asia/Seoul") };
         client.send(put(series)).await.expect("put");
     }
-    let clock = Clock::standing_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
+    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
     let one = One::open(one.stop().await, clock, |config| config.canary_interval = None).await;
     let client = crate::sale::client(&one).await;
     let add = vec![CalendarDay { date: "2027-02-25".into(), ..Default::default() }];

@@ -16,7 +16,7 @@ pub const SERIES: &str = "/v1/namespaces/default/series";
 
 /// Starts a node whose clock stands at noon on 13 February 2027 in Seoul.
 pub async fn start() -> (One, Client, Http) {
-    let clock = Clock::standing_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
+    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
     let dir = tempfile::tempdir().expect("a directory");
     let one = One::open(dir, clock, |config| config.canary_interval = None).await;
     let (client, http) = (client(&one).await, Http::of(&one).await);
@@ -50,7 +50,7 @@ async fn a_series_runs_every_second_and_continues_after_a_restart() {
 
     let dir = one.stop().await;
     crate::support::assert_verified(&dir).await;
-    let clock = Clock::standing_at(Timestamp::from_millis(ms("2027-02-13T03:01:05Z")));
+    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:01:05Z")));
     let one = One::open(dir, clock, |config| config.canary_interval = None).await;
     let client = crate::sale::client(&one).await;
     until(async || (work(&client, "job").await.len() == 65).then_some(())).await;
@@ -113,7 +113,7 @@ async fn a_series_is_managed_over_http() {
         |line: &str| line.starts_with("bosingak_series_not_run_total{") && line.ends_with("\"overlap\"} 1");
     assert!(metrics.lines().any(is_counted), "{metrics}");
 
-    let partition = &one.partition_of("nightly").local().expect("a replica");
+    let partition = &one.partition_of("nightly").local_replica().expect("a replica");
     let node = host.node();
     assert!(!scheduling::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
 
@@ -173,7 +173,7 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
 
     let applied = || {
         let replicas =
-            three.cluster.servers().iter().filter_map(|one| one.node().partition_of("default", "job").local());
+            three.cluster.servers().iter().filter_map(|one| one.node().partition_of("default", "job").local_replica());
         replicas.map(|replica| replica.read_local(scheduler::read::meta).expect("read").applied).max()
     };
     let before = applied();

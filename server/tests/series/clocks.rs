@@ -43,7 +43,7 @@ async fn calls_that_depend_on_the_present_are_rejected_while_time_is_held() {
         ..Default::default()
     };
     // An entry or a sample of a clock ends the hold, so each attempt sets it again.
-    let hold = || partition.proposer().set_hold(Some("clocks differ".into()));
+    let hold = || partition.proposer().set_hold_reason(Some("clocks differ".into()));
     let is_held = |status: &tonic::Status| reason_of(status).as_deref() == Some("CLOCK_HELD");
     until(async || {
         hold();

@@ -1,7 +1,7 @@
 //! The calculation of dates, without the state machine.
 
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
 use scheduler::memory::MemoryStore;
@@ -12,7 +12,7 @@ use super::{job, ms};
 const TEN_YEARS_MS: u64 = 3_653 * 86_400_000;
 
 fn calendar(series: Series) -> Result<Calendar, Error> {
-    let zones = Zones::bundled();
+    let zones = TimeZones::bundled();
     Calendar::of(&settings(series, &zones)?.rule, &zones)
 }
 
@@ -20,7 +20,7 @@ fn calendar(series: Series) -> Result<Calendar, Error> {
 fn the_end_of_a_built_in_table_has_a_warning() {
     let warnings = |rule: &str, now: &str| {
         let (start, calendars) = ("2099-01-01T09:00".into(), vec!["kr-holidays".into()]);
-        let (zones, series) = (Zones::bundled(), Series { start, calendars, ..job(rule, "Asia/Seoul") });
+        let (zones, series) = (TimeZones::bundled(), Series { start, calendars, ..job(rule, "Asia/Seoul") });
         let rule = settings(series, &zones).expect("a series").rule;
         let snapshot = CalendarSnapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
         Calendar::of(&rule, &zones).expect("a rule").with(snapshot).warnings(ms(now)).join("; ")

@@ -2,7 +2,7 @@
 
 use domain::Reason;
 use domain::series::{self, Kind, NotRunReason, Resume, State};
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
 use scheduler::command::{Cancel, Fail, Kind as Proposed, SetTopic, TopicSettings};
@@ -319,7 +319,7 @@ fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
     world.until("15T09:30");
     let calendar = |zone: &str| {
         let rule = series::Rule { zone: zone.into(), ..world.series().settings.rule };
-        Calendar::of(&rule, &Zones::bundled()).expect("a rule")
+        Calendar::of(&rule, &TimeZones::bundled()).expect("a rule")
     };
     assert_eq!(plan::moved(&world.series(), &calendar("Asia/Seoul"), world.now), None);
     let moved = plan::moved(&world.series(), &calendar("Asia/Shanghai"), world.now).expect("another moment");

@@ -3,7 +3,7 @@
 use domain::calendar::{self, Calendars};
 use domain::series::{self, Command, Date, Exclude, Kind, NotRunReason, Occur, Recurring, Rule, Series};
 use domain::{BusinessCommand, Domains, Refusal};
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
 use scheduler::command::{self, Business, Complete, DeliveryRef, Entry, Kind as Proposed};
@@ -79,13 +79,16 @@ impl World {
 
     fn calendar(&self, rule: &Rule) -> Calendar {
         let snapshot = CalendarSnapshot::read(&self.store, NAMESPACE, rule).expect("read");
-        Calendar::of(rule, &Zones::bundled()).expect("a rule").with(self.leader_calendars.clone().unwrap_or(snapshot))
+        Calendar::of(rule, &TimeZones::bundled())
+            .expect("a rule")
+            .with(self.leader_calendars.clone().unwrap_or(snapshot))
     }
 
     /// Applies a command to the built-in calendar.
     pub fn apply_calendar(&mut self, kind: calendar::Kind) {
         let command = calendar::Command { id: calendar::KOREAN.into(), kind: Some(kind) };
-        let reply = self.apply(Some(node::partition::commands::wrapped::<Calendars>(NAMESPACE, &command)));
+        let reply =
+            self.apply(Some(node::partition::commands::wrap_business_command::<Calendars>(NAMESPACE, &command)));
         assert!(matches!(reply, Some(Reply::Business(_))), "{reply:?}");
     }
 
@@ -110,7 +113,7 @@ impl World {
 
     /// Returns the put command that a leader would propose for this series now.
     pub fn putting(&self, series: v1::Series, expected_version: u64) -> Kind {
-        let settings = settings(series, &Zones::bundled()).expect("a series");
+        let settings = settings(series, &TimeZones::bundled()).expect("a series");
         let calendar = self.calendar(&settings.rule);
         Kind::Put(Box::new(plan::put(settings, expected_version, &calendar, self.now)))
     }

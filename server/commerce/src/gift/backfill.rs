@@ -17,7 +17,7 @@ const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) async fn run(partition: Partition) {
     loop {
         sleep_about(LOOK_EVERY).await;
-        let Some(replica) = partition.led_here() else { continue };
+        let Some(replica) = partition.led_replica() else { continue };
         if let Err(error) = update_older_gifts(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");
         }

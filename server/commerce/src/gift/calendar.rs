@@ -6,7 +6,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp as Instant};
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 
 /// The expiry and reminder times of a gift.
@@ -22,7 +22,12 @@ pub(crate) struct ExpiryTimes {
 /// days can be used until the end of the 30th day after it.
 ///
 /// Fails if this node does not know the zone, or if a date is out of range.
-pub(crate) fn expiry_times(zones: &Zones, zone: &str, product: &Product, now: Timestamp) -> Result<ExpiryTimes, Error> {
+pub(crate) fn expiry_times(
+    zones: &TimeZones,
+    zone: &str,
+    product: &Product,
+    now: Timestamp,
+) -> Result<ExpiryTimes, Error> {
     let (_, zone) = zones.zone(zone).map_err(|error| Error::invalid("recipient.time_zone", error.to_string()))?;
     let out_of_range = || Error::Internal("the expiry date of a gift is out of range".to_owned());
     let sent = i64::try_from(now.as_millis())
@@ -74,7 +79,7 @@ mod tests {
 
     #[test]
     fn thirty_days_are_thirty_days_of_the_recipient() {
-        let zones = Zones::bundled();
+        let zones = TimeZones::bundled();
         // 00:00 on 14 February in Seoul.
         let sent = at("2027-02-13T15:00:00Z");
         let seoul = expiry_times(&zones, "Asia/Seoul", &product(), sent).expect("moments");
@@ -91,7 +96,7 @@ mod tests {
 
     #[test]
     fn an_unknown_zone_is_rejected() {
-        let error = expiry_times(&Zones::bundled(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
+        let error = expiry_times(&TimeZones::bundled(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
         assert!(error.expect_err("refused").to_string().contains("recipient.time_zone"));
     }
 }

@@ -3,9 +3,9 @@
 use domain::Reply;
 use domain::gift::{Event, Gift, State};
 use domain::notification::Channel;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::Violations;
-use node::wire::{local_time, local_time_of, moment_of};
+use node::wire::{local_time, local_time_from_proto, timestamp_from_proto};
 use proto::gift::v1;
 use scheduler::command::LocalTime;
 
@@ -95,7 +95,7 @@ pub(crate) fn resolve_send_time(
     v: &mut Violations,
     given: Option<v1::SendTime>,
     zone: &str,
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> (u64, Option<LocalTime>) {
     use v1::send_time::When;
     match given.and_then(|given| given.when) {
@@ -103,7 +103,7 @@ pub(crate) fn resolve_send_time(
             v.push("send", "expected one of at, local, got none");
             (0, None)
         }
-        Some(When::At(at)) => (moment_of(v, "send.at", &at).as_millis(), None),
+        Some(When::At(at)) => (timestamp_from_proto(v, "send.at", &at).as_millis(), None),
         // The recipient's zone has already been reported as invalid.
         Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
         Some(When::Local(mut local)) => {
@@ -111,7 +111,7 @@ pub(crate) fn resolve_send_time(
             if local.time_zone.is_empty() {
                 zone.clone_into(&mut local.time_zone);
             }
-            local_time_of(v, "send.local", &local, zones).map_or((0, None), |(at, local)| (at, Some(local)))
+            local_time_from_proto(v, "send.local", &local, zones).map_or((0, None), |(at, local)| (at, Some(local)))
         }
     }
 }
@@ -127,7 +127,7 @@ mod tests {
 
     fn resolved(given: Option<v1::SendTime>, zone: &str) -> Result<String, String> {
         let mut v = Violations::new();
-        let (ms, _) = resolve_send_time(&mut v, given, zone, &Zones::bundled());
+        let (ms, _) = resolve_send_time(&mut v, given, zone, &TimeZones::bundled());
         v.finish(()).map_err(|error| error.to_string())?;
         Ok(jiff::Timestamp::from_millisecond(ms as i64).expect("a moment").to_string())
     }

@@ -60,7 +60,7 @@ fn keyed_bytes<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl
     let mut counter = 0_u32;
     move || {
         counter += 1;
-        let bytes = vault.draw(&[purpose, seed, &counter.to_string()]);
+        let bytes = vault.derive_secret(&[purpose, seed, &counter.to_string()]);
         std::array::from_fn(|index| bytes[index])
     }
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use domain::gift::{self, Gift, Person};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use proto::gift::v1;
@@ -88,7 +88,7 @@ impl GiftHandler {
         call: Call,
     ) -> Result<v1::FindGiftsResponse, Error> {
         node::peers::read_index::catch_up(&self.node, call).await;
-        self.node.at(self.node.partition_of_slot(slot), &query, call).await
+        self.node.query_partition(self.node.partition_of_slot(slot), &query, call).await
     }
 }
 

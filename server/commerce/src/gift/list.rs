@@ -4,7 +4,7 @@ use domain::gift::{self, Gift};
 use node::call::Call;
 use node::error::Error;
 use node::validate::Violations;
-use node::wire::moment_of;
+use node::wire::timestamp_from_proto;
 use proto::gift::v1;
 use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
@@ -40,8 +40,8 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         let mut v = Violations::new();
         let sender = &message.sender_id;
         let shop = v.name("shop", &message.shop, 0..=64);
-        let from = message.send_from.map(|at| moment_of(&mut v, "send_from", &at).as_millis());
-        let to = message.send_to.map(|at| moment_of(&mut v, "send_to", &at).as_millis());
+        let from = message.send_from.map(|at| timestamp_from_proto(&mut v, "send_from", &at).as_millis());
+        let to = message.send_to.map(|at| timestamp_from_proto(&mut v, "send_to", &at).as_millis());
         if !sender.is_empty() {
             v.id("sender_id", sender);
         }

@@ -71,6 +71,6 @@ pub(crate) fn serve(node: &Node) {
     rpc::pagination::serve::<list::GiftsInReview>(node);
     rpc::pagination::serve::<find::GiftsByPhone>(node);
     rpc::pagination::serve::<find::GiftsByEmail>(node);
-    node.serve::<find::GiftByHashQuery>();
-    node.serve::<summary::CountGiftsQuery>();
+    node.queries().serve::<find::GiftByHashQuery>();
+    node.queries().serve::<summary::CountGiftsQuery>();
 }

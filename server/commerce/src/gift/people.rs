@@ -7,7 +7,7 @@ use std::sync::Arc;
 use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
 use input::text::normalize_ascii;
 use input::time::DEFAULT_ZONE;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::Violations;
 use parking_lot::RwLock;
 use proto::gift::v1;
@@ -59,7 +59,7 @@ pub(crate) fn check_party(
     v: &mut Violations,
     field: &str,
     given: v1::Party,
-    zones: &Zones,
+    zones: &TimeZones,
     directory: &KakaoDirectory,
 ) -> Party {
     let path = |name: &str| format!("{field}.{name}");
@@ -121,7 +121,7 @@ pub(crate) fn apply_changes(
     field: &str,
     given: v1::Party,
     stored: Party,
-    zones: &Zones,
+    zones: &TimeZones,
     directory: &KakaoDirectory,
 ) -> Party {
     let or_stored = |given: String, stored: String| if normalize_ascii(&given).is_empty() { stored } else { given };
@@ -245,7 +245,7 @@ mod tests {
             ..v1::Party::default()
         };
         let mut v = Violations::new();
-        check_party(&mut v, "recipient", given, &Zones::bundled(), &KakaoDirectory::default());
+        check_party(&mut v, "recipient", given, &TimeZones::bundled(), &KakaoDirectory::default());
         let error = v.finish(()).expect_err("refused").to_string();
         for field in ["name", "phone", "kakao", "email", "push_token", "time_zone", "language"] {
             assert!(error.contains(&format!("recipient.{field}")), "{field}: {error}");
@@ -273,7 +273,7 @@ mod tests {
                 "recipient",
                 given,
                 stored.clone(),
-                &Zones::bundled(),
+                &TimeZones::bundled(),
                 &KakaoDirectory::default(),
             );
             v.finish(()).map(|()| party).expect("allowed")
@@ -292,8 +292,14 @@ mod tests {
         let stored = Party { email: "hana..park@example.com".into(), ..Party::default() };
         let mut v = Violations::new();
         let given = v1::Party { name: "하나".into(), ..v1::Party::default() };
-        let party =
-            apply_changes(&mut v, "recipient", given, stored.clone(), &Zones::bundled(), &KakaoDirectory::default());
+        let party = apply_changes(
+            &mut v,
+            "recipient",
+            given,
+            stored.clone(),
+            &TimeZones::bundled(),
+            &KakaoDirectory::default(),
+        );
         assert_eq!(v.finish(party).expect("allowed").email, stored.email);
     }
 

@@ -12,7 +12,7 @@ use node::replica::routing;
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::security::vault::Vault;
 use node::validate::Violations;
-use node::wire::moment;
+use node::wire::timestamp_to_proto;
 use proto::gift::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
@@ -38,7 +38,7 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         });
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The caller has the link, so it was sent. Accepting or transferring the gift records that.
-        if gift.state() == State::SendUnknown && gift.is_valid_at(now) && partition.writes_at() >= LEVEL_0_5 {
+        if gift.state() == State::SendUnknown && gift.is_valid_at(now) && partition.write_level() >= LEVEL_0_5 {
             gift.state = State::Sent.into();
         }
         let was_transferred = !gift.is_current_link(&token.hash);
@@ -50,7 +50,7 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         let redemption = gift.events.iter().rev().take_while(|event| event.state() == State::Used).last();
         let used_at = redemption.map(|event| proto_time(event.at));
         let gift = Some(recipient_view_at(gift, now));
-        let now = Some(moment(now));
+        let now = Some(timestamp_to_proto(now));
         Ok(v1::OpenGiftResponse { gift, passed_on: was_transferred, code, nonce, now, used_at })
     }
 }
@@ -122,7 +122,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let vault = self.node.gift_vault()?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
-        let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
+        let shop = shop_of_call(self.node.api_keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
         let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
         let terminal_secret = input::text::normalize_ascii(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
@@ -171,7 +171,7 @@ impl GiftHandler {
         let hash = link::code_hash(vault, namespace, &code.text);
         let shop = message.shop;
         let terminal = message.terminal;
-        let shop_key = self.node.keys().shop_key(call.key_id())?;
+        let shop_key = self.node.api_keys().shop_key(call.key_id())?;
         let command = gift::Redeem { code: hash, request, shop, terminal, shop_key };
         let reply = super::restored::redeem(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {

@@ -3,7 +3,7 @@
 use domain::gift::{self, Gift, State};
 use domain::payment::{self, Payment};
 use domain::{Kind, Reason, Reply};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;
@@ -65,7 +65,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             payment: Some(payment),
         };
         // Subscribe before proposing, so that no change is missed.
-        let changes = partition.feed().records().wait_for(namespace, &gift::watch_id(&message.gift_id));
+        let changes = partition.feed().record_watchers().watch(namespace, &gift::watch_id(&message.gift_id));
         let reply = self.reserve_once(leader, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
         let read = || read_gift_and_payment(partition, namespace, &message.gift_id);
@@ -87,7 +87,7 @@ impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
     /// written differently is recognized here, by comparing it with the stored gift.
     async fn reserve_once(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         let _admission =
             intake.admit(|rows| Ok(gift::get(rows, leader.namespace, &command.gift)?.is_none().into())).await?;
         let result = leader.partition.commit(leader.namespace, Kind::Reserve(command.clone())).await;

@@ -4,12 +4,12 @@ use domain::gift::{self, Gift, State};
 use domain::triggers::GIFT_SEND;
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::metrics::gauges;
 use node::partition::{Partition, Replica};
 use node::validate::Violations;
-use node::wire::moment_of;
+use node::wire::timestamp_from_proto;
 use proto::gift::v1;
 use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{PageStart, page_token_of};
@@ -28,20 +28,20 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
         call: Call,
     ) -> Result<v1::SummarizeGiftsResponse, Error> {
         let mut v = Violations::new();
-        let from_ms = message.send_from.map_or(0, |time| moment_of(&mut v, "send_from", &time).as_millis());
-        let to_ms = message.send_to.map_or(u64::MAX, |time| moment_of(&mut v, "send_to", &time).as_millis());
+        let from_ms = message.send_from.map_or(0, |time| timestamp_from_proto(&mut v, "send_from", &time).as_millis());
+        let to_ms = message.send_to.map_or(u64::MAX, |time| timestamp_from_proto(&mut v, "send_to", &time).as_millis());
         let mut page = PageStart::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
         node::peers::read_index::catch_up(&self.node, call).await;
         let mut summary = v1::SummarizeGiftsResponse::default();
-        let time_reserve = call.left() / 2;
+        let time_reserve = call.time_left() / 2;
         while let Some(partition) = self.node.partitions().get(page.partition as usize) {
-            if call.left() < time_reserve {
+            if call.time_left() < time_reserve {
                 summary.next_page_token = page_token_of(&page);
                 break;
             }
             let query = CountGiftsQuery { namespace: namespace.to_owned(), after: page.after, from_ms, to_ms };
-            let part = self.node.at(partition, &query, call).await?;
+            let part = self.node.query_partition(partition, &query, call).await?;
             let after = part.next_page_token;
             summary.due += part.due;
             summary.waiting += part.waiting;
@@ -110,12 +110,12 @@ fn add_to_summary(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Ti
     *counter += 1;
 }
 
-pub fn write_gauges(page: &mut gauges::Page, node: &Node) {
+pub fn write_gauges(page: &mut gauges::MetricsPage, node: &Node) {
     page.counter(
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
-    for partition in node.partitions().iter().filter_map(Partition::complete) {
+    for partition in node.partitions().iter().filter_map(Partition::complete_replica) {
         for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
             for (state, count) in
                 partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()

@@ -15,7 +15,7 @@ use domain::shop::{self, CountAttempt, ForgetAttempt, VerdictKind};
 use domain::{Kind, Reason, Refusal};
 use node::call::Call;
 use node::error::Error;
-use node::metrics::{self, Attempt};
+use node::metrics::{self, RedeemAttempt};
 use node::partition::Partition;
 use node::security::vault::Vault;
 use node::validate::Violations;
@@ -82,10 +82,17 @@ impl GiftHandler {
             ..message
         };
         // Start a new call, so that it can be forwarded even if the request was already forwarded to this node.
-        let result =
-            self.redeem_code(with_proof, namespace, request, code, Call::within(call.left()).by(call.key_id())).await;
+        let result = self
+            .redeem_code(
+                with_proof,
+                namespace,
+                request,
+                code,
+                Call::with_timeout(call.time_left()).with_key_id(call.key_id()),
+            )
+            .await;
         let is_wrong_code = result.as_ref().is_err_and(is_no_such_code);
-        metrics::attempted(if is_wrong_code { Attempt::WrongCode } else { Attempt::Right });
+        metrics::record_redeem_attempt(if is_wrong_code { RedeemAttempt::WrongCode } else { RedeemAttempt::Right });
         if let Some(attempt_number) = attempt_number.filter(|_| !is_wrong_code) {
             let forget =
                 Kind::Forget(ForgetAttempt { shop: shop.clone(), terminal: terminal.clone(), number: attempt_number });
@@ -120,7 +127,7 @@ impl GiftHandler {
                 .await?;
             if let Some(stored) = stored.filter(|stored| stored.is_proven_by(&secret)) {
                 let Some(until) = stored.locked_until(now) else { return Ok(None) };
-                metrics::attempted(Attempt::Locked);
+                metrics::record_redeem_attempt(RedeemAttempt::Locked);
                 return reject(Refusal::locked(until, now));
             }
             // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
@@ -134,21 +141,23 @@ impl GiftHandler {
         };
         let result = partition.commit(namespace, Kind::Count(count)).await;
         let result = result.inspect_err(|error| match error {
-            Error::Domain { refusal, .. } if refusal.reason() == Reason::Locked => metrics::attempted(Attempt::Locked),
+            Error::Domain { refusal, .. } if refusal.reason() == Reason::Locked => {
+                metrics::record_redeem_attempt(RedeemAttempt::Locked)
+            }
             Error::Domain { refusal, .. } if refusal.reason() == Reason::NotAuthenticated => {
-                metrics::attempted(Attempt::WrongSecret);
+                metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
             }
             _ => {}
         });
         let verdict = result?.verdict.unwrap_or_default();
         if verdict.locks {
-            metrics::count(metrics::TERMINALS_LOCKED);
+            metrics::increment(metrics::TERMINALS_LOCKED);
             tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");
         }
         match verdict.kind() {
             VerdictKind::Admitted => Ok(Some(verdict.number)),
             VerdictKind::Wrong => {
-                metrics::attempted(Attempt::WrongSecret);
+                metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
                 reject(Refusal::not_authenticated())
             }
         }
@@ -160,7 +169,7 @@ impl GiftHandler {
 fn is_no_such_code(error: &Error) -> bool {
     match error {
         Error::Domain { refusal, .. } => refusal.reason() == Reason::NotFound,
-        Error::Passed(status) => node::wire::status::reason_of(status).as_deref() == Some("NOT_FOUND"),
+        Error::Remote(status) => node::wire::status::reason_of(status).as_deref() == Some("NOT_FOUND"),
         _ => false,
     }
 }
@@ -176,7 +185,7 @@ mod tests {
         assert!(is_no_such_code(&of(Refusal::not_found("code"))));
         assert!(!is_no_such_code(&of(used.clone())));
         for (refusal, is_wrong_code) in [(Refusal::not_found("code"), true), (used, false)] {
-            let with_proof = Error::Passed(Box::new(tonic::Status::from(of(refusal))));
+            let with_proof = Error::Remote(Box::new(tonic::Status::from(of(refusal))));
             assert_eq!(is_no_such_code(&with_proof), is_wrong_code, "from another node");
         }
         assert!(!is_no_such_code(&Error::OutcomeUnknown { reason: "x".into() }));

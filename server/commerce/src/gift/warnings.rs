@@ -2,7 +2,7 @@
 
 use domain::gift::{Gift, State};
 use domain::payment::Payment;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 
 use super::calendar;
@@ -10,7 +10,7 @@ use crate::payment::with_deadline;
 use crate::times::proto_time;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
-pub(super) fn refund_warning(zones: &Zones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
+pub(super) fn refund_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
     let Payment { refundable_until, method, .. } = with_deadline(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
     let expires_at = calendar::expiry_times(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;

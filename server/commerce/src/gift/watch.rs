@@ -65,7 +65,7 @@ impl GiftHandler {
     /// Reads the gift from the local replica, or from the leader if this node does not have it.
     async fn read_gift(self, request: v1::GetGiftRequest, call: Call) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
-        if let Some(replica) = partition.complete() {
+        if let Some(replica) = partition.complete_replica() {
             let stored = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
             if let Ok(gift) = require_sender(partition, stored, &request.sender_id) {
                 return Ok(convert::gift_to_proto(gift));

@@ -2,7 +2,7 @@
 
 use domain::notification::{Notification, NotificationKind, NotificationStatus};
 use domain::triggers::{self, Purpose};
-use node::wire::moment;
+use node::wire::timestamp_to_proto;
 use proto::notification::v1;
 use scheduler::read::TriggerView;
 use scheduler::reply::Outcome;
@@ -31,7 +31,7 @@ pub(super) fn notification_to_proto(gift: &str, stored: NotificationWithTrigger)
         to: notification.to,
         provider_id: notification.provider_id,
         failures: trigger.as_ref().map_or(0, |trigger| trigger.attempt),
-        next_attempt: trigger.as_ref().and_then(|trigger| trigger.retry_at).map(moment),
+        next_attempt: trigger.as_ref().and_then(|trigger| trigger.retry_at).map(timestamp_to_proto),
         last_error: trigger.map(|trigger| trigger.last_error).unwrap_or_default(),
     }
 }
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_recorded_result_is_shown_without_the_trigger() {
         use v1::NotificationState as State;
-        let at = |millis| Some(moment(Timestamp::from_millis(millis)));
+        let at = |millis| Some(timestamp_to_proto(Timestamp::from_millis(millis)));
         for (fate, state, ended) in [
             (NotificationStatus::Open, State::Told, None),
             (NotificationStatus::Sent, State::Told, at(7)),

@@ -6,7 +6,7 @@ use domain::gift;
 use domain::notification::{self, Notification};
 use domain::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
-use node::error::{Error, not_found, unexpected};
+use node::error::{Error, not_found, unexpected_reply};
 use node::validate::Violations;
 use proto::notification::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -80,9 +80,9 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
         let requeue = Requeue { namespace: leader.namespace.to_owned(), id: message.id, request, ..Requeue::default() };
-        match leader.partition.decide(Kind::Requeue(requeue)).await {
+        match leader.partition.commit_scheduler_command(Kind::Requeue(requeue)).await {
             Ok(Reply::Moved(_)) => {}
-            Ok(other) => return Err(unexpected("Requeue", other)),
+            Ok(other) => return Err(unexpected_reply("Requeue", other)),
             Err(Error::Refused { partition, refusal: Refused::NotFound }) => {
                 return Err(not_found(partition, "notification"));
             }

@@ -17,7 +17,7 @@ const ORDERS_PER_READ: usize = 100;
 pub(crate) async fn run(partition: Partition) {
     loop {
         sleep_about(LOOK_EVERY).await;
-        let Some(replica) = partition.led_here() else { continue };
+        let Some(replica) = partition.led_replica() else { continue };
         match pass(&replica).await {
             Ok(()) => return std::future::pending().await,
             Err(error) => {

@@ -35,8 +35,8 @@ rpc::handler!(PaymentHandler: PaymentService);
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
     rpc::pagination::serve::<list::PaymentList>(node);
-    node.serve::<reconcile::WatermarkQuery>();
-    node.serve::<reconcile::LedgerQuery>();
+    node.queries().serve::<reconcile::WatermarkQuery>();
+    node.queries().serve::<reconcile::LedgerQuery>();
 }
 
 impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {

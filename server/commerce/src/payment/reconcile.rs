@@ -5,11 +5,11 @@
 
 use domain::ledger::{self, Day, DayReport, Report};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;
-use node::wire::moment_of;
+use node::wire::timestamp_from_proto;
 use prost::Message;
 use proto::payment::v1;
 use rpc::calls::AnyNodeHandler;
@@ -25,9 +25,11 @@ impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
         message: v1::ReconcileRequest,
         call: Call,
     ) -> Result<v1::ReconcileResponse, Error> {
-        let requested_ms = Violations::check(|v| message.as_of.map(|as_of| moment_of(v, "as_of", &as_of).as_millis()))?;
+        let requested_ms =
+            Violations::check(|v| message.as_of.map(|as_of| timestamp_from_proto(v, "as_of", &as_of).as_millis()))?;
         node::peers::read_index::catch_up(&self.node, call).await;
-        let reached = self.node.at_all(&WatermarkQuery {}, call).await?.into_iter().min().unwrap_or_default();
+        let reached =
+            self.node.query_all_partitions(&WatermarkQuery {}, call).await?.into_iter().min().unwrap_or_default();
         if requested_ms.is_some_and(|requested_ms| requested_ms > reached) {
             let reached = proto_time(reached);
             return Err(Error::invalid(
@@ -38,7 +40,9 @@ impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
         // More entries may still arrive in the watermark's own millisecond.
         let as_of_ms = requested_ms.unwrap_or(reached.saturating_sub(1));
         let mut total = Report::default();
-        for part in self.node.at_all(&LedgerQuery { namespace: namespace.to_owned(), as_of_ms }, call).await? {
+        for part in
+            self.node.query_all_partitions(&LedgerQuery { namespace: namespace.to_owned(), as_of_ms }, call).await?
+        {
             total.merge(Report { days: part.days.into_iter().map(DayReport::from).collect(), ..Report::default() });
         }
         Ok(convert::report_to_proto(proto_time(as_of_ms), total))

@@ -6,7 +6,7 @@ use domain::payment::{Payment, PaymentState};
 use node::call::Call;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::record_watchers::Waiting;
+use node::replica::record_watchers::RecordWatcher;
 
 /// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
@@ -16,7 +16,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
 pub(crate) async fn await_payment<T>(
     partition: &Partition,
     call: Call,
-    mut changes: Waiting,
+    mut changes: RecordWatcher,
     read: impl Fn() -> Result<(T, Option<Payment>), Error>,
     is_unpaid: impl Fn(&T) -> bool,
 ) -> Result<(T, Option<Payment>), Error> {
@@ -26,7 +26,7 @@ pub(crate) async fn await_payment<T>(
         let current = read();
         let moved_away =
             || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
-        partition.complete().ok_or_else(moved_away).and(current)
+        partition.complete_replica().ok_or_else(moved_away).and(current)
     };
     let wait = async {
         loop {
@@ -37,5 +37,5 @@ pub(crate) async fn await_payment<T>(
             changes.changed().await;
         }
     };
-    tokio::time::timeout(call.left().saturating_sub(RESPONSE_MARGIN), wait).await.unwrap_or_else(|_| read())
+    tokio::time::timeout(call.time_left().saturating_sub(RESPONSE_MARGIN), wait).await.unwrap_or_else(|_| read())
 }

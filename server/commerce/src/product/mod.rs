@@ -99,7 +99,7 @@ impl ProductHandler {
         id: &str,
         call: Call,
     ) -> Result<product::Product, Error> {
-        if let Some(replica) = self.node.partition_of(namespace, id).complete()
+        if let Some(replica) = self.node.partition_of(namespace, id).complete_replica()
             && let Ok(Some(stored)) = replica.find_local(|rows| product::get(rows, namespace, id))
             && stored.on_sale
         {
@@ -108,7 +108,7 @@ impl ProductHandler {
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
         // Start a new call. The reservation may already have been forwarded, and the product may have a different
         // leader.
-        let stored = self.call_leader(message, Call::within(call.left())).await?;
+        let stored = self.call_leader(message, Call::with_timeout(call.time_left())).await?;
         Ok(product_from_proto(stored.product.unwrap_or_default()))
     }
 }

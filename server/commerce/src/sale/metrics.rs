@@ -2,7 +2,7 @@
 //! carry over when the leader changes.
 
 use domain::sale::{self, Answer};
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
@@ -35,14 +35,14 @@ pub(super) const SALES_MAX: usize = 100;
 const REPORT_MARGIN: Delay = Delay::from_secs(3_600);
 
 /// Writes the metrics of the sales that are open, open soon or closed recently.
-pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
+pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     let mut sales = Vec::new();
     page.gauge(
         COUNTDOWN,
         "Time until a sale opens or closes, negative afterwards. Labels: namespace, sale, partition, event.",
     );
     for partition in led_replicas {
-        let now = partition.present();
+        let now = partition.current_time();
         let is_near = |sale: &sale::Sale| {
             let opens = sale.line.as_ref().map_or(sale.opens_at, |line| line.opens_at.min(sale.opens_at));
             let opens = Timestamp::from_millis(opens);
@@ -89,7 +89,7 @@ pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
     });
 }
 
-fn write_countdowns(page: &mut Page, partition: &Replica, sales: &[(String, Answer)]) {
+fn write_countdowns(page: &mut MetricsPage, partition: &Replica, sales: &[(String, Answer)]) {
     for (namespace, sale) in sales.iter().filter_map(|(namespace, details)| Some((namespace, details.sale.as_ref()?))) {
         let labels = [
             ("namespace", namespace.clone()),
@@ -99,13 +99,13 @@ fn write_countdowns(page: &mut Page, partition: &Replica, sales: &[(String, Answ
         for (event, at) in [("opens", sale.opens_at), ("closes", sale.ends_at())] {
             page.value(
                 &with_label(&labels, "event", event),
-                (at as f64 - partition.present().as_millis() as f64) / 1_000.0,
+                (at as f64 - partition.current_time().as_millis() as f64) / 1_000.0,
             );
         }
     }
 }
 
-fn write_lines(page: &mut Page, sales: &[(String, Answer)]) {
+fn write_lines(page: &mut MetricsPage, sales: &[(String, Answer)]) {
     let line_of = |(namespace, details): &(String, Answer)| {
         let sale = details.sale.as_ref()?;
         let labels = [("namespace", namespace.clone()), ("sale", sale.id.clone())];
@@ -125,7 +125,7 @@ fn write_lines(page: &mut Page, sales: &[(String, Answer)]) {
 }
 
 /// Writes the outcomes of order payments, across all sales.
-pub fn write_payment_metrics(page: &mut Page, led_replicas: &[Replica]) {
+pub fn write_payment_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.counter(
         PAYMENTS,
         "Order payments; an unknown one counts again once resolved. Labels: namespace, partition, provider, outcome.",
@@ -141,7 +141,7 @@ pub fn write_payment_metrics(page: &mut Page, led_replicas: &[Replica]) {
             );
         }
         if let Ok(totals) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
-            let age_ms = totals.since.map_or(0, |since| partition.present().as_millis().saturating_sub(since));
+            let age_ms = totals.since.map_or(0, |since| partition.current_time().as_millis().saturating_sub(since));
             unknown.push(([label], totals.count, age_ms));
         }
     }

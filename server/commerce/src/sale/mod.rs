@@ -55,11 +55,11 @@ pub(crate) fn serve(node: &Node) {
     pagination::serve::<order::OrdersInReview>(node);
     pagination::serve::<order::OrdersById>(node);
     pagination::serve::<voucher::lists::UsableVouchers>(node);
-    node.serve::<line::PlaceQuery>();
-    node.serve::<shows::ShowsQuery>();
-    node.serve::<stock::RemainingStockQuery>();
-    node.serve::<stock::SeatPlanQuery>();
-    node.serve::<voucher::reissue::UserExistsQuery>();
+    node.queries().serve::<line::PlaceQuery>();
+    node.queries().serve::<shows::ShowsQuery>();
+    node.queries().serve::<stock::RemainingStockQuery>();
+    node.queries().serve::<stock::SeatPlanQuery>();
+    node.queries().serve::<voucher::reissue::UserExistsQuery>();
 }
 
 /// A node's in-memory state for sales: counters, caches and rate limits.
@@ -96,7 +96,7 @@ async fn find_order(leader: LeaderContext<'_>, sale_id: &str, order_id: &str) ->
 fn order_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
     convert::order_to_proto(
         order,
-        leader.partition.present(),
+        leader.partition.current_time(),
         leader.partition.level_here(),
         leader.namespace,
         Some(vault),
@@ -116,7 +116,7 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let outcome = self.commit_sale(leader, Kind::Put(command)).await?;
         let warnings = warnings::change_warnings(&outcome.answer);
-        let sale = settings::sale_to_proto(outcome.answer, leader.partition.present());
+        let sale = settings::sale_to_proto(outcome.answer, leader.partition.current_time());
         Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
     }
 }
@@ -133,7 +133,7 @@ impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
         v.finish(())?;
         let command = OpenSale { sale: message.sale_id, closes_at, closes_local };
         let outcome = self.commit_sale(leader, Kind::Open(command)).await?;
-        Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.present()) })
+        Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.current_time()) })
     }
 }
 
@@ -144,7 +144,7 @@ impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
         message: v1::CloseSaleRequest,
     ) -> Result<v1::CloseSaleResponse, Error> {
         let outcome = self.commit_sale(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
-        Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.present()) })
+        Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.partition.current_time()) })
     }
 }
 
@@ -166,7 +166,7 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
             .read_local(|rows| sale::unknown_payments(rows, Some((leader.namespace, &message.sale_id))))?;
         let unknown_payments = convert::saturating_u32(unknown.count);
         let unknown_since = unknown.since.map(crate::times::proto_time);
-        let sale = settings::sale_to_proto(stored, leader.partition.present()).map(|sale| v1::Sale {
+        let sale = settings::sale_to_proto(stored, leader.partition.current_time()).map(|sale| v1::Sale {
             unknown_payments,
             unknown_since,
             items: if is_hidden { Vec::new() } else { sale.items },
@@ -218,5 +218,5 @@ impl PagedList for SaleList {
 /// Returns the time by which a list shows the state of a sale. No entry marks the opening, so a follower's clock may
 /// show it. Only log time closes a sale.
 fn time_of_list(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
-    log_time.max(replica.estimated_present().min(Timestamp::from_millis(sale.opens_at)))
+    log_time.max(replica.estimated_time().min(Timestamp::from_millis(sale.opens_at)))
 }

@@ -4,7 +4,7 @@
 use domain::sale::{self, Sale};
 use domain::triggers::PAYMENT_CONFIRM;
 use node::Node;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, backlog};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
@@ -19,16 +19,17 @@ const EXECUTORS: &str = "bosingak_sale_payment_executors";
 const REPORT_AHEAD: Delay = Delay::from_secs(600);
 
 /// Writes the metrics of sales that are open, or open within ten minutes.
-pub async fn write_readiness_metrics(page: &mut Page, node: &Node) {
+pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
     let mut sales_left = SALES_MAX;
     let mut priced = Vec::new();
     page.gauge(
         HAS_LEADER,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for partition in node.partitions().iter().filter_map(Partition::complete).collect::<Vec<_>>() {
+    for partition in node.partitions().iter().filter_map(Partition::complete_replica).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
-        let near = partition.read_local(|rows| upcoming_sales(rows, node.present(), sales_left)).unwrap_or_default();
+        let near =
+            partition.read_local(|rows| upcoming_sales(rows, node.current_time(), sales_left)).unwrap_or_default();
         sales_left -= near.len();
         let executors = if near.is_empty() { None } else { payment_executors(&partition).await };
         for (namespace, sale, has_price) in near {
@@ -61,7 +62,7 @@ fn upcoming_sales(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(St
 
 /// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.
 async fn payment_executors(partition: &Partition) -> Option<Vec<String>> {
-    let sessions = backlog::standing(partition).await?.status.sessions.into_iter();
+    let sessions = backlog::dispatch_status(partition).await?.dispatcher.sessions.into_iter();
     let confirming = sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM));
     Some(confirming.map(|session| session.namespace.to_string()).collect())
 }

@@ -7,9 +7,11 @@ use domain::sale::{
     Answer, Availability, Block, CancelTerms, CardTerms, Counts, Item, ItemStock, KEEP_DAYS, Line, LineTerms,
     RefundStep, Sale, State,
 };
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::Violations;
-use node::wire::{Range, delay, delay_of, local_time, local_time_of, moment_of};
+use node::wire::{
+    MillisRange, delay_from_proto, delay_to_proto, local_time, local_time_from_proto, timestamp_from_proto,
+};
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
@@ -19,9 +21,9 @@ use crate::payment::PROVIDER;
 use crate::times::{optional_proto_time, proto_time};
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
-const TIME_LIMIT_RANGE: Range = Range(10_000, 86_400_000);
+const TIME_LIMIT_RANGE: MillisRange = MillisRange(10_000, 86_400_000);
 /// The allowed running time of a show, in milliseconds.
-const DURATION_RANGE: Range = Range(60_000, 30 * 86_400_000);
+const DURATION_RANGE: MillisRange = MillisRange(60_000, 30 * 86_400_000);
 /// The default time for which an unpaid order holds its units.
 const DEFAULT_PAY_WITHIN: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
@@ -36,7 +38,7 @@ const DEFAULT_CARD_TERMS: CardTerms = CardTerms { full_within_days: 7, spent_per
 const DEFAULT_SEATS: u32 = 50;
 
 /// Returns the stored form of a sale and its items, with defaults filled in.
-pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
+pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &TimeZones) -> (Sale, Vec<Item>) {
     let opens = (given.opens_at, given.opens_at_local);
     let (opens_at, opens_local) = resolve_time(v, "sale.opens_at", opens, zones);
     let closes = (given.closes_at, given.closes_at_local);
@@ -51,10 +53,10 @@ pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &Zones
     (Sale { close_when_sold_out: given.close_when_sold_out, rejection_topic: given.rejection_topic, ..sale }, items)
 }
 
-fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
+fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &TimeZones) -> LineTerms {
     let (opens_at, opens_local) = resolve_time(v, "sale.line.opens_at", (given.opens_at, given.opens_at_local), zones);
     let active_for =
-        given.active_for.map(|given| delay_of(v, "sale.line.active_for", &given, TIME_LIMIT_RANGE).as_millis());
+        given.active_for.map(|given| delay_from_proto(v, "sale.line.active_for", &given, TIME_LIMIT_RANGE).as_millis());
     let default = LineTerms::USUAL;
     LineTerms {
         opens_at,
@@ -67,22 +69,22 @@ fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTe
     }
 }
 
-fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -> Item {
+fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &TimeZones) -> Item {
     let valid = (item.valid_until, item.valid_until_local);
     let (valid_until, valid_local) = resolve_time(v, &format!("{field}.valid_until"), valid, zones);
     let (starts_at, starts_local) =
         resolve_time(v, &format!("{field}.starts_at"), (item.starts_at, item.starts_at_local), zones);
     let pay_within = match &item.pay_within {
-        Some(given) => delay_of(v, &format!("{field}.pay_within"), given, TIME_LIMIT_RANGE).as_millis(),
+        Some(given) => delay_from_proto(v, &format!("{field}.pay_within"), given, TIME_LIMIT_RANGE).as_millis(),
         None if item.price_won > 0 => DEFAULT_PAY_WITHIN.as_millis(),
         None => 0,
     };
     let approve_within = match &item.approve_within {
-        Some(given) => delay_of(v, &format!("{field}.approve_within"), given, TIME_LIMIT_RANGE).as_millis(),
+        Some(given) => delay_from_proto(v, &format!("{field}.approve_within"), given, TIME_LIMIT_RANGE).as_millis(),
         None if item.price_won == 0 && !item.approval_topic.is_empty() => DEFAULT_APPROVE_WITHIN.as_millis(),
         None => 0,
     };
-    let duration = item.duration.map(|given| delay_of(v, &format!("{field}.duration"), &given, DURATION_RANGE));
+    let duration = item.duration.map(|given| delay_from_proto(v, &format!("{field}.duration"), &given, DURATION_RANGE));
     let mut providers = item.providers;
     providers.sort();
     providers.dedup();
@@ -167,11 +169,13 @@ pub(super) fn resolve_time(
     v: &mut Violations,
     field: &str,
     (at, local): (Option<prost_types::Timestamp>, Option<proto::v1::LocalTime>),
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> (u64, Option<LocalTime>) {
-    let at = at.map(|at| moment_of(v, field, &at).as_millis());
+    let at = at.map(|at| timestamp_from_proto(v, field, &at).as_millis());
     let Some(local) = local else { return (at.unwrap_or_default(), None) };
-    let Some((resolved, local)) = local_time_of(v, &format!("{field}_local"), &local, zones) else { return (0, None) };
+    let Some((resolved, local)) = local_time_from_proto(v, &format!("{field}_local"), &local, zones) else {
+        return (0, None);
+    };
     v.require(at.is_none_or(|at| at == resolved), field, || {
         let expected = proto_time(resolved);
         format!("expected {expected} to match {field}_local, or only one of the two fields")
@@ -180,7 +184,7 @@ pub(super) fn resolve_time(
 }
 
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
-pub(crate) fn normalized(given: v1::Sale, zones: &Zones) -> Option<v1::Sale> {
+pub(crate) fn normalized(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
     let (sale, items) = Violations::check(|v| sale_from_proto(v, given, zones)).ok()?;
     let item = |stored| v1::Item {
         free: 0,
@@ -215,7 +219,7 @@ pub(super) fn availability_to_proto(availability: Availability) -> v1::Availabil
 
 /// Converts the running time of a show, for which 0 means none.
 pub(super) fn duration(ms: u64) -> Option<prost_types::Duration> {
-    (ms != 0).then(|| delay(Delay::from_millis(ms)))
+    (ms != 0).then(|| delay_to_proto(Delay::from_millis(ms)))
 }
 
 /// Converts a sale for a list, which shows no items.
@@ -243,7 +247,7 @@ fn line_to_proto(terms: LineTerms, line: &Line) -> v1::Line {
         opens_at: optional_proto_time(terms.opens_at),
         opens_at_local: terms.opens_local.map(local_time),
         active_max: terms.active_max,
-        active_for: Some(delay(Delay::from_millis(terms.active_for))),
+        active_for: Some(delay_to_proto(Delay::from_millis(terms.active_for))),
         waiting_max: terms.waiting_max,
         waiting: saturating_u32(line.waiting()),
         offered: saturating_u32(line.offers()),
@@ -282,7 +286,7 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
         valid_until: optional_proto_time(item.valid_until),
         valid_until_local: item.valid_local.map(local_time),
         price_won: item.price_won,
-        pay_within: (item.price_won != 0).then(|| delay(Delay::from_millis(item.pay_within))),
+        pay_within: (item.price_won != 0).then(|| delay_to_proto(Delay::from_millis(item.pay_within))),
         topic: item.topic,
         seats: item.seats.into_iter().map(block_to_proto).collect(),
         starts_at: optional_proto_time(item.starts_at),
@@ -300,7 +304,7 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
         show: item.show,
         providers: item.providers,
         approval_topic: item.approval_topic,
-        approve_within: (item.approve_within != 0).then(|| delay(Delay::from_millis(item.approve_within))),
+        approve_within: (item.approve_within != 0).then(|| delay_to_proto(Delay::from_millis(item.approve_within))),
         cancel_terms: item.cancel.map(|CancelTerms { free_days, fee_won, not_cancellable }| v1::CancelTerms {
             free_days,
             fee_won,

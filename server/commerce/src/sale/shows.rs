@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use domain::sale::{self, Answer, Availability, Item, ItemStock, Sale};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
 use node::wire::local_time;
@@ -28,7 +28,9 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
         self.check_reader(namespace, id, SaleReader { user: &message.user_id, token: &message.token }, call).await?;
         let partition = self.node.partition_of(namespace, id);
         let read = || async move {
-            self.node.at(partition, &ShowsQuery { namespace: namespace.to_owned(), sale: id.to_owned() }, call).await
+            self.node
+                .query_partition(partition, &ShowsQuery { namespace: namespace.to_owned(), sale: id.to_owned() }, call)
+                .await
         };
         let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
             Ok(listed) => listed,
@@ -36,7 +38,7 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
             Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(listed) => listed,
                 None => {
-                    partition.replica()?.barrier().await?;
+                    partition.replica()?.read_barrier().await?;
                     Box::pin(read()).await?
                 }
             },

@@ -5,7 +5,7 @@ use std::future::ready;
 
 use domain::{Detail, sale};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
 use node::validate::Violations;
@@ -50,7 +50,7 @@ impl StockCaches {
             && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
         {
             let read = || {
-                let now = at.partition.present();
+                let now = at.partition.current_time();
                 ready(at.partition.read_local(|rows| sale::earliest_hold_end(rows, at.namespace, sale, item, now)))
             };
             // If this read fails, still return the rejection.
@@ -73,7 +73,7 @@ impl SaleHandler {
         let read = || async move {
             let query =
                 RemainingStockQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), now_ms: now.as_millis() };
-            self.node.at(self.node.partition_of(namespace, sale), &query, call).await
+            self.node.query_partition(self.node.partition_of(namespace, sale), &query, call).await
         };
         self.memory.stock.left.get(&[namespace, sale], read).await
     }
@@ -139,7 +139,7 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
         let read = || async move {
             let query =
                 SeatPlanQuery { namespace: namespace.to_owned(), sale: sale_id.clone(), item: item_id.clone(), names };
-            self.node.at(partition, &query, call).await
+            self.node.query_partition(partition, &query, call).await
         };
         let form = if names { "names" } else { "plan" };
         match self.memory.stock.seat_plans.get(&[namespace, sale_id, form, item_id], read).await {
@@ -148,7 +148,7 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
             Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(plan) => Ok(plan),
                 None => {
-                    partition.replica()?.barrier().await?;
+                    partition.replica()?.read_barrier().await?;
                     Box::pin(read()).await
                 }
             },

@@ -54,7 +54,7 @@ impl Tallies {
                 user: order.user.clone(),
                 units: order.units,
                 reason: reason.to_owned(),
-                at: leader.partition.present().as_millis(),
+                at: leader.partition.current_time().as_millis(),
             });
         }
         drop(by_sale);
@@ -80,7 +80,7 @@ impl Tallies {
 fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
     let status = leader.partition.find_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
-        status.sale.sold_out_at != 0 && leader.partition.present().as_millis() < status.sale.closes_at
+        status.sale.sold_out_at != 0 && leader.partition.current_time().as_millis() < status.sale.closes_at
     })
 }
 
@@ -95,7 +95,7 @@ async fn commit_counts(tallies: Tallies, partition: Replica, key: SaleKey) {
             rejections.clear();
         }
         let term = partition.group().leadership().borrow().term;
-        let number = next_number(partition.present().as_millis());
+        let number = next_number(partition.current_time().as_millis());
         let tally =
             Tally { sale: sale_id.clone(), term, number, items: by_item(counts), rejections, closed_as_sold_out };
         for _ in 0..TRIES_MAX {

@@ -72,7 +72,7 @@ impl SaleHandler {
 
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
-        if let Some(replica) = self.node.partition_of(namespace, sale_id).complete() {
+        if let Some(replica) = self.node.partition_of(namespace, sale_id).complete_replica() {
             // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid
             // in time could appear to have failed.
             let now = replica.feed().watermark();

@@ -1,7 +1,7 @@
 //! Converts shops and terminals to the public protocol.
 
 use domain::shop::{Shop, Terminal};
-use node::wire::moment;
+use node::wire::timestamp_to_proto;
 use proto::shop::v1;
 use scheduler::time::Timestamp;
 
@@ -18,7 +18,7 @@ pub(super) fn terminal(terminal: Terminal, now: Timestamp) -> v1::Terminal {
         revoked: optional_proto_time(terminal.revoked),
         // A terminal has at most ten counted failures.
         failures: u32::try_from(terminal.failures(now)).unwrap_or(u32::MAX),
-        locked_until: terminal.locked_until(now).map(moment),
+        locked_until: terminal.locked_until(now).map(timestamp_to_proto),
         id: terminal.id,
     }
 }

@@ -15,7 +15,7 @@ use domain::triggers::REMOTE;
 use node::Node;
 use node::call::Call;
 use node::error::Error;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, Replica, commands};
 use prost::Message;
 use proto::admin::v1::{RunStepRequest, RunStepResponse};
@@ -45,7 +45,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
 pub async fn run(handler: StepHandler, partition: Partition) {
     let work = |namespace, id, payload| send_step(handler.clone(), namespace, id, payload);
-    partition.execute(REMOTE, work).await;
+    partition.run_built_in_executor(REMOTE, work).await;
 }
 
 async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> WorkResult {
@@ -54,7 +54,7 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
     };
     let request =
         RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
-    let call = Call::within(ATTEMPT_TIMEOUT);
+    let call = Call::with_timeout(ATTEMPT_TIMEOUT);
     let mut error = "the other partition does not answer".to_owned();
     let call_until_success = async {
         loop {
@@ -66,7 +66,7 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
         }
     };
     let Ok(reply) = tokio::time::timeout(ATTEMPT_TIMEOUT, call_until_success).await else {
-        return WorkResult::retry(node::validate::kept(error));
+        return WorkResult::retry(node::validate::truncate_error(error));
     };
     match Reply::decode(reply).and_then(|reply| step.result(reply)) {
         Ok(result) => WorkResult::success(commands::encode(result)),
@@ -91,7 +91,7 @@ impl LeaderHandler<RunStepRequest> for StepHandler {
 }
 
 /// Writes the backlog of each partition.
-pub fn write_gauges(page: &mut Page, led_replicas: &[Replica]) {
+pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.gauge(BACKLOG, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
     for partition in led_replicas {
         let topics = partition.feed().topics();

@@ -40,7 +40,7 @@ impl Customers for UserHandler {
     async fn user_id(&self, namespace: &str, given: &str, call: Call) -> Option<String> {
         let (name, partition) = self.parse_user(namespace, given).ok()?;
         let query = UserIdQuery { namespace: namespace.to_owned(), name: Some(name) };
-        self.node.at(partition, &query, call).await.ok().filter(|id| !id.is_empty())
+        self.node.query_partition(partition, &query, call).await.ok().filter(|id| !id.is_empty())
     }
 
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {

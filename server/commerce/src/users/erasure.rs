@@ -21,8 +21,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
         sleep_about(LOOK_EVERY).await;
-        while let Some(replica) = partition.led_here()
-            && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.present()))
+        while let Some(replica) = partition.led_replica()
+            && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.current_time()))
         {
             if let Err(error) = erase_everywhere(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
@@ -42,7 +42,8 @@ async fn erase_everywhere(
         let mut step =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            step.before = handler.handle_on_any_node(namespace, step.clone(), Call::within(STEP_TIMEOUT)).await?.next;
+            step.before =
+                handler.handle_on_any_node(namespace, step.clone(), Call::with_timeout(STEP_TIMEOUT)).await?.next;
             if step.before == 0 {
                 break;
             }

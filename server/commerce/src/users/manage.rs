@@ -96,7 +96,7 @@ async fn find_user(partition: &Partition, namespace: &str, name: &UserRef) -> Re
 fn user_to_proto(partition: &Partition, user: User) -> Result<v1::User, Error> {
     let replica = partition.replica()?;
     Ok(v1::User {
-        sessions: user.open_sessions(epoch(&replica)?, replica.present()).count() as u32,
+        sessions: user.open_sessions(epoch(&replica)?, replica.current_time()).count() as u32,
         id: user.id,
         created: Some(proto_time(user.created)),
         has_password: user.password.is_some(),

@@ -33,7 +33,7 @@ rpc::handler!(UserHandler: UserService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<names::UserIdQuery>();
+    node.queries().serve::<names::UserIdQuery>();
 }
 
 /// A node's in-memory state for users.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::users::{self, User};
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::Violations;

@@ -35,7 +35,7 @@ impl PasswordHasher {
         let overloaded =
             || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
         let _waiting = self.waiting.try_acquire().map_err(|_| overloaded())?;
-        let permit = tokio::time::timeout(call.left() / 2, self.running.clone().acquire_owned()).await;
+        let permit = tokio::time::timeout(call.time_left() / 2, self.running.clone().acquire_owned()).await;
         permit.ok().and_then(Result::ok).map(HashPermit).ok_or_else(overloaded)
     }
 }
@@ -53,7 +53,7 @@ impl HashPermit {
     }
 
     async fn compute(self, password: String, settings: Password) -> Result<Password, Error> {
-        node::metrics::count(node::metrics::PASSWORD_HASHES);
+        node::metrics::increment(node::metrics::PASSWORD_HASHES);
         let HashPermit(permit) = self;
         let computed = tokio::task::spawn_blocking(move || {
             // The thread holds the permit, because it keeps running if the caller disconnects.
@@ -110,7 +110,7 @@ mod tests {
     #[tokio::test]
     async fn one_password_is_hashed_while_a_hundred_wait() {
         let hasher = PasswordHasher::new(1);
-        let call = Call::within(Duration::from_secs(600));
+        let call = Call::with_timeout(Duration::from_secs(600));
         let mut turns: Vec<_> = (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.acquire(call)))).collect();
         let first: Vec<_> = turns.iter_mut().map(FutureExt::now_or_never).collect();
         assert!(matches!(first[0], Some(Ok(_))));

@@ -11,8 +11,8 @@ use domain::keys;
 use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::Error;
-use node::wire::Retry;
-use node::wire::moment;
+use node::wire::RetryHorizon;
+use node::wire::timestamp_to_proto;
 use proto::user::v1;
 use rpc::auth::session_token::SessionToken;
 use rpc::calls::AnyNodeHandler;
@@ -57,8 +57,11 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
-        let answer =
-            handler.handle_on_any_node("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_TIMEOUT));
+        let answer = handler.handle_on_any_node(
+            "",
+            v1::CheckSessionsRequest { partition, tokens },
+            Call::with_timeout(CHECK_TIMEOUT),
+        );
         let Ok(answer) = tokio::time::timeout(CHECK_TIMEOUT, answer).await else { continue };
         for (index, caller) in callers.into_iter().enumerate() {
             let expires_ms = answer.as_ref().map(|answer| answer.expires_ms.get(index).copied().unwrap_or(0));
@@ -97,7 +100,7 @@ impl UserHandler {
                 let _ = tokio::time::timeout(RECHECK_EVERY, subscription.changed()).await;
                 match self.check_session(&token).await {
                     Ok(_) => last_checked = Instant::now(),
-                    Err(error) if error.may_retry(Retry::Later) && last_checked.elapsed() < UNCHECKED_MAX => {}
+                    Err(error) if error.may_retry(RetryHorizon::Later) && last_checked.elapsed() < UNCHECKED_MAX => {}
                     Err(error) => return error,
                 }
             }
@@ -122,10 +125,10 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        partition.barrier().await?;
+        partition.read_barrier().await?;
         let partition = &partition.replica()?;
         let epoch = epoch(partition)?;
-        let now = partition.present();
+        let now = partition.current_time();
         let expires_ms = partition
             .find_local(|rows| message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect())?;
         Ok(v1::CheckSessionsResponse { expires_ms })
@@ -140,7 +143,7 @@ impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
         _: Call,
     ) -> Result<v1::CheckSessionResponse, Error> {
         let token = parse_token(namespace, &message.token)?;
-        let expires_at = Some(moment(self.check_session(&token).await?));
+        let expires_at = Some(timestamp_to_proto(self.check_session(&token).await?));
         Ok(v1::CheckSessionResponse {
             session: Some(v1::Session { user_id: token.user, token: String::new(), expires_at }),
         })

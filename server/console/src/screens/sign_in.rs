@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use node::error::Error;
-use node::security::api_keys::{Identity, Key};
+use node::security::api_keys::{ApiKey, CallerIdentity};
 use rpc::auth::caller::Caller;
 
 use crate::access;
@@ -28,12 +28,14 @@ pub fn show(cx: &Cx) -> Reply {
 }
 
 /// Returns the key, and the URL of the page that the person wanted.
-pub async fn submit(cx: &Cx) -> Result<(Arc<Key>, String), Error> {
+pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
     let id = input::text::normalize_ascii(cx.param("id")).to_lowercase();
     let secret = input::text::normalize_ascii(cx.param("secret"));
     // People paste the whole key.
     let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
-    let Ok(Identity::Key(key)) = cx.node().keys().caller(Some(format!("Bearer {id}.{secret}").as_bytes())) else {
+    let Ok(CallerIdentity::Key(key)) =
+        cx.node().api_keys().identify_caller(Some(format!("Bearer {id}.{secret}").as_bytes()))
+    else {
         tracing::warn!(address = ?cx.address, "a sign-in to the console failed");
         return Err(cx.invalid_field(
             "secret",

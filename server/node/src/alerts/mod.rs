@@ -5,18 +5,18 @@ mod throttle;
 use parking_lot::{Mutex, MutexGuard};
 use scheduler::record::{ALERT_TOPIC, Topic};
 
-use throttle::Throttle;
+use throttle::AlertThrottle;
 
 /// Shared by the whole process, like logs and panics.
-static RAISED: Mutex<Throttle> = Mutex::new(Throttle::new());
+static PENDING_ALERTS: Mutex<AlertThrottle> = Mutex::new(AlertThrottle::new());
 
 /// Raises an alert. The first of each kind is sent at once, and then at most one every ten minutes.
 pub fn raise(kind: &str, text: &str) {
-    raised().add(kind, text);
+    pending_alerts().add(kind, text);
 }
 
 /// Raises an alert for a dead letter of this topic. An alert that becomes a dead letter raises no further alert.
-pub(crate) fn dead_letter(Topic { namespace, name, .. }: &Topic) {
+pub(crate) fn raise_for_dead_letter(Topic { namespace, name, .. }: &Topic) {
     if name != ALERT_TOPIC {
         let text =
             format!("a trigger of {name} is a dead letter: bosingak -n {namespace} dead-letter list --topic {name}");
@@ -24,6 +24,7 @@ pub(crate) fn dead_letter(Topic { namespace, name, .. }: &Topic) {
     }
 }
 
-pub fn raised() -> MutexGuard<'static, Throttle> {
-    RAISED.lock()
+/// Locks the alerts that have been raised and not yet sent.
+pub fn pending_alerts() -> MutexGuard<'static, AlertThrottle> {
+    PENDING_ALERTS.lock()
 }

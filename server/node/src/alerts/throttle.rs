@@ -3,24 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const QUIET: Duration = Duration::from_secs(600);
+const QUIET_PERIOD: Duration = Duration::from_secs(600);
 /// The limit on remembered kinds. It also limits the alerts that wait while no partition has a leader.
 const KINDS_MAX: usize = 1_000;
 const TEXT_CHARS_MAX: usize = 1_000;
 
-pub struct Throttle(BTreeMap<String, Kind>);
+/// The unsent alerts by kind. A kind is any text that similar alerts share.
+pub struct AlertThrottle(BTreeMap<String, AlertKind>);
 
 #[derive(Default)]
-struct Kind {
+struct AlertKind {
     /// The text of the first alert that is not sent yet.
     text: String,
     unsent: u64,
     sent_at: Option<Duration>,
 }
 
-impl Throttle {
-    pub const fn new() -> Throttle {
-        Throttle(BTreeMap::new())
+impl AlertThrottle {
+    pub const fn new() -> AlertThrottle {
+        AlertThrottle(BTreeMap::new())
     }
 
     pub fn add(&mut self, kind: &str, text: &str) {
@@ -35,7 +36,7 @@ impl Throttle {
 
     /// Returns the next text to send. `now` is a reading of the monotonic clock.
     pub fn next(&mut self, now: Duration) -> Option<String> {
-        let may_send = |kind: &Kind| kind.sent_at.is_none_or(|at| now >= at + QUIET);
+        let may_send = |kind: &AlertKind| kind.sent_at.is_none_or(|sent_at| now >= sent_at + QUIET_PERIOD);
         self.0.retain(|_, kind| kind.unsent > 0 || !may_send(kind));
         let kind = self.0.values_mut().find(|kind| may_send(kind))?;
         if kind.sent_at.replace(now).is_none() {

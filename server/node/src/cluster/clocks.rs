@@ -14,75 +14,82 @@ const SAMPLE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The recent offsets of the other nodes' clocks from this node's. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Clocks(Arc<Mutex<BTreeMap<u64, Samples>>>);
+pub struct ClockOffsets(Arc<Mutex<BTreeMap<u64, OffsetSamples>>>);
 
 #[derive(Debug, Default)]
-struct Samples {
+struct OffsetSamples {
     ahead_ms: VecDeque<i64>,
     /// The monotonic time of the latest sample.
-    taken: Duration,
+    latest_at: Duration,
 }
 
 /// The result of a comparison.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Verdict {
+pub struct ClockComparison {
     /// The nodes that a majority contradicts.
-    pub wrong: Vec<u64>,
+    pub wrong_nodes: Vec<u64>,
     pub alarms: Vec<String>,
 }
 
-impl Clocks {
+impl ClockOffsets {
     /// Records how far a node's clock is ahead of this node's. `now` is monotonic.
     pub fn record(&self, node: u64, ahead_ms: i64, now: Duration) {
-        let mut all = self.0.lock();
-        all.retain(|_, samples| now.saturating_sub(samples.taken) < SAMPLE_AGE_MAX);
-        let samples = all.entry(node).or_default();
+        let mut samples_by_node = self.0.lock();
+        samples_by_node.retain(|_, samples| now.saturating_sub(samples.latest_at) < SAMPLE_AGE_MAX);
+        let samples = samples_by_node.entry(node).or_default();
         if samples.ahead_ms.len() == SAMPLES {
             samples.ahead_ms.pop_front();
         }
         samples.ahead_ms.push_back(ahead_ms);
-        samples.taken = now;
+        samples.latest_at = now;
     }
 
     /// Compares the clocks of the members that were measured recently.
-    pub fn verdict(&self, me: u64, members: &[raft::Member], now: Duration) -> Verdict {
-        let all = self.0.lock();
-        let offset = |node: u64| {
-            if node == me {
-                return Some(0);
-            }
-            let samples = all.get(&node)?;
-            let counts = samples.ahead_ms.len() == SAMPLES && now.saturating_sub(samples.taken) < SAMPLE_AGE_MAX;
-            samples.ahead_ms.iter().copied().min_by_key(|ms| ms.unsigned_abs()).filter(|_| counts)
-        };
-        let offsets: Vec<(u64, i64)> = members.iter().filter_map(|it| Some((it.node, offset(it.node)?))).collect();
+    pub fn compare_members(&self, own_id: u64, members: &[raft::Member], now: Duration) -> ClockComparison {
+        let samples_by_node = self.0.lock();
+        let offset_ms =
+            |node: u64| if node == own_id { Some(0) } else { samples_by_node.get(&node)?.lasting_offset_ms(now) };
+        let offsets: Vec<(u64, i64)> =
+            members.iter().filter_map(|member| Some((member.node, offset_ms(member.node)?))).collect();
         compare(&offsets, members.len())
     }
 }
 
-fn compare(offsets: &[(u64, i64)], members: usize) -> Verdict {
-    let agree = |a: i64, b: i64| a.abs_diff(b) <= AGREE_WITHIN.as_millis();
-    let has_majority = |ms: i64| offsets.iter().filter(|(_, other)| agree(ms, *other)).count() * 2 > members;
-    let mut verdict = Verdict::default();
-    if let Some(&(_, right)) = offsets.iter().find(|(_, ms)| has_majority(*ms)) {
-        for &(node, ms) in offsets.iter().filter(|(_, ms)| !has_majority(*ms) && !agree(*ms, right)) {
-            let (by, direction) = (length(ms.abs_diff(right)), if ms > right { "ahead of" } else { "behind" });
-            verdict.wrong.push(node);
-            verdict.alarms.push(format!("the clock of node {node} is {by} {direction} the majority"));
-        }
-    } else if let Some(&(slow, least)) = offsets.iter().min_by_key(|(_, ms)| *ms)
-        && let Some(&(fast, most)) = offsets.iter().max_by_key(|(_, ms)| *ms)
-        && !agree(least, most)
-    {
-        let by = length(most.abs_diff(least));
-        let alarm = format!("the clock of node {slow} is {by} behind node {fast}, and no majority of clocks agrees");
-        verdict.alarms.push(alarm);
+impl OffsetSamples {
+    /// Returns the smallest of the recent offsets, or `None` if the samples are too few or too old.
+    fn lasting_offset_ms(&self, now: Duration) -> Option<i64> {
+        let is_valid = self.ahead_ms.len() == SAMPLES && now.saturating_sub(self.latest_at) < SAMPLE_AGE_MAX;
+        self.ahead_ms.iter().copied().min_by_key(|ms| ms.unsigned_abs()).filter(|_| is_valid)
     }
-    verdict
+}
+
+/// Finds the wrong clocks. `offsets` has each node's id, and how many milliseconds its clock is ahead of this node's.
+fn compare(offsets: &[(u64, i64)], member_count: usize) -> ClockComparison {
+    let agree = |a: i64, b: i64| a.abs_diff(b) <= AGREE_WITHIN.as_millis();
+    let has_majority = |ms: i64| offsets.iter().filter(|(_, other)| agree(ms, *other)).count() * 2 > member_count;
+    let mut comparison = ClockComparison::default();
+    if let Some(&(_, majority_ms)) = offsets.iter().find(|(_, ms)| has_majority(*ms)) {
+        for &(node, ms) in offsets.iter().filter(|(_, ms)| !has_majority(*ms) && !agree(*ms, majority_ms)) {
+            let difference = format_rounded(ms.abs_diff(majority_ms));
+            let direction = if ms > majority_ms { "ahead of" } else { "behind" };
+            comparison.wrong_nodes.push(node);
+            comparison.alarms.push(format!("the clock of node {node} is {difference} {direction} the majority"));
+        }
+    } else if let Some(&(slowest_node, slowest_ms)) = offsets.iter().min_by_key(|(_, ms)| *ms)
+        && let Some(&(fastest_node, fastest_ms)) = offsets.iter().max_by_key(|(_, ms)| *ms)
+        && !agree(slowest_ms, fastest_ms)
+    {
+        let difference = format_rounded(fastest_ms.abs_diff(slowest_ms));
+        let alarm = format!(
+            "the clock of node {slowest_node} is {difference} behind node {fastest_node}, and no majority of clocks agrees"
+        );
+        comparison.alarms.push(alarm);
+    }
+    comparison
 }
 
 /// Formats a duration, rounded to a unit that suits it.
-fn length(ms: u64) -> String {
+fn format_rounded(ms: u64) -> String {
     let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
     let (unit_ms, name) = units.into_iter().find(|(unit_ms, _)| ms >= 2 * unit_ms).unwrap_or((1, "ms"));
     format!("{} {name}", ms.saturating_add(unit_ms / 2) / unit_ms)
@@ -98,29 +105,30 @@ mod tests {
     fn every_node_blames_the_same_clock() {
         for offsets in [[(1, 0), (2, 7), (3, -300 * DAY)], [(1, 300 * DAY), (2, 300 * DAY + 7), (3, 0)]] {
             let verdict = compare(&offsets, 3);
-            assert_eq!(verdict.wrong, [3]);
+            assert_eq!(verdict.wrong_nodes, [3]);
             assert_eq!(verdict.alarms, ["the clock of node 3 is 300 days behind the majority"]);
         }
-        assert_eq!(compare(&[(1, 0), (2, 400), (3, -90)], 3), Verdict::default());
+        assert_eq!(compare(&[(1, 0), (2, 400), (3, -90)], 3), ClockComparison::default());
     }
 
     #[test]
     fn without_a_majority_no_node_is_blamed() {
         let verdict = compare(&[(1, 0), (2, 900)], 3);
-        assert!(verdict.wrong.is_empty());
+        assert!(verdict.wrong_nodes.is_empty());
         assert_eq!(verdict.alarms, ["the clock of node 1 is 900 ms behind node 2, and no majority of clocks agrees"]);
-        assert_eq!(compare(&[(1, 0)], 3), Verdict::default());
+        assert_eq!(compare(&[(1, 0)], 3), ClockComparison::default());
     }
 
     #[test]
     fn single_and_old_samples_do_not_count() {
         let member = |node| raft::Member { node, endpoint: String::new(), peer_endpoint: String::new() };
-        let (clocks, members) = (Clocks::default(), [1, 2, 3].map(member));
+        let clocks = ClockOffsets::default();
+        let members = [1, 2, 3].map(member);
         for (ahead_ms, is_wrong) in [(DAY, false), (0, false), (DAY, false), (DAY, false), (DAY, true)] {
             clocks.record(2, 0, Duration::ZERO);
             clocks.record(3, ahead_ms, Duration::ZERO);
-            assert_eq!(clocks.verdict(1, &members, Duration::ZERO).wrong == [3], is_wrong);
+            assert_eq!(clocks.compare_members(1, &members, Duration::ZERO).wrong_nodes == [3], is_wrong);
         }
-        assert_eq!(clocks.verdict(1, &members, SAMPLE_AGE_MAX), Verdict::default());
+        assert_eq!(clocks.compare_members(1, &members, SAMPLE_AGE_MAX), ClockComparison::default());
     }
 }

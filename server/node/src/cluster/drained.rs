@@ -1,4 +1,7 @@
 //! The set of drained nodes, and the file that keeps this node drained across a restart.
+//!
+//! An operator **drains** a node before stopping it. The node then hands its leaderships to others, and reports to load
+//! balancers that it is not ready.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,21 +13,22 @@ use parking_lot::Mutex;
 
 /// The nodes that an operator has drained, as far as this node knows. Clones share the set.
 #[derive(Clone, Debug, Default)]
-pub struct Drained {
+pub struct DrainedNodes {
     nodes: Arc<Mutex<BTreeSet<u64>>>,
     /// Held while the marker file is written.
     saving: Arc<Mutex<()>>,
 }
 
-impl Drained {
+impl DrainedNodes {
     pub fn contains(&self, node: u64) -> bool {
         self.nodes.lock().contains(&node)
     }
 
-    /// Makes the marker file show the present state of this node, even if earlier calls still wait for the disk. Blocks.
-    pub fn save(&self, me: u64, dir: &Path) -> io::Result<()> {
-        let _turn = self.saving.lock();
-        mark(dir, self.contains(me))
+    /// Makes the marker file show the present state of this node, even if earlier calls still wait for the disk.
+    /// Blocks.
+    pub fn save(&self, own_id: u64, dir: &Path) -> io::Result<()> {
+        let _saving = self.saving.lock();
+        write_marker(dir, self.contains(own_id))
     }
 
     pub fn set(&self, node: u64, drained: bool) {
@@ -37,18 +41,18 @@ impl Drained {
 }
 
 /// The marker file in the data directory. It is empty, so that it can be created on a full disk.
-const FILE: &str = "DRAINED";
+const MARKER_FILE: &str = "DRAINED";
 
 /// Returns whether the node of this data directory is drained.
-pub fn is_marked(dir: &Path) -> bool {
-    dir.join(FILE).exists()
+pub fn has_marker(dir: &Path) -> bool {
+    dir.join(MARKER_FILE).exists()
 }
 
 /// Creates or removes the marker file durably. Blocks.
-fn mark(dir: &Path, drained: bool) -> io::Result<()> {
+fn write_marker(dir: &Path, drained: bool) -> io::Result<()> {
     if drained {
-        File::create(dir.join(FILE))?.sync_all()?;
-    } else if let Err(error) = fs::remove_file(dir.join(FILE))
+        File::create(dir.join(MARKER_FILE))?.sync_all()?;
+    } else if let Err(error) = fs::remove_file(dir.join(MARKER_FILE))
         && error.kind() != io::ErrorKind::NotFound
     {
         return Err(error);
@@ -64,8 +68,8 @@ mod tests {
     fn the_mark_can_be_set_and_removed_twice() {
         let dir = tempfile::tempdir().unwrap();
         for drained in [false, true, true, false, false] {
-            mark(dir.path(), drained).unwrap();
-            assert_eq!(is_marked(dir.path()), drained);
+            write_marker(dir.path(), drained).unwrap();
+            assert_eq!(has_marker(dir.path()), drained);
         }
     }
 }

@@ -14,9 +14,9 @@ use raft::Admission;
 use scheduler::upgrade::{LEVEL_PREVIOUS, RELEASE_PREVIOUS, build_level, level_to_write};
 use tokio::time::Instant;
 
-use super::protocol::{LEVEL, Level, Wire};
+use super::protocol::{BuildLevel, LEVEL, WireFormat};
 use crate::partition::Partition;
-use crate::replica::machine::Adapter;
+use crate::replica::machine::PartitionMachine;
 use crate::time::clock::sleep_about;
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -26,17 +26,17 @@ const OUTDATED_FOR: Duration = Duration::from_secs(6);
 
 /// The feature levels that the other nodes have reported. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Levels(Arc<Mutex<BTreeMap<u64, Reported>>>);
+pub struct PeerLevels(Arc<Mutex<BTreeMap<u64, ReportedLevel>>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Reported {
+struct ReportedLevel {
     level: u32,
     at: Instant,
 }
 
-impl Levels {
+impl PeerLevels {
     /// Returns the level that another node has reported last. This node's level is [`build_level`].
-    pub fn of(&self, node: u64) -> Option<u32> {
+    pub fn reported_by(&self, node: u64) -> Option<u32> {
         self.0.lock().get(&node).map(|reported| reported.level)
     }
 
@@ -47,24 +47,30 @@ impl Levels {
 
     /// Returns the alarm for a node that is running an outdated build.
     pub fn alarm(&self, node: u64) -> Option<String> {
-        self.outdated(node).map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
+        self.describe_if_outdated(node)
+            .map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
     }
 
     /// Returns the reason why a node cannot join a cluster that writes at `level`. Returns `None` also if the node does
     /// not respond, because adding it then fails anyway.
-    pub async fn objection(&self, raft: &raft::Node<Adapter>, member: &raft::Member, level: u32) -> Option<String> {
+    pub async fn reason_not_to_join(
+        &self,
+        raft: &raft::Node<PartitionMachine>,
+        member: &raft::Member,
+        level: u32,
+    ) -> Option<String> {
         let node = member.node;
         let Ok(reply) = LEVEL.ask_at(raft, member, &(), ASK_EVERY).await else { return self.alarm(node) };
-        let has = Some(self.record(node, reply)).filter(|has| *has < level)?;
+        let supported = Some(self.record(node, reply)).filter(|supported| *supported < level)?;
         Some(format!(
-            "node {node} supports feature level {has}, and the cluster is at level {level}. Stop node {node}, and start \
+            "node {node} supports feature level {supported}, and the cluster is at level {level}. Stop node {node}, and start \
              it with this release"
         ))
     }
 
     /// Describes the problem of a node that is running an outdated build.
-    fn outdated(&self, node: u64) -> Option<String> {
-        let Reported { level, at } = *self.0.lock().get(&node)?;
+    fn describe_if_outdated(&self, node: u64) -> Option<String> {
+        let ReportedLevel { level, at } = *self.0.lock().get(&node)?;
         (level < LEVEL_PREVIOUS && at.elapsed() < OUTDATED_FOR).then(|| {
             format!(
                 "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in \
@@ -74,13 +80,14 @@ impl Levels {
     }
 
     /// Returns the reason why this node must stop: it has met an outdated member, and the cluster has not moved on to a
-    /// newer release. `others` are the other members, and `in_force` is the highest level in this node's replicas.
+    /// newer release. `others` are the other members, and `level_in_force` is the highest level in this node's
+    /// replicas.
     ///
     /// A majority of upgraded nodes is about to move on, or has done so while this node was down.
-    fn reason_to_stop(&self, others: &[u64], in_force: u32) -> Option<String> {
-        let problem = others.iter().find_map(|node| self.outdated(*node))?;
-        let upgraded = 1 + others.iter().filter(|node| self.of(**node) > Some(LEVEL_PREVIOUS)).count();
-        let has_moved_on = in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
+    fn reason_to_stop(&self, others: &[u64], level_in_force: u32) -> Option<String> {
+        let problem = others.iter().find_map(|node| self.describe_if_outdated(*node))?;
+        let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(LEVEL_PREVIOUS)).count();
+        let has_moved_on = level_in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
         (!has_moved_on).then(|| {
             format!(
                 "{problem}. Either start this node with the release of that node, and upgrade the cluster in steps \
@@ -90,24 +97,31 @@ impl Levels {
     }
 
     /// Returns the highest level that this node and all of `others` support, and at least that of the previous release.
-    fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
-        level_to_write(LEVEL_PREVIOUS, build_level(), others.map(|node| self.of(node)))
+    fn common_level(&self, others: impl Iterator<Item = u64>) -> u32 {
+        level_to_write(LEVEL_PREVIOUS, build_level(), others.map(|node| self.reported_by(node)))
+    }
+
+    /// Asks a node for its level. One that does not respond may be down for an upgrade, so its last level stays valid.
+    async fn refresh(&self, raft: &raft::Node<PartitionMachine>, node: u64) {
+        if let Ok(reply) = LEVEL.ask(raft, node, &(), ANSWER_WITHIN).await {
+            self.record(node, reply);
+        }
     }
 
     /// Records a node's response, and returns the level.
-    fn record(&self, node: u64, Level(level): Level) -> u32 {
-        self.0.lock().insert(node, Reported { level, at: Instant::now() });
+    fn record(&self, node: u64, BuildLevel(level): BuildLevel) -> u32 {
+        self.0.lock().insert(node, ReportedLevel { level, at: Instant::now() });
         level
     }
 }
 
-impl Admission for Levels {
+impl Admission for PeerLevels {
     fn request(&self) -> Bytes {
         LEVEL.encode(&())
     }
 
     fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String> {
-        let level = Level::from_bytes(reply).map_err(|error| format!("node {node} reported {error}"))?;
+        let level = BuildLevel::from_bytes(reply).map_err(|error| format!("node {node} reported {error}"))?;
         if self.record(node, level) >= LEVEL_PREVIOUS { Ok(()) } else { Err(self.alarm(node).unwrap_or_default()) }
     }
 
@@ -117,39 +131,36 @@ impl Admission for Levels {
 }
 
 /// Polls the other nodes until dropped, and sets the common level of each partition that this node leads. Stops the
-/// node if it was started in a cluster of outdated nodes. `initial` are the members until Raft knows them.
-pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>, initial: Vec<raft::Member>) {
-    let me = node.id();
+/// node if it was started in a cluster of outdated nodes. `initial_members` are the members until Raft knows them.
+pub async fn poll_peers(
+    raft: raft::Node<PartitionMachine>,
+    levels: PeerLevels,
+    partitions: Vec<Partition>,
+    initial_members: Vec<raft::Member>,
+) {
+    let own_id = raft.id();
     loop {
         let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
-        let known = node.members();
-        let members = if known.is_empty() { &initial } else { &known };
-        let members: Vec<u64> = members.iter().map(|member| member.node).filter(|it| *it != me).collect();
+        let known = raft.members();
+        let members = if known.is_empty() { &initial_members } else { &known };
+        let members: Vec<u64> = members.iter().map(|member| member.node).filter(|id| *id != own_id).collect();
         // A removed member may return with a different build.
-        levels.0.lock().retain(|known, _| members.contains(known));
-        let asked = members.iter().copied().map(|member| {
-            let (node, levels) = (&node, &levels);
-            async move {
-                // A node that does not respond may be down for an upgrade. Its last reported level stays valid.
-                if let Ok(reply) = LEVEL.ask(node, member, &(), ANSWER_WITHIN).await {
-                    levels.record(member, reply);
-                }
-            }
-        });
-        futures::future::join_all(asked).await;
-        let in_force = partitions.iter().map(Partition::level_here).max().unwrap_or(0);
-        if let Some(reason) = levels.reason_to_stop(&members, in_force) {
-            return node.fail(reason);
+        levels.0.lock().retain(|id, _| members.contains(id));
+        let requests = members.iter().map(|member| levels.refresh(&raft, *member));
+        futures::future::join_all(requests).await;
+        let level_in_force = partitions.iter().map(Partition::level_here).max().unwrap_or(0);
+        if let Some(reason) = levels.reason_to_stop(&members, level_in_force) {
+            return raft.fail(reason);
         }
         for partition in &partitions {
             let status = partition.group().status();
             let replicas: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
             // Only a leader is sure to know the replicas. A follower, or a replica that is opening, may list none.
-            if status.leadership.we_lead && replicas.contains(&me) {
+            if status.leadership.we_lead && replicas.contains(&own_id) {
                 // Nodes without a replica count too, because the partition can move to any of them.
-                let others = replicas.into_iter().filter(|other| *other != me).chain(members.iter().copied());
-                partition.set_common_level(status.leadership.term, levels.common(others));
+                let others = replicas.into_iter().filter(|other| *other != own_id).chain(members.iter().copied());
+                partition.set_common_level(status.leadership.term, levels.common_level(others));
             }
         }
         // A new leader polls at once, so that a new cluster does not start at the level of the previous release.
@@ -170,8 +181,8 @@ mod tests {
     const OUTDATED: u32 = LEVEL_PREVIOUS - 1;
 
     /// Returns the levels of the nodes 2, 3 and so on. 0 stands for a node that has not reported.
-    fn reported(all: &[u32]) -> Levels {
-        let levels = Levels::default();
+    fn reported(all: &[u32]) -> PeerLevels {
+        let levels = PeerLevels::default();
         for (node, level) in (2..).zip(all).filter(|(_, level)| **level > 0) {
             assert_eq!(levels.check_reply(node, &level.to_be_bytes()).is_ok(), *level >= LEVEL_PREVIOUS, "{level}");
         }
@@ -183,7 +194,7 @@ mod tests {
     #[test]
     fn a_member_that_has_not_reported_may_be_older() {
         for (other, common) in [(0, LEVEL_PREVIOUS), (OUTDATED, LEVEL_PREVIOUS), (FEATURE_LEVEL, FEATURE_LEVEL)] {
-            assert_eq!(reported(&[other]).common([2].into_iter()), common, "{other}");
+            assert_eq!(reported(&[other]).common_level([2].into_iter()), common, "{other}");
         }
     }
 

@@ -1,5 +1,7 @@
-//! The answer to whether this node, or another one, is fit to serve. [`raft::fitness`] has the rule, and
+//! Tracks which nodes are fit to serve. [`raft::fitness`] has the rule, and
 //! `peers::probes` takes the measurements.
+//!
+//! A node is **unfit** while it has a fault, for example of its disk, clock or network.
 
 use std::sync::Arc;
 
@@ -11,28 +13,28 @@ use tokio::sync::watch;
 /// This node's view of the fitness of all nodes. Clones share it.
 #[derive(Clone)]
 pub struct Fitness {
-    me: u64,
+    own_id: u64,
     monitor: Arc<Mutex<Monitor>>,
     own_cause: watch::Sender<Option<Cause>>,
 }
 
 impl Fitness {
-    pub(crate) fn new(me: u64, timing: &raft::Timing) -> Fitness {
-        let monitor = Monitor::new(me, rand::random(), timing);
-        Fitness { me, monitor: Arc::new(monitor.into()), own_cause: watch::Sender::default() }
+    pub(crate) fn new(own_id: u64, timing: &raft::Timing) -> Fitness {
+        let monitor = Monitor::new(own_id, rand::random(), timing);
+        Fitness { own_id, monitor: Arc::new(monitor.into()), own_cause: watch::Sender::default() }
     }
 
     pub fn is_fit(&self) -> bool {
-        self.cause().is_none()
+        self.own_cause().is_none()
     }
 
     /// Returns whether this node is unfit, and knows that a healthy majority serves without it.
     pub fn stands_aside(&self) -> bool {
-        self.cause().is_some_and(|cause| cause != Cause::CutOff)
+        self.own_cause().is_some_and(|cause| cause != Cause::CutOff)
     }
 
     /// Returns why this node is unfit, if it is.
-    pub fn cause(&self) -> Option<Cause> {
+    pub fn own_cause(&self) -> Option<Cause> {
         *self.own_cause.borrow()
     }
 
@@ -42,7 +44,7 @@ impl Fitness {
     }
 
     /// Waits until this node is unfit.
-    pub async fn unfit(&self) {
+    pub async fn wait_until_unfit(&self) {
         // The channel cannot close, because `self` has a sender.
         let _ = self.own_cause.subscribe().wait_for(Option::is_some).await;
     }
@@ -59,8 +61,8 @@ impl Fitness {
     /// Judges a round of probes, publishes the result, and returns the number of the next round.
     pub(crate) fn end_round(&self, local: &LocalState) -> u64 {
         let round = self.monitor().end_round(local);
-        let cause = self.cause_of(self.me);
-        if cause != self.cause() {
+        let cause = self.cause_of(self.own_id);
+        if cause != self.own_cause() {
             self.own_cause.send_replace(cause);
             match cause {
                 Some(cause) => tracing::info!("this node is unfit to serve: {cause}"),

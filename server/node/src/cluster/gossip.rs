@@ -7,16 +7,16 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 
-use super::protocol::{Opcode, Wire};
-use crate::replica::machine::Adapter;
+use super::protocol::{Opcode, WireFormat};
+use crate::replica::machine::PartitionMachine;
 use crate::time::clock::sleep_about;
 
-/// Well below the 5 s after which a new leader starts to balance.
+/// A new leader starts to balance leaderships after 5 s, and must know the pins by then.
 const SEND_EVERY: Duration = Duration::from_secs(2);
 const SEND_WITHIN: Duration = Duration::from_millis(500);
 
 /// A value that is gossiped. Its default means that it is unknown, and is neither stored nor sent.
-pub(super) trait Gossip: Wire + Clone + Default + PartialEq + Send + Sync + 'static {
+pub(super) trait Gossip: WireFormat + Clone + Default + PartialEq + Send + Sync + 'static {
     /// The name of the file in the data directory.
     const FILE: &'static str;
     const OPCODE: Opcode<Self, ()>;
@@ -32,26 +32,26 @@ pub(super) trait Gossip: Wire + Clone + Default + PartialEq + Send + Sync + 'sta
 
 /// This node's copy of a gossiped value. Clones share it. Its owner merges the copies of other nodes into it.
 #[derive(Clone, Debug)]
-pub(super) struct Gossiped<T> {
+pub(super) struct GossipedValue<T> {
     pub value: Arc<Mutex<T>>,
     /// The content of the file. Locked while the file is written.
     saved: Arc<Mutex<T>>,
     dir: PathBuf,
 }
 
-impl<T: Gossip> Gossiped<T> {
+impl<T: Gossip> GossipedValue<T> {
     /// Reads the value of a data directory. A damaged file is ignored, because the other nodes have copies.
     pub fn open(dir: &Path) -> Self {
-        let read = match fs::read(dir.join(T::FILE)) {
+        let stored = match fs::read(dir.join(T::FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-            read => read.map_err(|error| error.to_string()).and_then(|content| T::from_file(&content)),
+            stored => stored.map_err(|error| error.to_string()).and_then(|content| T::from_file(&content)),
         };
-        let value = read.unwrap_or_else(|error| {
+        let value = stored.unwrap_or_else(|error| {
             let file = T::FILE;
             tracing::warn!(%error, "cannot read {file} in the data directory; the other nodes will send their copy");
             T::default()
         });
-        Gossiped { value: Arc::new(value.clone().into()), saved: Arc::new(value.into()), dir: dir.to_owned() }
+        GossipedValue { value: Arc::new(value.clone().into()), saved: Arc::new(value.into()), dir: dir.to_owned() }
     }
 
     /// Writes the file if the value has changed. Blocks.
@@ -66,22 +66,24 @@ impl<T: Gossip> Gossiped<T> {
     }
 
     /// Saves the value, and sends it to the other nodes. The next round makes up for a failure.
-    pub async fn publish(&self, raft: &raft::Node<Adapter>) {
-        let (value, this, opcode) = (T::clone(&self.value.lock()), self.clone(), T::OPCODE);
+    pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
+        let value = T::clone(&self.value.lock());
+        let this = self.clone();
+        let opcode = T::OPCODE;
         if value == T::default() {
             return;
         }
-        let saved = tokio::task::spawn_blocking(move || this.save());
+        let save_task = tokio::task::spawn_blocking(move || this.save());
         opcode.ask_others(raft, &value, SEND_WITHIN).await;
-        if let Ok(Err(error)) = saved.await {
+        if let Ok(Err(error)) = save_task.await {
             tracing::warn!(%error, "cannot write {} in the data directory; this will be retried", T::FILE);
         }
     }
 
-    /// Keeps the file and the other nodes up to date until dropped. Calls `before` in each round.
-    pub async fn run(&self, raft: &raft::Node<Adapter>, before: impl Fn()) {
+    /// Keeps the file and the other nodes up to date until dropped. Calls `before_publish` in each round.
+    pub async fn run(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
         loop {
-            before();
+            before_publish();
             self.publish(raft).await;
             sleep_about(SEND_EVERY).await;
         }

@@ -1,5 +1,5 @@
-//! The number of replicas that each partition should have, and the zone of each node. The members of each group are the
-//! truth about where the replicas are.
+//! The number of replicas that each partition should have, and the zone of each node. This is only the goal: the
+//! members of each Raft group show where its replicas are.
 //!
 //! A cluster without a count has every partition on every node. The count is set at bootstrap or by the leader of
 //! partition 0. It is gossiped, and the newer of two wins.
@@ -11,34 +11,34 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::gossip::{Gossip, Gossiped};
+use super::gossip::{Gossip, GossipedValue};
 use super::protocol::{self, BootstrapOptions, Opcode, ReplicaCount};
 use crate::config::Config;
-use crate::replica::machine::Adapter;
+use crate::replica::machine::PartitionMachine;
 
 /// The replica count and the zones, as far as this node knows them. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    count: Gossiped<ReplicaCount>,
+    count: GossipedValue<ReplicaCount>,
     zones: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 impl Layout {
     /// Reads the count of a data directory.
     pub fn open(dir: &Path) -> Layout {
-        Layout { count: Gossiped::open(dir), zones: Arc::default() }
+        Layout { count: GossipedValue::open(dir), zones: Arc::default() }
     }
 
     /// Writes the count of a new cluster into a data directory that no node uses. Blocks.
     pub fn create(dir: &Path, replicas: u32) -> io::Result<()> {
-        let count = Gossiped::<ReplicaCount>::open(dir);
+        let count = GossipedValue::<ReplicaCount>::open(dir);
         *count.value.lock() = ReplicaCount { term: 0, sequence: 0, replicas };
         count.save()
     }
 
     /// Returns the number of replicas that each partition should have, or `None` if every node has every partition.
     pub fn replicas(&self) -> Option<u32> {
-        self.count().map(|count| count.replicas)
+        self.versioned_count().map(|count| count.replicas)
     }
 
     /// Returns the zone that a node has reported last. It is empty if the node has none.
@@ -47,44 +47,44 @@ impl Layout {
     }
 
     /// Sets the count of a new cluster. It has no effect if the cluster has a count.
-    pub async fn begin(&self, raft: &raft::Node<Adapter>, replicas: u32) {
-        if self.count().is_none() {
+    pub async fn set_initial_count(&self, raft: &raft::Node<PartitionMachine>, replicas: u32) {
+        if self.versioned_count().is_none() {
             self.receive(ReplicaCount { term: 0, sequence: 0, replicas });
         }
         self.publish(raft).await;
     }
 
     /// Changes the count. This node must have led partition 0 in `term`.
-    pub async fn change(&self, raft: &raft::Node<Adapter>, term: u64, replicas: u32) {
-        let old = self.count().unwrap_or_default();
+    pub async fn change_count(&self, raft: &raft::Node<PartitionMachine>, term: u64, replicas: u32) {
+        let old = self.versioned_count().unwrap_or_default();
         self.receive(ReplicaCount { term: term.max(old.term), sequence: old.sequence.saturating_add(1), replicas });
         self.publish(raft).await;
     }
 
     /// Saves the count, and sends it to the other nodes.
-    pub async fn publish(&self, raft: &raft::Node<Adapter>) {
+    pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
         self.count.publish(raft).await;
     }
 
     /// Keeps the file and the other nodes up to date until dropped.
-    pub(crate) async fn run(self, raft: raft::Node<Adapter>) {
+    pub(crate) async fn run(self, raft: raft::Node<PartitionMachine>) {
         self.count.run(&raft, || ()).await;
     }
 
-    pub(crate) fn count(&self) -> Option<ReplicaCount> {
+    pub(crate) fn versioned_count(&self) -> Option<ReplicaCount> {
         Some(*self.count.value.lock()).filter(|count| count.replicas > 0)
     }
 
     /// Takes a count if it is newer than this node's.
-    pub(crate) fn receive(&self, theirs: ReplicaCount) {
-        let mut ours = self.count.value.lock();
-        if theirs.replicas > 0 {
-            *ours = theirs.max(*ours);
+    pub(crate) fn receive(&self, received: ReplicaCount) {
+        let mut current = self.count.value.lock();
+        if received.replicas > 0 {
+            *current = received.max(*current);
         }
     }
 
     /// Takes the zone and the count from a node's health report.
-    pub(crate) fn learn(&self, node: u64, zone: &str, count: Option<ReplicaCount>) {
+    pub(crate) fn record_report(&self, node: u64, zone: &str, count: Option<ReplicaCount>) {
         self.zones.lock().insert(node, zone.to_owned());
         self.receive(count.unwrap_or_default());
     }

@@ -1,16 +1,15 @@
 //! State that nodes exchange outside the log, so that it works without a quorum.
 //!
-//! - `at`: queries to a partition, wherever its replicas are, and to a node. `protocol` has those with an opcode.
+//! - `queries`: typed reads of a partition or a node. `protocol` has the older requests, which have an opcode.
 //! - `gossip`: values that all nodes store and send to each other.
 //! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
-//! - `fitness`: which nodes are fit to serve.
+//! - `fitness`: which nodes are fit to serve. `reachability`: when an unfit node sends its callers elsewhere.
 //! - `drained`, `pins`: the operator's choices of where leaders run.
 //! - `layout`: the number of replicas of each partition, and the zone of each node.
 //! - `pauses`: the newest pauses and resumes that any partition has stored.
 //! - `forward`: connections that carry calls to a leader.
 //! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
 
-pub mod at;
 pub(crate) mod clocks;
 pub mod drained;
 pub(crate) mod feature_levels;
@@ -21,12 +20,28 @@ pub mod layout;
 pub mod pauses;
 pub(crate) mod pins;
 pub mod protocol;
+pub mod queries;
 pub mod quota;
+mod reachability;
 pub mod reports;
 pub(crate) mod reserved_topics;
 pub mod shares;
 
 use crate::error::Error;
+
+/// One node's view of the cluster. Each part has its own lock, and is described in its module.
+pub struct ClusterState {
+    pub levels: feature_levels::PeerLevels,
+    pub(crate) clocks: clocks::ClockOffsets,
+    pub reports: reports::NodeReports,
+    pub drained: drained::DrainedNodes,
+    pub pins: pins::LeaderPins,
+    pub layout: layout::Layout,
+    pub pauses: pauses::KnownPauses,
+    pub quotas: quota::Quotas,
+    pub(crate) shares: shares::ShareCoordination,
+    pub(crate) reserved_topics: reserved_topics::ReservedTopics,
+}
 
 /// Returns the error for an operator's request that the state of the cluster does not allow.
 pub fn wrong_state(partition: u32, reason: String) -> Error {
@@ -35,8 +50,13 @@ pub fn wrong_state(partition: u32, reason: String) -> Error {
 
 /// Formats partition numbers for a message, as in "partitions 0, 2".
 pub fn partition_list(numbers: &[u32]) -> String {
-    let list: Vec<String> = numbers.iter().map(u32::to_string).collect();
-    format!("{} {}", if list.len() == 1 { "partition" } else { "partitions" }, list.join(", "))
+    labelled_list("partition", numbers)
+}
+
+/// Formats numbers after a noun, as in "node 1" or "nodes 1, 2".
+pub(crate) fn labelled_list(noun: &str, numbers: &[impl ToString]) -> String {
+    let list: Vec<String> = numbers.iter().map(ToString::to_string).collect();
+    format!("{noun}{} {}", if list.len() == 1 { "" } else { "s" }, list.join(", "))
 }
 
 /// Returns the command that gives a member new replicas.

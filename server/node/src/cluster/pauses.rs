@@ -1,5 +1,9 @@
 //! The newest pause or resume of each topic and namespace that this node knows of, from any partition.
 //! `peers::pause_sync` keeps it up to date.
+//!
+//! Each pause or resume has a **stamp**, and the higher stamp wins. In a **comparison**, a node asks the other members
+//! for their pauses. A node whose process was **frozen** may have missed a pause, so it compares before its partitions
+//! fire again.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,43 +18,44 @@ use tokio::time::Instant;
 use crate::partition::Replica;
 
 /// A node that has not begun a comparison for this long was frozen. One round of `pause_sync` takes at most 5 s.
-const GAP_MAX: Duration = Duration::from_secs(6);
+const FROZEN_AFTER: Duration = Duration::from_secs(6);
 /// For this long after a freeze, leaders look for missed pauses before each entry.
 const WAKING_LASTS: Duration = Duration::from_secs(3);
 
 /// Pauses and resumes with stamps. Some partition has stored each of them, so they need no file. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Pauses(Arc<Mutex<Known>>);
+pub struct KnownPauses(Arc<Mutex<PauseTable>>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct PauseTable {
     /// By namespace and topic. The topic is empty for a whole namespace.
     newest: BTreeMap<(String, String), SetPause>,
-    /// When this node last asked the members for theirs.
-    asked: Option<Instant>,
+    /// When this node last began a comparison.
+    asked_at: Option<Instant>,
     /// When it last noticed that it had been frozen.
-    woke: Option<Instant>,
-    /// When it last asked, and a majority responded.
-    compared: Option<Instant>,
+    woke_at: Option<Instant>,
+    /// The start of the last comparison to which a majority responded.
+    compared_at: Option<Instant>,
 }
 
-impl Pauses {
-    /// Returns those that a replica has applied.
-    pub(crate) fn of(replica: &Replica) -> Pauses {
-        let (pauses, topics) = (Pauses::default(), replica.feed().topics());
+impl KnownPauses {
+    /// Returns the pauses and resumes that a replica has applied.
+    pub(crate) fn from_replica(replica: &Replica) -> KnownPauses {
+        let pauses = KnownPauses::default();
+        let topics = replica.feed().topics();
         let stamped = topics.iter().filter(|topic| topic.settings.pause_stamp > 0);
         pauses.merge(stamped.map(|topic| SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings)));
         pauses.merge(replica.feed().namespaces().pauses());
         pauses
     }
 
-    /// Keeps those of `others` that are newer than the known ones.
-    pub fn merge(&self, others: impl IntoIterator<Item = SetPause>) {
-        let mut known = self.0.lock();
-        for other in others {
-            let newest = known.newest.entry((other.namespace.clone(), other.topic.clone())).or_default();
-            if other.stamp > newest.stamp {
-                *newest = other;
+    /// Keeps those of `pauses` that are newer than the known ones.
+    pub fn merge(&self, pauses: impl IntoIterator<Item = SetPause>) {
+        let mut table = self.0.lock();
+        for pause in pauses {
+            let newest = table.newest.entry((pause.namespace.clone(), pause.topic.clone())).or_default();
+            if pause.stamp > newest.stamp {
+                *newest = pause;
             }
         }
     }
@@ -61,8 +66,8 @@ impl Pauses {
     }
 
     /// Returns whether this pause or resume, or a newer one, is known.
-    pub(crate) fn covers(&self, other: &SetPause) -> bool {
-        self.stamp(&other.namespace, &other.topic) >= other.stamp
+    pub(crate) fn covers(&self, pause: &SetPause) -> bool {
+        self.stamp(&pause.namespace, &pause.topic) >= pause.stamp
     }
 
     /// Writes a newer pause or resume into the settings of a topic.
@@ -90,28 +95,30 @@ impl Pauses {
         hasher.finish()
     }
 
-    /// Records that this node asks the members for theirs, and returns the time.
+    /// Records that this node begins a comparison, and returns the time.
     pub(crate) fn begin_comparison(&self) -> Instant {
-        let (mut known, now) = (self.0.lock(), Instant::now());
-        known.notice_gap(now);
-        *known.asked.insert(now)
+        let mut table = self.0.lock();
+        let now = Instant::now();
+        table.detect_freeze(now);
+        *table.asked_at.insert(now)
     }
 
     /// Records that a majority has responded to the comparison that began at this time.
     pub(crate) fn set_compared(&self, began: Instant) {
-        let mut known = self.0.lock();
-        known.compared = known.compared.max(Some(began));
+        let mut table = self.0.lock();
+        table.compared_at = table.compared_at.max(Some(began));
     }
 
     pub(crate) fn compared_at(&self) -> Option<Instant> {
-        self.0.lock().compared
+        self.0.lock().compared_at
     }
 
     /// Returns when this node woke from a freeze, if it just has.
     pub(crate) fn woke_at(&self) -> Option<Instant> {
-        let (mut known, now) = (self.0.lock(), Instant::now());
-        known.notice_gap(now);
-        known.woke.filter(|at| now - *at < WAKING_LASTS)
+        let mut table = self.0.lock();
+        let now = Instant::now();
+        table.detect_freeze(now);
+        table.woke_at.filter(|at| now - *at < WAKING_LASTS)
     }
 
     fn get(&self, namespace: &str, topic: &str) -> Option<SetPause> {
@@ -119,10 +126,11 @@ impl Pauses {
     }
 }
 
-impl Known {
-    fn notice_gap(&mut self, now: Instant) {
-        if self.asked.is_some_and(|at| now - at > GAP_MAX) {
-            (self.asked, self.woke) = (Some(now), Some(now));
+impl PauseTable {
+    fn detect_freeze(&mut self, now: Instant) {
+        if self.asked_at.is_some_and(|at| now - at > FROZEN_AFTER) {
+            self.asked_at = Some(now);
+            self.woke_at = Some(now);
         }
     }
 }
@@ -134,11 +142,11 @@ mod tests {
     /// Fails if a comparison that was in flight during a freeze, or that failed after it, hides the freeze.
     #[tokio::test(start_paused = true)]
     async fn a_freeze_is_noticed_by_the_first_task_and_for_a_limited_time() {
-        let pauses = Pauses::default();
+        let pauses = KnownPauses::default();
         let before = pauses.begin_comparison();
-        tokio::time::advance(GAP_MAX).await;
+        tokio::time::advance(FROZEN_AFTER).await;
         assert_eq!(pauses.woke_at(), None);
-        tokio::time::advance(GAP_MAX).await;
+        tokio::time::advance(FROZEN_AFTER).await;
         pauses.set_compared(before);
         let after = pauses.begin_comparison();
         assert!(pauses.woke_at() > pauses.compared_at());

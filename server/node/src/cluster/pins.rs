@@ -5,14 +5,14 @@
 
 use std::path::Path;
 
-use super::gossip::{Gossip, Gossiped};
+use super::gossip::{Gossip, GossipedValue};
 use super::protocol::{self, Opcode, Pin, PinTable};
-use crate::replica::machine::Adapter;
+use crate::replica::machine::PartitionMachine;
 
 /// The pins that this node knows. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Pins {
-    known: Gossiped<PinTable>,
+pub struct LeaderPins {
+    table: GossipedValue<PinTable>,
     partitions: u32,
 }
 
@@ -21,55 +21,55 @@ impl Gossip for PinTable {
     const OPCODE: Opcode<Self, ()> = protocol::PINS;
 }
 
-impl Pins {
+impl LeaderPins {
     /// Reads the pins of a data directory.
-    pub fn open(dir: &Path, partitions: u32) -> Pins {
-        let known = Gossiped::<PinTable>::open(dir);
-        known.value.lock().0.retain(|partition, _| *partition < partitions);
-        Pins { known, partitions }
+    pub fn open(dir: &Path, partitions: u32) -> LeaderPins {
+        let table = GossipedValue::<PinTable>::open(dir);
+        table.value.lock().0.retain(|partition, _| *partition < partitions);
+        LeaderPins { table, partitions }
     }
 
     /// Returns the node to which a partition is pinned.
-    pub fn of(&self, partition: u32) -> Option<u64> {
-        self.known.value.lock().0.get(&partition).map(|pin| pin.node).filter(|node| *node != 0)
+    pub fn pinned_node(&self, partition: u32) -> Option<u64> {
+        self.table.value.lock().0.get(&partition).map(|pin| pin.node).filter(|node| *node != 0)
     }
 
     /// Pins a partition, or unpins it with `None`. This node must have led it in `term`.
-    pub async fn change(&self, raft: &raft::Node<Adapter>, partition: u32, term: u64, to: Option<u64>) {
-        self.set(partition, term, to);
-        self.apply(raft);
-        self.known.publish(raft).await;
+    pub async fn change(&self, raft: &raft::Node<PartitionMachine>, partition: u32, term: u64, node: Option<u64>) {
+        self.set(partition, term, node);
+        self.update_balancer(raft);
+        self.table.publish(raft).await;
     }
 
     /// Takes the pins that another node sent. The next round of [`run`](Self::run) saves them.
-    pub fn receive(&self, raft: &raft::Node<Adapter>, theirs: PinTable) {
-        self.merge(theirs);
-        self.apply(raft);
+    pub fn receive(&self, raft: &raft::Node<PartitionMachine>, received: PinTable) {
+        self.merge(received);
+        self.update_balancer(raft);
     }
 
     /// Keeps the balancer, the file and the other nodes up to date until dropped.
-    pub async fn run(self, raft: raft::Node<Adapter>) {
-        self.known.run(&raft, || self.apply(&raft)).await;
+    pub async fn run(self, raft: raft::Node<PartitionMachine>) {
+        self.table.run(&raft, || self.update_balancer(&raft)).await;
     }
 
-    fn apply(&self, raft: &raft::Node<Adapter>) {
-        let known = self.known.value.lock();
-        for (partition, pin) in &known.0 {
+    fn update_balancer(&self, raft: &raft::Node<PartitionMachine>) {
+        let table = self.table.value.lock();
+        for (partition, pin) in &table.0 {
             raft.set_pinned(*partition, Some(pin.node).filter(|node| *node != 0));
         }
     }
 
     fn set(&self, partition: u32, term: u64, node: Option<u64>) {
-        let mut known = self.known.value.lock();
-        let pin = known.0.entry(partition).or_default();
+        let mut table = self.table.value.lock();
+        let pin = table.0.entry(partition).or_default();
         *pin = Pin { term: term.max(pin.term), sequence: pin.sequence.saturating_add(1), node: node.unwrap_or(0) };
     }
 
-    fn merge(&self, theirs: PinTable) {
-        let mut known = self.known.value.lock();
-        for (partition, pin) in theirs.0.into_iter().filter(|(partition, _)| *partition < self.partitions) {
-            let ours = known.0.entry(partition).or_default();
-            *ours = pin.max(*ours);
+    fn merge(&self, received: PinTable) {
+        let mut table = self.table.value.lock();
+        for (partition, pin) in received.0.into_iter().filter(|(partition, _)| *partition < self.partitions) {
+            let current = table.0.entry(partition).or_default();
+            *current = pin.max(*current);
         }
     }
 }
@@ -81,26 +81,26 @@ mod tests {
     #[test]
     fn the_newer_pin_wins_and_an_unpin_is_not_revived() {
         let dir = tempfile::tempdir().unwrap();
-        let pins = Pins::open(dir.path(), 2);
+        let pins = LeaderPins::open(dir.path(), 2);
         pins.merge(PinTable::from_file(b"0 5 9 3\n7 1 1 1\n").unwrap());
-        assert_eq!((pins.of(0), pins.of(7)), (Some(3), None));
+        assert_eq!((pins.pinned_node(0), pins.pinned_node(7)), (Some(3), None));
         pins.merge(PinTable::from_file(b"0 6 1 2\n").unwrap());
-        assert_eq!(pins.of(0), Some(2));
+        assert_eq!(pins.pinned_node(0), Some(2));
         pins.set(0, 6, None);
         pins.merge(PinTable::from_file(b"0 6 1 2\n").unwrap());
-        assert_eq!(pins.of(0), None);
+        assert_eq!(pins.pinned_node(0), None);
     }
 
     /// The text is stored and sent between nodes, so it must not change.
     #[test]
     fn pins_are_read_back_and_a_damaged_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let pins = Pins::open(dir.path(), 2);
+        let pins = LeaderPins::open(dir.path(), 2);
         pins.set(1, 4, Some(3));
-        pins.known.save().unwrap();
+        pins.table.save().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("PINS")).unwrap(), "1 4 1 3\n");
-        assert_eq!(Pins::open(dir.path(), 2).of(1), Some(3));
+        assert_eq!(LeaderPins::open(dir.path(), 2).pinned_node(1), Some(3));
         std::fs::write(dir.path().join("PINS"), "1 4 1").unwrap();
-        assert_eq!(Pins::open(dir.path(), 2).of(1), None);
+        assert_eq!(LeaderPins::open(dir.path(), 2).pinned_node(1), None);
     }
 }

@@ -13,64 +13,67 @@ const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The latest reports of this node and the others. Clones share them.
 #[derive(Clone, Default)]
-pub struct Reports(Arc<Mutex<Known>>);
+pub struct NodeReports(Arc<Mutex<ReportTable>>);
 
 #[derive(Default)]
-pub struct Known {
+pub struct ReportTable {
     pub own: Option<WarningReport>,
-    pub others: BTreeMap<u64, Other>,
+    pub others: BTreeMap<u64, PeerReport>,
     /// The number of reports so far whose zone data differed from this node's.
     pub zone_differences: u64,
     /// The alarm about each member whose client port has failed this node's latest probe.
-    pub forwarding: BTreeMap<u64, String>,
+    pub forwarding_alarms: BTreeMap<u64, String>,
     /// The latest counts for this node's health report.
     pub gifts_in_review: BTreeMap<String, u64>,
     pub orders_in_review: BTreeMap<String, u64>,
 }
 
 #[derive(Default)]
-pub struct Other {
+pub struct PeerReport {
     pub warnings: Vec<String>,
-    pub keys: Difference,
-    pub gift_key: Difference,
+    pub keys: HashMismatch,
+    pub gift_key: HashMismatch,
     pub zone_data: String,
+    /// The nodes with which its configuration would bootstrap a cluster.
     pub founders: Vec<u64>,
 }
 
 /// The monotonic time since which a hash has differed from this node's.
 #[derive(Default)]
-pub struct Difference(Option<Duration>);
+pub struct HashMismatch(Option<Duration>);
 
-impl Difference {
+impl HashMismatch {
     fn record(&mut self, differs: bool, now: Duration) {
         self.0 = differs.then(|| self.0.unwrap_or(now));
     }
 
-    pub fn lasts(&self, now: Duration) -> bool {
+    /// Returns whether the hashes have differed for long enough to warn.
+    pub fn has_lasted(&self, now: Duration) -> bool {
         self.0.is_some_and(|since| now.saturating_sub(since) >= DIFFERENCE_MAX)
     }
 }
 
-impl Reports {
+impl NodeReports {
     /// Returns the report of this node.
     pub fn own(&self) -> Result<WarningReport, String> {
         self.lock().own.clone().ok_or_else(|| "this node is starting".into())
     }
 
+    /// Stores the report of another node, and notes where it differs from this node's.
     pub fn record(&self, node: u64, theirs: WarningReport, ours: &WarningReport, now: Duration) {
-        let mut known = self.lock();
-        known.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
-        let other = known.others.entry(node).or_default();
-        other.keys.record(theirs.keys != ours.keys, now);
+        let mut table = self.lock();
+        table.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
+        let peer = table.others.entry(node).or_default();
+        peer.keys.record(theirs.keys != ours.keys, now);
         // A node without a gift key encrypts nothing.
-        let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
-        other.gift_key.record(both_seal && theirs.gift_key != ours.gift_key, now);
-        other.warnings = theirs.warnings;
-        other.zone_data = theirs.zone_data;
-        other.founders = theirs.founders;
+        let both_have_key = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
+        peer.gift_key.record(both_have_key && theirs.gift_key != ours.gift_key, now);
+        peer.warnings = theirs.warnings;
+        peer.zone_data = theirs.zone_data;
+        peer.founders = theirs.founders;
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, Known> {
+    pub fn lock(&self) -> MutexGuard<'_, ReportTable> {
         self.0.lock()
     }
 }

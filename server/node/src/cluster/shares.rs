@@ -2,6 +2,7 @@
 
 use parking_lot::Mutex;
 use scheduler::command::TopicSettings;
+use scheduler::record::Topic;
 use scheduler::shares::Coordinator;
 use tokio::sync::Notify;
 
@@ -9,19 +10,23 @@ use crate::partition::Partition;
 
 /// The coordinator of shares, which exists while this node leads partition 0.
 #[derive(Default)]
-pub(crate) struct Coordination {
+pub(crate) struct ShareCoordination {
     coordinator: Mutex<Option<Coordinator>>,
     wake: Notify,
 }
 
-impl Coordination {
-    /// Calls `act` on the coordinator of the current term. Returns `None` if this node does not lead partition 0.
-    pub fn with<T>(&self, partitions: &[Partition], act: impl FnOnce(&mut Coordinator) -> T) -> Option<T> {
+impl ShareCoordination {
+    /// Calls `action` on the coordinator of the current term. Returns `None` if this node does not lead partition 0.
+    pub fn with_coordinator<T>(
+        &self,
+        partitions: &[Partition],
+        action: impl FnOnce(&mut Coordinator) -> T,
+    ) -> Option<T> {
         let mut coordinator = self.coordinator.lock();
         // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse its ids.
         let raft::Leadership { term, we_lead, .. } = partitions.first()?.group().leadership().borrow().clone();
         coordinator.take_if(|coordinator| coordinator.term() < term);
-        we_lead.then(|| act(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
+        we_lead.then(|| action(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
     }
 
     /// Makes the coordinator's task plan again.
@@ -37,17 +42,21 @@ impl Coordination {
 /// Returns one partition's even share of the limits, which applies until the partition stores a share that can move.
 /// The shares add up to the total, except that each is at least 1: a concurrency limit below the number of partitions
 /// is exceeded.
-pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
-    let share = |total: u64| match total {
-        0 => 0,
-        total => {
-            let (parts, number) = (u64::from(partitions), u64::from(partition));
-            (total / parts + u64::from(number < total % parts)).max(1)
-        }
-    };
+pub fn even_share(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
+    let share = |total| divide_limit(total, partition.into(), partitions.into());
     TopicSettings {
         rate_milli_per_second: share(u64::from(settings.rate_per_second_total) * 1_000),
         concurrency_max: u32::try_from(share(u64::from(settings.concurrency_total))).unwrap_or(u32::MAX),
         ..settings.clone()
     }
+}
+
+/// Returns one partition's part of a limit. The first partitions get the remainder, and 0 stays unlimited.
+fn divide_limit(total: u64, partition: u64, partitions: u64) -> u64 {
+    if total == 0 { 0 } else { (total / partitions + u64::from(partition < total % partitions)).max(1) }
+}
+
+/// Returns whether a topic has a concurrency limit or a rate limit.
+pub(crate) fn has_limit(topic: &Topic) -> bool {
+    topic.settings.concurrency_total > 0 || topic.settings.rate_per_second_total > 0
 }

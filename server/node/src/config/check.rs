@@ -8,69 +8,21 @@ const NETWORKS_SHAPE: &str = "addresses and networks such as \"10.0.0.0/8\"";
 
 impl Config {
     /// Checks each value, and the rules between values. Returns the first error.
-    pub fn check(values: &Values) -> Result<Config, Error> {
-        let heartbeat = values.duration("raft.heartbeat")?;
-        let election_min = values.duration("raft.election_min")?;
-        let election_max = values.duration("raft.election_max")?;
-        let least = election_max / 2 + heartbeat * 5 / 2;
-        if election_min < least {
-            let least = units::format_duration(least);
-            let expected =
-                format!("at least half of raft.election_max plus two and a half times raft.heartbeat, {least}");
-            return Err(values.refuse("raft.election_min", expected));
-        }
-        if election_max <= election_min {
-            let expected = format!("more than raft.election_min, {}", units::format_duration(election_min));
-            return Err(values.refuse("raft.election_max", expected));
-        }
+    pub fn check(values: &OptionValues) -> Result<Config, Error> {
+        let raft::Timing { heartbeat, election_min, election_max } = raft_timing(values)?;
         let cluster = values.text("cluster.name")?;
         if cluster.is_empty() || cluster.len() > 64 {
-            return Err(values.refuse("cluster.name", "1 to 64 characters".into()));
+            return Err(values.invalid_value("cluster.name", "1 to 64 characters".into()));
         }
         let node = values.integer("node.id")?;
-        let members: Vec<_> = values.items("cluster.members", "\"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\"", member)?;
-        let join = values.is_true("cluster.join")?;
-        if join && !members.is_empty() {
-            return Err(values.refuse("cluster.join", "\"false\" when cluster.members is given".into()));
-        }
-        if !members.is_empty() && !members.iter().any(|member| member.node == node) {
-            return Err(values.refuse("cluster.members", format!("a list that includes this node, node.id = {node}")));
-        }
-        let mut numbers: Vec<u64> = members.iter().map(|member| member.node).collect();
-        numbers.sort_unstable();
-        numbers.dedup();
-        if numbers.len() != members.len() {
-            return Err(values.refuse("cluster.members", "each node id only once".into()));
-        }
-        let virtual_clock = values.text("clock.kind")? == "virtual";
-        let clock_behind = values.duration("clock.behind")?;
-        if virtual_clock && !clock_behind.is_zero() {
-            return Err(values.refuse("clock.behind", "0ms when clock.kind is \"virtual\"".into()));
-        }
-        if virtual_clock && members.len() > 1 {
-            let expected =
-                "\"real\" in a cluster of several processes; `bosingakd dev --clock virtual` has one clock for all";
-            return Err(values.refuse("clock.kind", expected.into()));
-        }
+        let members = initial_members(values, node)?;
+        check_clock(values, &members)?;
         let connection_age_max = values.duration("limits.connection_age_max")?;
-        let (checkpoint_log_bytes, log_max_bytes) =
-            (values.size("storage.checkpoint_log")?, values.size("storage.log_max")?);
-        if log_max_bytes < checkpoint_log_bytes {
-            let least = units::format_size(checkpoint_log_bytes);
-            return Err(values.refuse("storage.log_max", format!("at least storage.checkpoint_log, {least}")));
-        }
-        let (log_segment_bytes, entry_bytes_max) =
-            (values.size("storage.log_segment")?, values.size("proposer.entry_bytes_max")?);
-        // An entry must fit into a quarter of a segment, and it can exceed entry_bytes_max by one command.
-        if log_segment_bytes < 8 * entry_bytes_max {
-            let least = units::format_size(8 * entry_bytes_max);
-            let expected = format!("at least eight times proposer.entry_bytes_max, {least}");
-            return Err(values.refuse("storage.log_segment", expected));
-        }
-        let storage = storage::Storage::check(values, storage::Machine::this())?;
+        check_log_sizes(values)?;
+        let storage = storage::StorageSizes::check(values, storage::MachineResources::measure())?;
         let canary_interval = values.duration("canary.interval")?;
         if !canary_interval.is_zero() && canary_interval < Duration::from_secs(1) {
-            return Err(values.refuse("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
+            return Err(values.invalid_value("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
         }
         Ok(Config {
             node,
@@ -80,7 +32,7 @@ impl Config {
             partitions: u32::try_from(values.integer("cluster.partitions")?).unwrap_or(u32::MAX),
             replicas: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
             members,
-            join,
+            join: values.is_true("cluster.join")?,
             move_bytes_per_second: values.size("rebalance.bandwidth")?,
             peak_per_minute: values.integer("rebalance.peak_per_minute")?,
             listen_client: values.address("listen.client")?,
@@ -88,7 +40,7 @@ impl Config {
             listen_admin: values.address("listen.admin")?,
             advertise_client: Some(values.text("listen.advertise_client")?).filter(|text| !text.is_empty()),
             advertise_peers: Some(values.text("listen.advertise_peers")?).filter(|text| !text.is_empty()),
-            trusted_proxies: values.items("listen.trusted_proxies", NETWORKS_SHAPE, networks::parse)?,
+            trusted_proxies: values.parse_list("listen.trusted_proxies", NETWORKS_SHAPE, networks::parse)?,
             tls: TlsConfig::check(values)?,
             tls_mode_is_set: values.text("tls.mode")? != "auto",
             heartbeat,
@@ -98,14 +50,14 @@ impl Config {
             cache_bytes: storage.cache_bytes,
             write_buffer_bytes: storage.write_buffer_bytes,
             storage_threads: storage.threads,
-            checkpoint_log_bytes,
+            checkpoint_log_bytes: values.size("storage.checkpoint_log")?,
             checkpoint_age: values.duration("storage.checkpoint_age")?,
-            log_max_bytes,
-            log_segment_bytes,
+            log_max_bytes: values.size("storage.log_max")?,
+            log_segment_bytes: values.size("storage.log_segment")?,
             free_space_min_bytes: values.size("storage.free_space_min")?,
             erase_within: values.duration("storage.erase_within")?,
             proposer: ProposerConfig {
-                entry_bytes_max: entry_bytes_max as usize,
+                entry_bytes_max: values.size("proposer.entry_bytes_max")? as usize,
                 outstanding_max: values.integer("proposer.outstanding_max")? as usize,
                 queue_bytes_max: values.size("proposer.queue_bytes_max")? as usize,
             },
@@ -113,30 +65,35 @@ impl Config {
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
             port_limits: PortLimits::check(values)?,
-            api_keys_file: values.file("api.keys_file")?,
+            api_keys_file: values.key_file_path("api.keys_file")?,
             anonymous: values.is_true("api.anonymous")?,
-            public_namespaces: values.items("api.public_namespaces", "namespaces such as \"shop\"", namespace)?,
+            public_namespaces: values.parse_list(
+                "api.public_namespaces",
+                "namespaces such as \"shop\"",
+                parse_namespace,
+            )?,
             user_calls_per_second: NonZeroU32::new(values.integer("api.user_calls_per_second")? as u32),
             user_purchases_per_minute: NonZeroU32::new(values.integer("api.user_purchases_per_minute")? as u32),
             audit_retention: values.duration("audit.retention")?,
-            allowed_origins: values.items(
+            allowed_origins: values.parse_list(
                 "api.allowed_origins",
                 "sites such as \"https://tickets.example.com\"",
-                origin,
+                parse_origin,
             )?,
             console_enabled: values.is_true("console.enabled")?,
             console_commerce: values.is_true("console.commerce")?,
             seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::check(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
-            // Members call each other at least once per election timeout. None can know a port that is chosen anew.
+            // A running cluster calls its members at least once per election timeout. With port 0, it cannot know this
+            // node's address, so waiting is useless.
             founder_wait: if values.address("listen.peers")?.port() == 0 { Duration::ZERO } else { election_max * 2 },
             waits_max: 10_000,
             trial_page: false,
             loopback_hosts_only: false,
-            dev_hosts: values.items("api.dev_hosts", "host names such as \"bosingak.test\"", host)?,
-            payload_key_directory: values.file("payload.key_directory")?,
-            gift_key_file: values.file("gift.key_file")?,
+            dev_hosts: values.parse_list("api.dev_hosts", "host names such as \"bosingak.test\"", parse_host)?,
+            payload_key_directory: values.key_file_path("payload.key_directory")?,
+            gift_key_file: values.key_file_path("gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: values.path("gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,
@@ -144,8 +101,8 @@ impl Config {
             gift_prepare_from: values.integer("gift.prepare_from")?,
             gift_page_rate: u32::try_from(values.integer("gift.page_rate")?).ok().and_then(NonZeroU32::new),
             event_heartbeat: values.duration("limits.event_heartbeat")?,
-            virtual_clock,
-            clock_behind,
+            virtual_clock: values.text("clock.kind")? == "virtual",
+            clock_behind: values.duration("clock.behind")?,
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
             late_bound: values.duration("late.bound")?,
@@ -161,57 +118,128 @@ impl Config {
 
     /// Returns a configuration for tests: a single node with this data directory and free ports on loopback.
     pub fn for_tests(data: PathBuf) -> Config {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         for key in ["listen.client", "listen.peers", "listen.admin"] {
-            values.set(key, "127.0.0.1:0".into(), Origin::Flag);
+            values.set(key, "127.0.0.1:0".into(), ValueOrigin::Flag);
         }
-        values.set("storage.free_space_min", "0B".into(), Origin::Flag);
-        values.set("storage.cache", "128MiB".into(), Origin::Flag);
-        values.set("storage.log_segment", "8MiB".into(), Origin::Flag);
+        values.set("storage.free_space_min", "0B".into(), ValueOrigin::Flag);
+        values.set("storage.cache", "128MiB".into(), ValueOrigin::Flag);
+        values.set("storage.log_segment", "8MiB".into(), ValueOrigin::Flag);
         Config { data, ..Config::check(&values).expect("defaults are allowed") }
     }
 }
 
-fn zone(values: &Values) -> Result<String, Error> {
+fn raft_timing(values: &OptionValues) -> Result<raft::Timing, Error> {
+    let heartbeat = values.duration("raft.heartbeat")?;
+    let election_min = values.duration("raft.election_min")?;
+    let election_max = values.duration("raft.election_max")?;
+    let minimum = election_max / 2 + heartbeat * 5 / 2;
+    if election_min < minimum {
+        let minimum = units::format_duration(minimum);
+        let expected =
+            format!("at least half of raft.election_max plus two and a half times raft.heartbeat, {minimum}");
+        return Err(values.invalid_value("raft.election_min", expected));
+    }
+    if election_max <= election_min {
+        let expected = format!("more than raft.election_min, {}", units::format_duration(election_min));
+        return Err(values.invalid_value("raft.election_max", expected));
+    }
+    Ok(raft::Timing { heartbeat, election_min, election_max })
+}
+
+fn initial_members(values: &OptionValues, node: u64) -> Result<Vec<raft::Member>, Error> {
+    let members: Vec<_> =
+        values.parse_list("cluster.members", "\"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\"", parse_member)?;
+    let join = values.is_true("cluster.join")?;
+    if join && !members.is_empty() {
+        return Err(values.invalid_value("cluster.join", "\"false\" when cluster.members is given".into()));
+    }
+    if !members.is_empty() && !members.iter().any(|member| member.node == node) {
+        return Err(
+            values.invalid_value("cluster.members", format!("a list that includes this node, node.id = {node}"))
+        );
+    }
+    let mut node_ids: Vec<u64> = members.iter().map(|member| member.node).collect();
+    node_ids.sort_unstable();
+    node_ids.dedup();
+    if node_ids.len() != members.len() {
+        return Err(values.invalid_value("cluster.members", "each node id only once".into()));
+    }
+    Ok(members)
+}
+
+fn check_clock(values: &OptionValues, members: &[raft::Member]) -> Result<(), Error> {
+    let virtual_clock = values.text("clock.kind")? == "virtual";
+    let clock_behind = values.duration("clock.behind")?;
+    if virtual_clock && !clock_behind.is_zero() {
+        return Err(values.invalid_value("clock.behind", "0ms when clock.kind is \"virtual\"".into()));
+    }
+    if virtual_clock && members.len() > 1 {
+        let expected =
+            "\"real\" in a cluster of several processes; `bosingakd dev --clock virtual` has one clock for all";
+        return Err(values.invalid_value("clock.kind", expected.into()));
+    }
+    Ok(())
+}
+
+fn check_log_sizes(values: &OptionValues) -> Result<(), Error> {
+    let checkpoint_log_bytes = values.size("storage.checkpoint_log")?;
+    let log_max_bytes = values.size("storage.log_max")?;
+    if log_max_bytes < checkpoint_log_bytes {
+        let minimum = units::format_size(checkpoint_log_bytes);
+        return Err(values.invalid_value("storage.log_max", format!("at least storage.checkpoint_log, {minimum}")));
+    }
+    let log_segment_bytes = values.size("storage.log_segment")?;
+    let entry_bytes_max = values.size("proposer.entry_bytes_max")?;
+    // An entry must fit into a quarter of a segment, and it can exceed entry_bytes_max by one command.
+    if log_segment_bytes < 8 * entry_bytes_max {
+        let minimum = units::format_size(8 * entry_bytes_max);
+        let expected = format!("at least eight times proposer.entry_bytes_max, {minimum}");
+        return Err(values.invalid_value("storage.log_segment", expected));
+    }
+    Ok(())
+}
+
+fn zone(values: &OptionValues) -> Result<String, Error> {
     let zone = values.text("node.zone")?.trim().to_owned();
     if zone.len() > 64 || !zone.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-        return Err(values.refuse("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
+        return Err(values.invalid_value("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
     }
     Ok(zone)
 }
 
-fn alerts_namespace(values: &Values) -> Result<Option<String>, Error> {
+fn alerts_namespace(values: &OptionValues) -> Result<Option<String>, Error> {
     let name = values.text("alerts.namespace")?;
-    if !name.is_empty() && (name == RESERVED_NAMESPACE || namespace(&name).is_none()) {
+    if !name.is_empty() && (name == RESERVED_NAMESPACE || parse_namespace(&name).is_none()) {
         let expected = "1 to 64 characters of [a-z0-9-] other than bosingak, or an empty string";
-        return Err(values.refuse("alerts.namespace", expected.into()));
+        return Err(values.invalid_value("alerts.namespace", expected.into()));
     }
     Ok(Some(name).filter(|name| !name.is_empty()))
 }
 
-fn link_base(values: &Values) -> Result<String, Error> {
+fn link_base(values: &OptionValues) -> Result<String, Error> {
     let base = values.text("gift.link_base")?;
-    let web = base.starts_with("https://") || base.starts_with("http://");
-    if !web || !base.ends_with('/') {
-        return Err(values.refuse("gift.link_base", "an http:// or https:// address that ends with /".into()));
+    let is_http = base.starts_with("https://") || base.starts_with("http://");
+    if !is_http || !base.ends_with('/') {
+        return Err(values.invalid_value("gift.link_base", "an http:// or https:// address that ends with /".into()));
     }
-    let sends = !values.text("gift.key_file")?.is_empty();
-    let is_default = base == Values::defaults().text("gift.link_base")?;
-    if sends && is_default && !values.address("listen.client")?.ip().is_loopback() {
+    let has_gifts = !values.text("gift.key_file")?.is_empty();
+    let is_default = base == OptionValues::defaults().text("gift.link_base")?;
+    if has_gifts && is_default && !values.address("listen.client")?.ip().is_loopback() {
         let expected =
             "the public URL of /g/ on the client ports; the default would send recipients to their own phones";
-        return Err(values.refuse("gift.link_base", expected.into()));
+        return Err(values.invalid_value("gift.link_base", expected.into()));
     }
     Ok(base)
 }
 
-fn namespace(text: &str) -> Option<String> {
+fn parse_namespace(text: &str) -> Option<String> {
     Violations::check(|v| v.namespace("", text.to_owned())).ok()
 }
 
 /// Normalizes an origin to the form that browsers send: no trailing slash and no default port. People often copy it
 /// from the address bar, with the slash.
-fn origin(text: &str) -> Option<String> {
+fn parse_origin(text: &str) -> Option<String> {
     let text = text.trim_end_matches('/').to_ascii_lowercase();
     let is_host = |host: &str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte));
     match text.split_once("://").filter(|(_, host)| is_host(host))? {
@@ -221,8 +249,8 @@ fn origin(text: &str) -> Option<String> {
     }
 }
 
-/// Also accepts a name with a port, and the URL of a site.
-fn host(text: &str) -> Option<String> {
+/// Returns a host name in lower case. Also accepts a name with a port, and the URL of a site.
+fn parse_host(text: &str) -> Option<String> {
     let uri = text.parse::<http::Uri>().ok()?;
     let host = uri.host()?.trim_end_matches('.');
     let is_label = |label: &str| {
@@ -231,22 +259,27 @@ fn host(text: &str) -> Option<String> {
     host.split('.').all(is_label).then(|| host.to_ascii_lowercase())
 }
 
-fn member(text: &str) -> Option<raft::Member> {
+fn parse_member(text: &str) -> Option<raft::Member> {
     let (node, addresses) = text.split_once('=')?;
     let (endpoint, peer_endpoint) = addresses.split_once('/')?;
     let node = node.trim().parse::<u64>().ok().filter(|node| *node > 0 && *node <= i32::MAX as u64)?;
-    let checked = |address: &str| {
-        let (host, port) = address.rsplit_once(':')?;
-        (!host.is_empty() && port.parse::<u16>().is_ok()).then(|| address.to_owned())
-    };
-    Some(raft::Member { node, endpoint: checked(endpoint.trim())?, peer_endpoint: checked(peer_endpoint.trim())? })
+    Some(raft::Member {
+        node,
+        endpoint: parse_endpoint(endpoint.trim())?,
+        peer_endpoint: parse_endpoint(peer_endpoint.trim())?,
+    })
 }
 
-fn seller_name(values: &Values) -> Result<String, Error> {
+fn parse_endpoint(address: &str) -> Option<String> {
+    let (host, port) = address.rsplit_once(':')?;
+    (!host.is_empty() && port.parse::<u16>().is_ok()).then(|| address.to_owned())
+}
+
+fn seller_name(values: &OptionValues) -> Result<String, Error> {
     let key = if values.text("seller.name")?.trim().is_empty() { "waiting_room.seller" } else { "seller.name" };
     let name = values.text(key)?.trim().to_owned();
     if name.chars().count() > SELLER_CHARS_MAX || name.contains(char::is_control) {
-        return Err(values.refuse(key, format!("one line of up to {SELLER_CHARS_MAX} characters")));
+        return Err(values.invalid_value(key, format!("one line of up to {SELLER_CHARS_MAX} characters")));
     }
     Ok(name)
 }

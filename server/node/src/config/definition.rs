@@ -4,19 +4,19 @@ use super::units;
 
 /// The definition of an option.
 #[derive(Clone, Copy, Debug)]
-pub struct Opt {
+pub struct OptionDefinition {
     /// `section.key`, as in the file; `BOSINGAK__SECTION__KEY` in the environment.
     pub key: &'static str,
     /// The description that users read.
     pub meaning: &'static str,
-    pub kind: Kind,
+    pub kind: ValueKind,
     /// The value if nothing sets the option. If it is empty, `meaning` explains what happens.
     pub default: &'static str,
 }
 
 /// The values that an option accepts. Bounds are inclusive.
 #[derive(Clone, Copy, Debug)]
-pub enum Kind {
+pub enum ValueKind {
     Integer(u64, u64),
     /// A duration, with its bounds in milliseconds.
     Duration(u64, u64),
@@ -30,22 +30,22 @@ pub enum Kind {
     List,
 }
 
-impl Kind {
+impl ValueKind {
     /// Describes the accepted values, for an error message.
     pub fn expectation(self) -> String {
         match self {
-            Kind::Integer(min, max) => format!("a whole number from {min} to {max}"),
-            Kind::Duration(min, max) => {
+            ValueKind::Integer(min, max) => format!("a whole number from {min} to {max}"),
+            ValueKind::Duration(min, max) => {
                 let text = |ms| units::format_duration(std::time::Duration::from_millis(ms));
                 format!("{}, from {} to {}", units::DURATION_SHAPE, text(min), text(max))
             }
-            Kind::Size(min, max) => {
+            ValueKind::Size(min, max) => {
                 format!("{}, from {} to {}", units::SIZE_SHAPE, units::format_size(min), units::format_size(max))
             }
-            Kind::Address => "an address and a port, such as \"127.0.0.1:7300\"".into(),
-            Kind::Text => "a string".into(),
-            Kind::OneOf(words) => format!("one of {}", words.join(", ")),
-            Kind::List => "a list of strings".into(),
+            ValueKind::Address => "an address and a port, such as \"127.0.0.1:7300\"".into(),
+            ValueKind::Text => "a string".into(),
+            ValueKind::OneOf(words) => format!("one of {}", words.join(", ")),
+            ValueKind::List => "a list of strings".into(),
         }
     }
 }

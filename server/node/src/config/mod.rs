@@ -18,13 +18,13 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use definition::{Kind, Opt};
+pub use definition::{OptionDefinition, ValueKind};
 pub use networks::Networks;
 pub use options::{OPTIONS, reference};
 pub use ports::PortLimits;
-pub use source::{Origin, Values};
+pub use source::{OptionValues, ValueOrigin};
 pub use storage::memory_limit;
-pub use tls::{PairFiles, TlsConfig};
+pub use tls::{CertificateFiles, TlsConfig};
 pub use waiting_room::WaitingRoomConfig;
 
 /// The highest number of replicas of a partition.
@@ -42,14 +42,14 @@ pub enum Error {
     /// The option does not exist.
     #[error("{origin}: there is no option {key}{hint}")]
     Unknown {
-        origin: Origin,
+        origin: ValueOrigin,
         key: String,
         /// A suggestion of a similar name, or empty.
         hint: String,
     },
     /// The option does not accept the value.
     #[error("{origin}: {key} = {value}: expected {expected}")]
-    Value { origin: Origin, key: String, value: String, expected: String },
+    Value { origin: ValueOrigin, key: String, value: String, expected: String },
 }
 
 impl Error {

@@ -9,8 +9,8 @@ use ipnet::Ipv6Net;
 pub struct Networks(Vec<Ipv6Net>);
 
 impl Networks {
-    pub fn contain(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&mapped(address)))
+    pub fn contains(&self, address: IpAddr) -> bool {
+        self.0.iter().any(|network| network.contains(&to_ipv6(address)))
     }
 }
 
@@ -23,14 +23,14 @@ impl FromIterator<Ipv6Net> for Networks {
 /// Parses an address or a network. Rejects a network with host bits, such as `10.0.0.1/8`, which is probably a mistake.
 pub fn parse(text: &str) -> Option<Ipv6Net> {
     // The parser of ipnet is not used: it accepts `010.0.0.0/8`, which other tools read as octal.
-    let Some((address, length)) = text.split_once('/') else { return Some(mapped(text.parse().ok()?).into()) };
+    let Some((address, length)) = text.split_once('/') else { return Some(to_ipv6(text.parse().ok()?).into()) };
     let address: IpAddr = address.parse().ok()?;
     let length = length.parse::<u8>().ok().filter(|_| !length.starts_with('+'))?;
     let length = length.checked_add(if address.is_ipv4() { 96 } else { 0 })?;
-    Ipv6Net::new(mapped(address), length).ok().filter(|network| network.trunc() == *network)
+    Ipv6Net::new(to_ipv6(address), length).ok().filter(|network| network.trunc() == *network)
 }
 
-fn mapped(address: IpAddr) -> Ipv6Addr {
+fn to_ipv6(address: IpAddr) -> Ipv6Addr {
     match address {
         IpAddr::V4(address) => address.to_ipv6_mapped(),
         IpAddr::V6(address) => address,
@@ -49,16 +49,16 @@ mod tests {
     fn an_address_is_in_its_network_and_in_no_other() {
         let networks = of(&["10.1.0.0/16", "192.0.2.7", "fd00::/8"]);
         for inside in ["10.1.2.3", "::ffff:10.1.2.3", "192.0.2.7", "fd12::1"] {
-            assert!(networks.contain(inside.parse().expect("an address")), "{inside}");
+            assert!(networks.contains(inside.parse().expect("an address")), "{inside}");
         }
         for outside in ["10.2.0.1", "192.0.2.8", "fe80::1", "::a01:203"] {
-            assert!(!networks.contain(outside.parse().expect("an address")), "{outside}");
+            assert!(!networks.contains(outside.parse().expect("an address")), "{outside}");
         }
-        assert!(!Networks::default().contain("10.1.2.3".parse().expect("an address")));
+        assert!(!Networks::default().contains("10.1.2.3".parse().expect("an address")));
         // `::/0` includes IPv4, but `0.0.0.0/0` does not include IPv6.
-        assert!(of(&["0.0.0.0/0"]).contain("203.0.113.9".parse().expect("an address")));
-        assert!(!of(&["0.0.0.0/0"]).contain("2001:db8::1".parse().expect("an address")));
-        assert!(of(&["::/0"]).contain("203.0.113.9".parse().expect("an address")));
+        assert!(of(&["0.0.0.0/0"]).contains("203.0.113.9".parse().expect("an address")));
+        assert!(!of(&["0.0.0.0/0"]).contains("2001:db8::1".parse().expect("an address")));
+        assert!(of(&["::/0"]).contains("203.0.113.9".parse().expect("an address")));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Error, Values, units};
+use super::{Error, OptionValues, units};
 
 /// The limits of the ports. Each field is the option of the same name in the section `limits`.
 #[derive(Clone, Copy, Debug)]
@@ -22,26 +22,27 @@ pub struct PortLimits {
 }
 
 impl PortLimits {
-    pub(super) fn check(values: &Values) -> Result<PortLimits, Error> {
-        let (budget, least) = (values.size("limits.body_budget")?, 2 * values.size("limits.message_bytes_max")?);
+    pub(super) fn check(values: &OptionValues) -> Result<PortLimits, Error> {
+        let budget = values.size("limits.body_budget")?;
+        let budget_min = 2 * values.size("limits.message_bytes_max")?;
         // The default grows, so that a configuration that only raises the message size stays valid.
-        if budget < least && !values.is_default("limits.body_budget") {
-            let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(least));
-            return Err(values.refuse("limits.body_budget", expected));
+        if budget < budget_min && !values.is_default("limits.body_budget") {
+            let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(budget_min));
+            return Err(values.invalid_value("limits.body_budget", expected));
         }
         let connections_max = values.integer("limits.connections_max")? as usize;
         if (1..16).contains(&connections_max) {
-            return Err(values.refuse("limits.connections_max", "0 for automatic, or at least 16".into()));
+            return Err(values.invalid_value("limits.connections_max", "0 for automatic, or at least 16".into()));
         }
         Ok(PortLimits {
-            connections_max: Some(connections_max).filter(|most| *most > 0),
+            connections_max: Some(connections_max).filter(|limit| *limit > 0),
             anonymous_connections_max: values.integer("limits.anonymous_connections_max")? as usize,
             first_byte_timeout: values.duration("limits.first_byte_timeout")?,
             idle_timeout: values.duration("limits.idle_timeout")?,
             body_timeout: values.duration("limits.body_timeout")?,
             anonymous_body_bytes_max: values.size("limits.anonymous_body_max")? as usize,
             anonymous_budget_bytes: values.size("limits.anonymous_budget")? as usize,
-            body_budget_bytes: budget.max(least) as usize,
+            body_budget_bytes: budget.max(budget_min) as usize,
         })
     }
 }
@@ -51,7 +52,7 @@ mod tests {
     use super::*;
 
     fn limits(text: &str) -> Result<PortLimits, Error> {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         values.read_text("node.toml", &format!("[limits]\n{text}"))?;
         PortLimits::check(&values)
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::options::{self, OPTIONS};
-use super::{Error, Kind, units};
+use super::{Error, ValueKind, units};
 
 /// The prefix of our environment variables. It has two underscores, because Kubernetes injects `BOSINGAK_PORT` for a
 /// Service named bosingak.
@@ -15,7 +15,7 @@ const PREFIX: &str = "BOSINGAK__";
 
 /// The place where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum ValueOrigin {
     Default,
     /// The path of the file.
     File(String),
@@ -24,24 +24,26 @@ pub enum Origin {
     Flag,
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for ValueOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::Default => f.write_str("default"),
-            Origin::File(file) => write!(f, "file {file}"),
-            Origin::Environment(variable) => write!(f, "environment variable {variable}"),
-            Origin::Flag => f.write_str("command line"),
+            ValueOrigin::Default => f.write_str("default"),
+            ValueOrigin::File(file) => write!(f, "file {file}"),
+            ValueOrigin::Environment(variable) => write!(f, "environment variable {variable}"),
+            ValueOrigin::Flag => f.write_str("command line"),
         }
     }
 }
 
 /// An unchecked value for every option. A later source overrides an earlier one: file, then environment, then flags.
 #[derive(Clone, Debug)]
-pub struct Values(BTreeMap<String, (String, Origin)>);
+pub struct OptionValues(BTreeMap<String, (String, ValueOrigin)>);
 
-impl Values {
-    pub fn defaults() -> Values {
-        Values(OPTIONS.iter().map(|option| (option.key.into(), (option.default.into(), Origin::Default))).collect())
+impl OptionValues {
+    pub fn defaults() -> OptionValues {
+        OptionValues(
+            OPTIONS.iter().map(|option| (option.key.into(), (option.default.into(), ValueOrigin::Default))).collect(),
+        )
     }
 
     /// Reads a TOML file, whose values override the current ones. Fails on an unknown key.
@@ -55,33 +57,33 @@ impl Values {
     pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
         let table: toml::Table = input::file::parse_pasted(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
-        let origin = Origin::File(file.into());
+        let origin = ValueOrigin::File(file.into());
         for (section, values) in &table {
             let toml::Value::Table(values) = values else {
-                return Err(unknown(section, origin));
+                return Err(unknown_option(section, origin));
             };
             for (key, value) in values {
                 let key = format!("{section}.{key}");
                 let Some(option) = options::find(&key) else {
-                    return Err(unknown(&key, origin));
+                    return Err(unknown_option(&key, origin));
                 };
-                let refused = || Error::Value {
+                let wrong_type = || Error::Value {
                     origin: origin.clone(),
                     key: key.clone(),
                     value: value.to_string(),
                     expected: option.kind.expectation(),
                 };
                 let text = match (value, option.kind) {
-                    (toml::Value::String(text), kind) if !matches!(kind, Kind::List | Kind::Integer(..)) => {
+                    (toml::Value::String(text), kind) if !matches!(kind, ValueKind::List | ValueKind::Integer(..)) => {
                         text.clone()
                     }
-                    (toml::Value::Integer(number), Kind::Integer(..)) => number.to_string(),
-                    (toml::Value::Boolean(flag), Kind::OneOf(_)) => flag.to_string(),
-                    (toml::Value::Array(items), Kind::List) => {
+                    (toml::Value::Integer(number), ValueKind::Integer(..)) => number.to_string(),
+                    (toml::Value::Boolean(flag), ValueKind::OneOf(_)) => flag.to_string(),
+                    (toml::Value::Array(items), ValueKind::List) => {
                         let items: Option<Vec<&str>> = items.iter().map(toml::Value::as_str).collect();
-                        items.ok_or_else(refused)?.join(",")
+                        items.ok_or_else(wrong_type)?.join(",")
                     }
-                    _ => return Err(refused()),
+                    _ => return Err(wrong_type()),
                 };
                 self.0.insert(key, (text, origin.clone()));
             }
@@ -94,9 +96,9 @@ impl Values {
         for (variable, value) in variables {
             let Some(name) = variable.strip_prefix(PREFIX) else { continue };
             let key = name.to_ascii_lowercase().replacen("__", ".", 1);
-            let origin = Origin::Environment(variable.clone());
+            let origin = ValueOrigin::Environment(variable.clone());
             if options::find(&key).is_none() {
-                return Err(unknown(&key, origin));
+                return Err(unknown_option(&key, origin));
             }
             self.0.insert(key, (value, origin));
         }
@@ -107,34 +109,34 @@ impl Values {
     pub fn read_flag(&mut self, text: &str) -> Result<(), Error> {
         let (key, value) = text.split_once('=').unwrap_or((text, ""));
         if options::find(key).is_none() {
-            return Err(unknown(key, Origin::Flag));
+            return Err(unknown_option(key, ValueOrigin::Flag));
         }
-        self.set(key, value.into(), Origin::Flag);
+        self.set(key, value.into(), ValueOrigin::Flag);
         Ok(())
     }
 
     /// Sets one value. Panics if the option does not exist.
-    pub fn set(&mut self, key: &str, value: String, origin: Origin) {
+    pub fn set(&mut self, key: &str, value: String, origin: ValueOrigin) {
         assert!(options::find(key).is_some(), "no option {key}");
         self.0.insert(key.into(), (value, origin));
     }
 
     /// Returns the error for an option whose value is not what was `expected`.
-    pub fn refuse(&self, key: &str, expected: String) -> Error {
+    pub fn invalid_value(&self, key: &str, expected: String) -> Error {
         let (value, origin) = self.raw(key);
         Error::Value { origin: origin.clone(), key: key.into(), value: format!("{value:?}"), expected }
     }
 
     pub(super) fn integer(&self, key: &str) -> Result<u64, Error> {
         self.parsed(key, |text, kind| match kind {
-            Kind::Integer(min, max) => text.trim().parse().ok().filter(|value| (min..=max).contains(value)),
+            ValueKind::Integer(min, max) => text.trim().parse().ok().filter(|value| (min..=max).contains(value)),
             _ => None,
         })
     }
 
     pub(super) fn duration(&self, key: &str) -> Result<Duration, Error> {
         self.parsed(key, |text, kind| match kind {
-            Kind::Duration(min, max) => input::duration::parse(text)
+            ValueKind::Duration(min, max) => input::duration::parse(text)
                 .filter(|value| (u128::from(min)..=u128::from(max)).contains(&value.as_millis())),
             _ => None,
         })
@@ -142,7 +144,7 @@ impl Values {
 
     pub(super) fn size(&self, key: &str) -> Result<u64, Error> {
         self.parsed(key, |text, kind| match kind {
-            Kind::Size(min, max) => units::parse_size(text).filter(|value| (min..=max).contains(value)),
+            ValueKind::Size(min, max) => units::parse_size(text).filter(|value| (min..=max).contains(value)),
             _ => None,
         })
     }
@@ -153,7 +155,7 @@ impl Values {
 
     pub fn text(&self, key: &str) -> Result<String, Error> {
         self.parsed(key, |text, kind| match kind {
-            Kind::OneOf(words) => words.contains(&text).then(|| text.to_string()),
+            ValueKind::OneOf(words) => words.contains(&text).then(|| text.to_string()),
             _ => Some(text.to_string()),
         })
     }
@@ -168,16 +170,17 @@ impl Values {
 
     /// Returns the path of a key or certificate file. A relative path is looked up in the working directory, then
     /// beside the file that sets it.
-    pub(super) fn file(&self, key: &str) -> Result<Option<PathBuf>, Error> {
+    pub(super) fn key_file_path(&self, key: &str) -> Result<Option<PathBuf>, Error> {
         let Some(path) = self.path(key)? else { return Ok(None) };
-        Ok(Some(self.beside(key).filter(|_| !path.exists()).unwrap_or(path)))
+        Ok(Some(self.path_beside_config(key).filter(|_| !path.exists()).unwrap_or(path)))
     }
 
     /// Returns a warning for each file of the working directory that hides another one beside the configuration.
     pub fn hidden_files(&self) -> Vec<String> {
         let keys = self.0.iter().filter(|(key, _)| key.ends_with("_file") || key.ends_with("key_directory"));
         keys.filter_map(|(key, (path, _))| {
-            let (used, hidden) = (Path::new(path).canonicalize().ok()?, self.beside(key)?.canonicalize().ok()?);
+            let used = Path::new(path).canonicalize().ok()?;
+            let hidden = self.path_beside_config(key)?.canonicalize().ok()?;
             (used != hidden).then(|| {
                 format!("{key} is {} in the working directory, so {} is not read", used.display(), hidden.display())
             })
@@ -186,8 +189,8 @@ impl Values {
     }
 
     /// Returns the path of an option relative to the file that sets it, if that path exists.
-    fn beside(&self, key: &str) -> Option<PathBuf> {
-        let (path, Origin::File(config)) = self.raw(key) else { return None };
+    fn path_beside_config(&self, key: &str) -> Option<PathBuf> {
+        let (path, ValueOrigin::File(config)) = self.raw(key) else { return None };
         Some(Path::new(config).parent()?.join(path)).filter(|beside| beside.exists())
     }
 
@@ -199,37 +202,38 @@ impl Values {
     }
 
     /// Parses the items of a list option. `expected` describes them for an error.
-    pub(super) fn items<T, C: FromIterator<T>>(
+    pub(super) fn parse_list<T, C: FromIterator<T>>(
         &self,
         key: &str,
         expected: &str,
         parse: fn(&str) -> Option<T>,
     ) -> Result<C, Error> {
-        let item = |text: &String| parse(text).ok_or_else(|| self.refuse(key, format!("{expected}, not {text:?}")));
+        let item =
+            |text: &String| parse(text).ok_or_else(|| self.invalid_value(key, format!("{expected}, not {text:?}")));
         self.list(key)?.iter().map(item).collect()
     }
 
-    fn parsed<T>(&self, key: &str, parse: impl FnOnce(&str, Kind) -> Option<T>) -> Result<T, Error> {
+    fn parsed<T>(&self, key: &str, parse: impl FnOnce(&str, ValueKind) -> Option<T>) -> Result<T, Error> {
         let kind = options::find(key).unwrap_or_else(|| panic!("no option {key}")).kind;
-        parse(&self.raw(key).0, kind).ok_or_else(|| self.refuse(key, kind.expectation()))
+        parse(&self.raw(key).0, kind).ok_or_else(|| self.invalid_value(key, kind.expectation()))
     }
 
     /// Returns whether no source has set the option.
     pub fn is_default(&self, key: &str) -> bool {
-        matches!(self.raw(key).1, Origin::Default)
+        matches!(self.raw(key).1, ValueOrigin::Default)
     }
 
-    fn raw(&self, key: &str) -> &(String, Origin) {
+    fn raw(&self, key: &str) -> &(String, ValueOrigin) {
         self.0.get(key).unwrap_or_else(|| panic!("no option {key}"))
     }
 }
 
-fn unknown(key: &str, origin: Origin) -> Error {
-    let near = OPTIONS
+fn unknown_option(key: &str, origin: ValueOrigin) -> Error {
+    let nearest = OPTIONS
         .iter()
         .map(|option| (super::suggest::distance(option.key, key), option.key))
         .min()
         .filter(|(distance, _)| *distance <= 3);
-    let hint = near.map(|(_, near)| format!("; did you mean {near}?")).unwrap_or_default();
+    let hint = nearest.map(|(_, nearest)| format!("; did you mean {nearest}?")).unwrap_or_default();
     Error::Unknown { origin, key: key.into(), hint }
 }

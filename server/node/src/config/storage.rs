@@ -1,8 +1,8 @@
-//! The memory and the threads of the stores. Options that are not set follow the machine.
+//! The memory and the threads of the stores. Options that are not set are derived from the machine's size.
 
 use std::path::Path;
 
-use super::{Error, Values, units};
+use super::{Error, OptionValues, units};
 
 const MIB: u64 = 1 << 20;
 /// The least default for the cache, and for the write buffers.
@@ -12,47 +12,49 @@ const WRITE_BUFFER_DEFAULT_MAX: u64 = 4096 * MIB;
 
 /// The resources of a machine, or of a container.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Machine {
+pub(super) struct MachineResources {
     memory_bytes: u64,
     cores: u64,
 }
 
-impl Machine {
+impl MachineResources {
     /// Measures this machine. If its memory is unknown, it counts as a small one.
-    pub fn this() -> Machine {
+    pub fn measure() -> MachineResources {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-        Machine { memory_bytes: memory_limit().unwrap_or(0), cores }
+        MachineResources { memory_bytes: memory_limit().unwrap_or(0), cores }
     }
 }
 
 /// `storage.cache`, `storage.write_buffer` and `storage.threads`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Storage {
+pub(super) struct StorageSizes {
     pub cache_bytes: u64,
     pub write_buffer_bytes: u64,
     pub threads: u32,
 }
 
-impl Storage {
-    pub fn check(values: &Values, machine: Machine) -> Result<Storage, Error> {
-        let given = |key| match values.size(key)? {
+impl StorageSizes {
+    pub fn check(values: &OptionValues, machine: MachineResources) -> Result<StorageSizes, Error> {
+        let configured_size = |key| match values.size(key)? {
             0 => Ok(None),
-            1..MIB => Err(values.refuse(key, "at least 1MiB, or 0B to follow the machine".into())),
+            1..MIB => Err(values.invalid_value(key, "at least 1MiB, or 0B to follow the machine".into())),
             bytes => Ok(Some(bytes)),
         };
-        let (cache, write_buffer) = (given("storage.cache")?, given("storage.write_buffer")?);
-        let share = |divisor: u64| (machine.memory_bytes / divisor / MIB * MIB).max(DEFAULT_MIN);
-        let cache_bytes = cache.unwrap_or(share(8).max(write_buffer.unwrap_or(0)));
-        let write_buffer_bytes = write_buffer.unwrap_or(share(32).min(WRITE_BUFFER_DEFAULT_MAX).min(cache_bytes));
+        let cache = configured_size("storage.cache")?;
+        let write_buffer = configured_size("storage.write_buffer")?;
+        let memory_divided_by = |divisor: u64| (machine.memory_bytes / divisor / MIB * MIB).max(DEFAULT_MIN);
+        let cache_bytes = cache.unwrap_or(memory_divided_by(8).max(write_buffer.unwrap_or(0)));
+        let write_buffer_bytes =
+            write_buffer.unwrap_or(memory_divided_by(32).min(WRITE_BUFFER_DEFAULT_MAX).min(cache_bytes));
         if write_buffer_bytes > cache_bytes {
             let expected = format!("at most storage.cache, {}", units::format_size(cache_bytes));
-            return Err(values.refuse("storage.write_buffer", expected));
+            return Err(values.invalid_value("storage.write_buffer", expected));
         }
         let threads = match values.integer("storage.threads")? {
             0 => (machine.cores / 2).clamp(2, 32),
             threads => threads,
         };
-        Ok(Storage { cache_bytes, write_buffer_bytes, threads: threads as u32 })
+        Ok(StorageSizes { cache_bytes, write_buffer_bytes, threads: threads as u32 })
     }
 }
 
@@ -66,11 +68,11 @@ fn memory_bytes(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).ok();
     let meminfo = read(Path::new("proc/meminfo"))?;
     let kibibytes = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"))?;
-    let mut least = kibibytes.parse::<u64>().ok()?.saturating_mul(1024);
+    let mut lowest_limit = kibibytes.parse::<u64>().ok()?.saturating_mul(1024);
     let limits = read(Path::new("proc/self/limits")).unwrap_or_default();
-    let data =
+    let data_limit =
         limits.lines().find_map(|line| line.strip_prefix("Max data size")?.split_whitespace().next()?.parse().ok());
-    least = least.min(data.unwrap_or(u64::MAX));
+    lowest_limit = lowest_limit.min(data_limit.unwrap_or(u64::MAX));
     for line in read(Path::new("proc/self/cgroup")).unwrap_or_default().lines() {
         let (folder, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
             [_, "", group] => ("sys/fs/cgroup", "memory.max", group),
@@ -79,10 +81,10 @@ fn memory_bytes(root: &Path) -> Option<u64> {
         };
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             let limit = read(&Path::new(folder).join(group).join(file)).and_then(|text| text.trim().parse().ok());
-            least = least.min(limit.unwrap_or(u64::MAX));
+            lowest_limit = lowest_limit.min(limit.unwrap_or(u64::MAX));
         }
     }
-    Some(least)
+    Some(lowest_limit)
 }
 
 #[cfg(test)]
@@ -90,9 +92,9 @@ mod tests {
     use super::*;
 
     fn sized(gibibytes: u64, cores: u64, flags: &[&str]) -> Result<(u64, u64, u32), String> {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         flags.iter().for_each(|flag| values.read_flag(flag).expect("an option"));
-        let storage = Storage::check(&values, Machine { memory_bytes: gibibytes << 30, cores });
+        let storage = StorageSizes::check(&values, MachineResources { memory_bytes: gibibytes << 30, cores });
         storage.map(|it| (it.cache_bytes / MIB, it.write_buffer_bytes / MIB, it.threads)).map_err(|it| it.to_string())
     }
 

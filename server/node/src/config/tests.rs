@@ -1,7 +1,7 @@
 use super::*;
 
 fn config(file: &str) -> Result<Config, Error> {
-    let mut values = Values::defaults();
+    let mut values = OptionValues::defaults();
     values.read_text("wheel.toml", file)?;
     Config::check(&values)
 }
@@ -15,7 +15,7 @@ fn assert_rejected(file: &str, parts: &[&str]) {
 #[test]
 fn the_defaults_are_valid_and_match_the_reference() {
     let values = {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         values.read_text("reference", &reference()).expect("the reference is a configuration");
         values
     };
@@ -29,7 +29,8 @@ fn a_file_is_read_as_it_was_saved() {
     let text = "\u{feff}[node]\r\nid\u{a0}= 2 # 가\r\n";
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for saved in [text.as_bytes(), &utf16, b"[node]\r# \xb0\xa1\rid = 2"] {
-        let (file, mut values) = (tempfile::NamedTempFile::new().expect("a file"), Values::defaults());
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let mut values = OptionValues::defaults();
         std::fs::write(&file, saved).expect("written");
         values.read_file(&file.path().to_string_lossy()).expect("read");
         assert_eq!(Config::check(&values).expect("allowed").node, 2);
@@ -38,7 +39,7 @@ fn a_file_is_read_as_it_was_saved() {
 
 #[test]
 fn flag_beats_environment_beats_file_beats_default() {
-    let mut values = Values::defaults();
+    let mut values = OptionValues::defaults();
     values.read_text("wheel.toml", "[node]\nid = 2\n[raft]\nheartbeat = \"70ms\"\n").expect("file");
     values
         .read_environment([
@@ -46,7 +47,7 @@ fn flag_beats_environment_beats_file_beats_default() {
             ("BOSINGAK_PORT".into(), "tcp://10.0.0.1:7300".into()),
         ])
         .expect("environment");
-    values.set("raft.heartbeat", "90ms".into(), Origin::Flag);
+    values.set("raft.heartbeat", "90ms".into(), ValueOrigin::Flag);
     let config = Config::check(&values).expect("allowed");
     assert_eq!((config.node, config.heartbeat), (2, Duration::from_millis(90)));
 }

@@ -1,6 +1,6 @@
 //! The options of the waiting-room page, and the addresses to which it may send users.
 
-use super::{Error, Values};
+use super::{Error, OptionValues};
 
 const URL_BYTES_MAX: usize = 2_048;
 
@@ -14,24 +14,29 @@ pub struct WaitingRoomConfig {
 }
 
 impl WaitingRoomConfig {
-    pub(super) fn check(values: &Values) -> Result<WaitingRoomConfig, Error> {
+    pub(super) fn check(values: &OptionValues) -> Result<WaitingRoomConfig, Error> {
         let return_urls = values.list("waiting_room.return_urls")?;
-        if let Some(wrong) = return_urls.iter().find(|url| url.contains(['?', '#']) || split(url).is_none()) {
-            let expected = format!("URLs without a query, such as \"https://tickets.example.com/buy\", not {wrong:?}");
-            return Err(values.refuse("waiting_room.return_urls", expected));
+        if let Some(invalid_url) =
+            return_urls.iter().find(|url| url.contains(['?', '#']) || origin_and_path(url).is_none())
+        {
+            let expected =
+                format!("URLs without a query, such as \"https://tickets.example.com/buy\", not {invalid_url:?}");
+            return Err(values.invalid_value("waiting_room.return_urls", expected));
         }
         let mut color = [0; 3];
         let text = values.text("waiting_room.color")?;
         if text.trim().strip_prefix('#').is_none_or(|digits| hex::decode_to_slice(digits, &mut color).is_err()) {
-            return Err(values.refuse("waiting_room.color", "# and six hexadecimal digits, such as \"#0b6b4f\"".into()));
+            return Err(
+                values.invalid_value("waiting_room.color", "# and six hexadecimal digits, such as \"#0b6b4f\"".into())
+            );
         }
         Ok(WaitingRoomConfig { return_urls, color })
     }
 
     /// Returns whether `url` has the origin of a listed URL, and the same path or one below it.
     pub fn allows(&self, url: &str) -> bool {
-        let Some((origin, path)) = split(url) else { return false };
-        self.return_urls.iter().filter_map(|listed| split(listed)).any(|(listed_origin, listed_path)| {
+        let Some((origin, path)) = origin_and_path(url) else { return false };
+        self.return_urls.iter().filter_map(|listed| origin_and_path(listed)).any(|(listed_origin, listed_path)| {
             let rest = path.strip_prefix(listed_path.trim_end_matches('/'));
             origin == listed_origin && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         })
@@ -40,7 +45,7 @@ impl WaitingRoomConfig {
 
 /// Returns the normalized origin and the path of an HTTP URL. Returns `None` for any URL that a browser or a web server
 /// could resolve to another origin or path.
-fn split(url: &str) -> Option<(String, &str)> {
+fn origin_and_path(url: &str) -> Option<(String, &str)> {
     if url.len() > URL_BYTES_MAX || url.contains(|c: char| c.is_control() || c.is_whitespace() || c == '\\') {
         return None;
     }
@@ -64,7 +69,7 @@ mod tests {
     use super::*;
 
     fn config(setting: &str) -> Result<WaitingRoomConfig, Error> {
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         values.read_flag(&format!("waiting_room.{setting}"))?;
         WaitingRoomConfig::check(&values)
     }

@@ -2,69 +2,78 @@
 //! has a leader and whether a node is reachable.
 //!
 //! The words before the colon identify an alarm in the log, so details that change belong after it.
+//!
+//! With `is_placed`, the cluster has a replica count, so a node stores only some partitions. Otherwise every node
+//! should store all of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::report::{Missing, Report, Survey, groups, unreachable};
+use super::report::{HealthReport, MissingReport, Survey, group_statuses, unreachable_members};
 use crate::cluster::fitness::Cause;
 use crate::cluster::{add_command, partition_list, replace_command};
 use crate::node::{Node, SILENT_MAX};
 
 /// Returns the alarm for an overdue canary.
-pub fn canary(partition: u32, age: Duration) -> String {
+pub fn overdue_canary(partition: u32, age: Duration) -> String {
     format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
 }
 
 /// Returns the alarms that this node knows without asking another, worst first.
-pub fn of(node: &Node) -> Vec<String> {
-    of_cluster(node, &Survey::from([(node.raft().id(), Ok(Report::of(node)))]))
+pub fn without_survey(node: &Node) -> Vec<String> {
+    from_survey(node, &Survey::from([(node.raft().id(), Ok(HealthReport::collect(node)))]))
 }
 
 /// Returns the alarms of all nodes in a survey, worst first.
-pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
+pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     if !node.is_member() {
         return vec![crate::error::Error::NotMember.to_string()];
     }
     let mut alarms = Vec::new();
-    let mut groups = groups(node, survey);
+    let mut groups = group_statuses(node, survey);
     if node.fitness().stands_aside() {
         // This node may lack contact with leaders and canaries that work for all the others.
         for group in &mut groups {
-            group.led |=
-                survey.values().flatten().filter_map(|report| report.replica(group.partition)).any(|it| it.led);
+            group.led |= survey
+                .values()
+                .flatten()
+                .filter_map(|report| report.replica(group.partition))
+                .any(|replica| replica.led);
         }
     } else {
         // A partition without a leader has an alarm of its own.
         let overdue = node.overdue_canaries().into_iter().filter(|(partition, _)| groups[*partition as usize].led);
-        alarms.extend(overdue.map(|(partition, age)| canary(partition, age)));
+        alarms.extend(overdue.map(|(partition, age)| overdue_canary(partition, age)));
     }
     let members = node.raft().members();
-    let unreachable = unreachable(node, survey);
+    let unreachable = unreachable_members(node, survey);
     // A node that lacks partition 0 is not a member, and knows nothing about the others.
-    let is_placed = node.layout().replicas().is_some() && groups[0].health != raft::Health::Vacant;
-    alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable, is_placed)));
+    let is_placed = node.cluster().layout.replicas().is_some() && groups[0].health != raft::Health::Vacant;
+    alarms.extend(groups.iter().filter_map(|status| no_leader_alarm(status, &unreachable, is_placed)));
     alarms.extend(super::limits::alarm(node, &groups));
     if !is_placed {
-        alarms.extend(vacant(&groups));
+        alarms.extend(missing_replicas_alarm(&groups));
     }
-    alarms.extend(members.iter().filter_map(|member| unfit(node, member.node, &unreachable)));
-    alarms.extend(unreachable.iter().map(|id| absent(node, *id)));
+    alarms.extend(members.iter().filter_map(|member| unfit_alarm(node, member.node, &unreachable)));
+    alarms.extend(unreachable.iter().map(|id| unreachable_alarm(node, *id)));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
-        alarms.extend(cannot_vote(&groups, member, report, is_placed));
+        alarms.extend(cannot_vote_alarm(&groups, member, report, is_placed));
     }
     for (id, report) in survey.iter().filter(|(id, _)| !unreachable.contains(id)) {
         match report {
-            Ok(report) => alarms.extend(reported(&groups, &unreachable, *id, report)),
-            Err(Missing::NoAnswer(reason)) => alarms.push(format!("node {id} did not report its health: {reason}")),
-            Err(Missing::Unreachable) => {}
+            Ok(report) => alarms.extend(reported_alarms(&groups, &unreachable, *id, report)),
+            Err(MissingReport::NoAnswer(reason)) => {
+                alarms.push(format!("node {id} did not report its health: {reason}"))
+            }
+            Err(MissingReport::Unreachable) => {}
         }
     }
-    alarms.extend(node.clock_verdict().alarms);
+    alarms.extend(node.compare_clocks().alarms);
     // Both nodes of a pair report a difference, so one list is enough. A node without a gift key has none.
     let own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
-    alarms.extend(own_first.map(|it| &it.gift_key_alarms).find(|it| !it.is_empty()).into_iter().flatten().cloned());
+    let gift_key_alarms = own_first.map(|report| &report.gift_key_alarms).find(|texts| !texts.is_empty());
+    alarms.extend(gift_key_alarms.into_iter().flatten().cloned());
     let is_drained = |member: &raft::Member| matches!(survey.get(&member.node), Some(Ok(report)) if report.drained);
     if !members.is_empty() && members.iter().all(is_drained) {
         alarms.push("all nodes are drained, so none is ready; run `bosingak cluster undrain NODE`".into());
@@ -73,7 +82,7 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
 }
 
 /// Returns the alarm for a member that is unfit to serve, unless another alarm names the cause.
-fn unfit(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
+fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
     match node.fitness().cause_of(id)? {
         Cause::Network if unreachable.contains(&id) => None,
         Cause::Link(other) => Some(format!(
@@ -86,47 +95,48 @@ fn unfit(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
 }
 
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
-fn absent(node: &Node, id: u64) -> String {
+fn unreachable_alarm(node: &Node, id: u64) -> String {
     let subject = match node.fitness().cause_of(id) {
         Some(Cause::Network) => format!("node {id} is unreachable"),
         // Until the other nodes confirm it, the fault may be that of this node or of the link.
         _ => format!("node {id} is unreachable from node {}", node.raft().id()),
     };
-    node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
+    node.cluster().levels.alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
         Some(reason) => format!("{subject}: its address rejects connections with \"{reason}\""),
         None => subject,
     })
 }
 
 /// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
-pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
-    let mut alarms: Vec<String> = groups.iter().filter_map(replica).collect();
+pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
+    let mut alarms: Vec<String> = groups.iter().filter_map(replica_alarm).collect();
     if let Err(error) = node.disk().check() {
         alarms.push(format!("writes are refused: {error}"));
     }
-    if node.has_hung_disk() && node.fitness().cause() != Some(Cause::Disk) {
+    if node.has_hung_disk() && node.fitness().own_cause() != Some(Cause::Disk) {
         alarms.push(Cause::Disk.to_string());
     }
     for partition in node.partitions() {
-        if let Some(hold) = partition.clock_hold() {
+        if let Some(hold) = partition.clock_alarm() {
             alarms.push(format!("clock of partition {}: {hold}", partition.number()));
         }
     }
-    let named = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
+    let alarms = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
     // The alarm about an unfit disk also explains the lag.
-    let lag = catching_up(node.raft().id(), groups).filter(|_| node.fitness().cause() != Some(Cause::Disk));
-    let named = named.chain(lag).chain(super::forwarding::alarms(node, unreachable));
+    let lag_alarm =
+        catching_up_alarm(node.raft().id(), groups).filter(|_| node.fitness().own_cause() != Some(Cause::Disk));
+    let alarms = alarms.chain(lag_alarm).chain(super::forwarding::alarms(node, unreachable));
     // The alarm about an unfit node also explains the silence between it and the others.
     let is_explained =
         |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().cause_of(*id).is_some();
     let explained: Vec<u64> = node.raft().members().iter().map(|member| member.node).filter(is_explained).collect();
-    named.chain(silent(groups, &explained)).collect()
+    alarms.chain(silent_replica_alarms(groups, &explained)).collect()
 }
 
 /// Returns the alarm for a node whose replicas are behind their leaders.
-fn catching_up(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
+fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
     let (partitions, entries): (Vec<u32>, Vec<u64>) =
-        groups.iter().filter(|it| it.led).filter_map(|it| Some((it.partition, it.behind?))).unzip();
+        groups.iter().filter(|group| group.led).filter_map(|group| Some((group.partition, group.behind?))).unzip();
     let state = match entries.iter().sum::<u64>() {
         0 => "does not know the commit index yet".to_owned(),
         1 => "is 1 entry behind".to_owned(),
@@ -137,12 +147,14 @@ fn catching_up(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
 }
 
 /// Returns a node's own alarms, and the connections that it lacks although this node has them.
-fn reported(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &Report) -> Vec<String> {
+fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &HealthReport) -> Vec<String> {
     let mut alarms = report.alarms.clone();
     let cut_off = report.unreachable.iter().filter(|other| !unreachable.contains(other));
     alarms.extend(cut_off.map(|other| format!("node {node} cannot reach node {other}")));
-    let lacks_leader = |partition: &u32| report.replica(*partition).is_some_and(|it| it.votes && !it.led);
-    let partitions: Vec<u32> = groups.iter().filter(|it| it.led).map(|it| it.partition).filter(lacks_leader).collect();
+    let lacks_leader =
+        |partition: &u32| report.replica(*partition).is_some_and(|replica| replica.votes && !replica.led);
+    let partitions: Vec<u32> =
+        groups.iter().filter(|group| group.led).map(|group| group.partition).filter(lacks_leader).collect();
     if !partitions.is_empty() {
         alarms.push(format!("node {node} has no contact with the leader of {}", partition_list(&partitions)));
     }
@@ -150,48 +162,54 @@ fn reported(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report
 }
 
 /// Returns the partitions that list a node as a member although it has no data of them.
-pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &Report) -> Vec<u32> {
+pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &HealthReport) -> Vec<u32> {
     let listed = groups.iter().filter(|group| group.replicas.iter().any(|replica| replica.node == node));
-    listed.map(|group| group.partition).filter(|it| report.replica(*it).is_some_and(|it| it.vacant)).collect()
+    listed
+        .map(|group| group.partition)
+        .filter(|partition| report.replica(*partition).is_some_and(|replica| replica.vacant))
+        .collect()
 }
 
 /// Returns the alarm for a member that has lost its data, or that was not completely added or removed. With
 /// `is_placed`, a member votes only in some partitions.
-fn cannot_vote(
+fn cannot_vote_alarm(
     groups: &[raft::GroupStatus],
     member: &raft::Member,
-    report: Option<&Report>,
+    report: Option<&HealthReport>,
     is_placed: bool,
 ) -> Option<String> {
     let node = member.node;
     let mut lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
-    if is_placed && !report.is_some_and(Report::is_empty) {
+    if is_placed && !report.is_some_and(HealthReport::is_empty) {
         // The reports are not of the same instant, so a replica that is moving would seem lost. Its leader raises an
         // alarm if it stays silent.
         lost.clear();
     }
     if !lost.is_empty() {
-        let (lost, command) = (partition_list(&lost), replace_command(member));
+        let lost = partition_list(&lost);
+        let command = replace_command(member);
         return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {command}"));
     }
-    let known = groups.iter().filter(|group| !group.replicas.is_empty());
-    let without = known.filter(|group| !group.replicas.iter().any(|it| it.node == node && it.voter));
-    let partitions: Vec<u32> = without.map(|group| group.partition).collect();
+    let known_groups = groups.iter().filter(|group| !group.replicas.is_empty());
+    let groups_without_vote =
+        known_groups.filter(|group| !group.replicas.iter().any(|replica| replica.node == node && replica.voter));
+    let partitions: Vec<u32> = groups_without_vote.map(|group| group.partition).collect();
     (!is_placed && !partitions.is_empty()).then(|| {
-        let (partitions, add) = (partition_list(&partitions), add_command(member));
+        let partitions = partition_list(&partitions);
+        let add = add_command(member);
         format!("node {node} cannot vote in {partitions}. Unless a change is in progress, run {add} or remove the node")
     })
 }
 
 /// Returns the alarm for a partition without a leader. It mentions a lost majority. With `is_placed`, it also covers
 /// the partitions of other nodes.
-fn without_leader(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bool) -> Option<String> {
+fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bool) -> Option<String> {
     let is_elsewhere = is_placed && status.health == raft::Health::Vacant;
     if status.led || !(is_elsewhere || status.health == raft::Health::Running) {
         return None;
     }
     let partition = status.partition;
-    let voters: Vec<u64> = status.replicas.iter().filter(|it| it.voter).map(|it| it.node).collect();
+    let voters = super::report::voters(status);
     let lost = voters.iter().filter(|voter| unreachable.contains(voter)).count();
     Some(match lost * 2 >= voters.len() && lost > 0 {
         true => format!("partition {partition} has no leader: {lost} of its {} voters are unreachable", voters.len()),
@@ -200,7 +218,7 @@ fn without_leader(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bo
 }
 
 /// Returns the alarm for a replica on this node that is halted or being rebuilt.
-fn replica(status: &raft::GroupStatus) -> Option<String> {
+fn replica_alarm(status: &raft::GroupStatus) -> Option<String> {
     let partition = status.partition;
     match &status.health {
         raft::Health::Halted(reason) => Some(format!("partition {partition} halted on this node: {reason}")),
@@ -210,7 +228,7 @@ fn replica(status: &raft::GroupStatus) -> Option<String> {
 }
 
 /// Returns the alarm for partitions that have no replica on this node.
-fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
+fn missing_replicas_alarm(groups: &[raft::GroupStatus]) -> Option<String> {
     let vacant: Vec<String> = groups
         .iter()
         .filter(|status| status.health == raft::Health::Vacant)
@@ -226,18 +244,18 @@ fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
 }
 
 /// Returns the alarms for replicas that do not respond to this leader although their nodes are reachable.
-fn silent(groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
+fn silent_replica_alarms(groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
     let mut by_node: BTreeMap<u64, (Duration, Vec<u32>)> = BTreeMap::new();
     for group in groups {
         for replica in group.replicas.iter().filter(|replica| !unreachable.contains(&replica.node)) {
-            let Some(since) = replica.silent.filter(|since| *since > SILENT_MAX) else { continue };
+            let Some(silence) = replica.silent.filter(|silence| *silence > SILENT_MAX) else { continue };
             let (longest, partitions) = by_node.entry(replica.node).or_default();
-            *longest = since.max(*longest);
+            *longest = silence.max(*longest);
             partitions.push(group.partition);
         }
     }
-    let describe = |(node, (since, partitions)): (u64, (Duration, Vec<u32>))| {
-        format!("node {node} is silent for {} s in {}", since.as_secs(), partition_list(&partitions))
+    let describe = |(node, (silence, partitions)): (u64, (Duration, Vec<u32>))| {
+        format!("node {node} is silent for {} s in {}", silence.as_secs(), partition_list(&partitions))
     };
     by_node.into_iter().map(describe).collect()
 }
@@ -277,14 +295,14 @@ mod tests {
     #[test]
     fn no_leader() {
         use raft::Health::{Halted, Running};
-        let said = |health, led, unreachable: &[u64]| without_leader(&group(7, health, led), unreachable, false);
+        let said = |health, led, unreachable: &[u64]| no_leader_alarm(&group(7, health, led), unreachable, false);
         assert_eq!(said(Running, true, &[2, 3]), None);
         assert_eq!(said(Running, false, &[]).unwrap(), "partition 7 has no leader");
         assert_eq!(said(Running, false, &[2, 4]).unwrap(), "partition 7 has no leader");
         let lost = said(Running, false, &[2, 3, 4]).unwrap();
         assert_eq!(lost, "partition 7 has no leader: 2 of its 3 voters are unreachable");
         assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
-        let elsewhere = |is_placed| without_leader(&group(7, raft::Health::Vacant, false), &[2, 3], is_placed);
+        let elsewhere = |is_placed| no_leader_alarm(&group(7, raft::Health::Vacant, false), &[2, 3], is_placed);
         assert_eq!((elsewhere(false), elsewhere(true)), (None, Some(lost)));
     }
 
@@ -294,7 +312,7 @@ mod tests {
         use raft::Health::{Running, Vacant};
         let of = |groups: [raft::Health; 2]| {
             let groups: Vec<_> = (0..).zip(groups).map(|(number, health)| group(number, health, true)).collect();
-            vacant(&groups)
+            missing_replicas_alarm(&groups)
         };
         assert_eq!(of([Running, Running]), None);
         assert_eq!(of([Running, Vacant]).unwrap(), "this node is not a member of partitions 1");
@@ -306,12 +324,12 @@ mod tests {
         let groups = [0, 1].map(|partition| group(partition, raft::Health::Running, true));
         let member = |node| raft::Member { node, endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
         let replicas = [false, true].map(|vacant| ReplicaReport { vacant, ..ReplicaReport::default() });
-        let report = Report { replicas: replicas.into(), ..Report::default() };
-        assert_eq!(cannot_vote(&groups, &member(3), None, false), None);
-        assert_eq!(cannot_vote(&groups, &member(4), None, true), None);
-        let lost = cannot_vote(&groups, &member(3), Some(&report), false).unwrap();
+        let report = HealthReport { replicas: replicas.into(), ..HealthReport::default() };
+        assert_eq!(cannot_vote_alarm(&groups, &member(3), None, false), None);
+        assert_eq!(cannot_vote_alarm(&groups, &member(4), None, true), None);
+        let lost = cannot_vote_alarm(&groups, &member(3), Some(&report), false).unwrap();
         assert!(lost.contains("no data of partition 1") && lost.contains("replace-node 3"), "{lost}");
-        let learner = cannot_vote(&groups, &member(4), None, false).unwrap();
+        let learner = cannot_vote_alarm(&groups, &member(4), None, false).unwrap();
         assert!(learner.contains("in partitions 0, 1") && learner.contains("add-node 4 --endpoint a:1"), "{learner}");
     }
 
@@ -319,16 +337,16 @@ mod tests {
     fn a_broken_link_between_two_other_nodes_is_an_alarm() {
         let groups = [group(0, raft::Health::Running, true)];
         let replicas = vec![ReplicaReport { votes: true, ..ReplicaReport::default() }];
-        let report = Report { replicas, unreachable: vec![3, 4], ..Report::default() };
+        let report = HealthReport { replicas, unreachable: vec![3, 4], ..HealthReport::default() };
         let expected = ["node 2 cannot reach node 3", "node 2 has no contact with the leader of partition 0"];
-        assert_eq!(reported(&groups, &[4], 2, &report), expected);
+        assert_eq!(reported_alarms(&groups, &[4], 2, &report), expected);
     }
 
     #[test]
     fn a_replica_may_be_silent_where_its_node_answers() {
         let groups = [7, 8].map(|partition| group(partition, raft::Health::Running, true));
-        let said = silent(&groups[..1], &[3]);
+        let said = silent_replica_alarms(&groups[..1], &[3]);
         assert_eq!(said, ["node 2 is silent for 4 s in partition 7", "node 4 is silent for 8 s in partition 7"]);
-        assert_eq!(silent(&groups, &[3, 4]), ["node 2 is silent for 4 s in partitions 7, 8"]);
+        assert_eq!(silent_replica_alarms(&groups, &[3, 4]), ["node 2 is silent for 4 s in partitions 7, 8"]);
     }
 }

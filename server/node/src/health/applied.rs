@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::report::{self, QUICK};
+use super::report::{self, SHORT_SURVEY_TIMEOUT};
 use crate::cluster::protocol;
 use crate::node::Node;
 
@@ -16,27 +16,33 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// The applied indexes of the nodes, and those that they should reach.
 #[derive(Default)]
-pub(super) struct Applied {
+pub(super) struct ReplicaProgress {
     /// For each partition, the highest index on any node when the measurement began.
     pub targets: Vec<u64>,
     /// For each node and partition, the last entry that is both applied and on disk.
     pub by_node: BTreeMap<u64, Vec<u64>>,
 }
 
-impl Applied {
-    /// Asks the nodes until `is_enough` holds, or until those that keep up have had their time.
-    pub async fn measure(node: &Node, ids: &[u64], is_enough: impl Fn(&Applied) -> bool) -> Applied {
-        let by_node = ask(node, ids).await;
-        let highest = |partition| by_node.values().filter_map(|all: &Vec<u64>| all.get(partition).copied()).max();
+impl ReplicaProgress {
+    /// Asks the nodes until `is_enough` holds, or for as long as a replica that keeps up may need.
+    pub async fn measure(
+        node: &Node,
+        node_ids: &[u64],
+        is_enough: impl Fn(&ReplicaProgress) -> bool,
+    ) -> ReplicaProgress {
+        let by_node = fetch_applied_indexes(node, node_ids).await;
+        let highest =
+            |partition| by_node.values().filter_map(|indexes: &Vec<u64>| indexes.get(partition).copied()).max();
         let targets = (0..node.partitions().len()).map(|partition: usize| highest(partition).unwrap_or(0)).collect();
-        let (mut applied, deadline) = (Applied { targets, by_node }, Instant::now() + KEEPS_UP_WITHIN);
+        let mut progress = ReplicaProgress { targets, by_node };
+        let deadline = Instant::now() + KEEPS_UP_WITHIN;
         loop {
-            applied.limit_to_stored(&report::survey(node, QUICK).await);
-            if is_enough(&applied) || Instant::now() >= deadline {
-                return applied;
+            progress.limit_to_stored(&report::survey(node, SHORT_SURVEY_TIMEOUT).await);
+            if is_enough(&progress) || Instant::now() >= deadline {
+                return progress;
             }
             tokio::time::sleep(ASK_EVERY).await;
-            applied.by_node.extend(ask(node, ids).await);
+            progress.by_node.extend(fetch_applied_indexes(node, node_ids).await);
         }
     }
 
@@ -44,12 +50,12 @@ impl Applied {
     /// applies entries, but commits none. The survey must be newer than the indexes.
     pub fn limit_to_stored(&mut self, survey: &report::Survey) {
         for report in survey.values().flatten() {
-            let Some(of_leader) = self.by_node.get(&report.node).cloned() else { continue };
-            let replicas = report.replicas.iter().zip(of_leader).enumerate();
-            for (partition, (replica, last)) in replicas.filter(|(_, (replica, _))| replica.led) {
+            let Some(leader_indexes) = self.by_node.get(&report.node).cloned() else { continue };
+            let replicas = report.replicas.iter().zip(leader_indexes).enumerate();
+            for (partition, (replica, leader_index)) in replicas.filter(|(_, (replica, _))| replica.led) {
                 for (follower, lag) in &replica.lag {
-                    if let Some(index) = self.by_node.get_mut(follower).and_then(|all| all.get_mut(partition)) {
-                        *index = last.saturating_sub(*lag).min(*index);
+                    if let Some(index) = self.by_node.get_mut(follower).and_then(|indexes| indexes.get_mut(partition)) {
+                        *index = leader_index.saturating_sub(*lag).min(*index);
                     }
                 }
             }
@@ -57,20 +63,20 @@ impl Applied {
     }
 
     /// Returns the number of entries that a replica still lacks.
-    pub fn lacks(&self, node: u64, partition: u32) -> u64 {
-        let of = |indexes: &Vec<u64>| indexes.get(partition as usize).copied().unwrap_or(0);
-        of(&self.targets).saturating_sub(self.by_node.get(&node).map_or(0, of))
+    pub fn missing_entries(&self, node: u64, partition: u32) -> u64 {
+        let index_in = |indexes: &Vec<u64>| indexes.get(partition as usize).copied().unwrap_or(0);
+        index_in(&self.targets).saturating_sub(self.by_node.get(&node).map_or(0, index_in))
     }
 }
 
-async fn ask(node: &Node, ids: &[u64]) -> BTreeMap<u64, Vec<u64>> {
-    let asked = ids.iter().map(|id| async move {
+async fn fetch_applied_indexes(node: &Node, node_ids: &[u64]) -> BTreeMap<u64, Vec<u64>> {
+    let requests = node_ids.iter().map(|id| async move {
         let indexes = if *id == node.raft().id() {
             node.applied_indexes()
         } else {
-            protocol::APPLIED.ask(node.raft(), *id, &(), QUICK).await.ok()?.0
+            protocol::APPLIED.ask(node.raft(), *id, &(), SHORT_SURVEY_TIMEOUT).await.ok()?.0
         };
         Some((*id, indexes))
     });
-    futures::future::join_all(asked).await.into_iter().flatten().collect()
+    futures::future::join_all(requests).await.into_iter().flatten().collect()
 }

@@ -1,11 +1,14 @@
 //! The checks that a partition keeps committing without a node: before a drain, and before a change of its voters.
+//!
+//! An **objection** is the reason why such a request is rejected, as a text for the operator. A partition **stalls** if
+//! its remaining majority includes a replica that must catch up first.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::applied::Applied;
-use super::report::{self, ReplicaReport, Report, Survey};
+use super::applied::ReplicaProgress;
+use super::report::{self, HealthReport, ReplicaReport, Survey};
 use crate::cluster::partition_list;
 use crate::node::Node;
 
@@ -14,24 +17,28 @@ pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// The voters of some partitions.
-type Voters = [(u32, Vec<u64>)];
+type VotersByPartition = [(u32, Vec<u64>)];
 
-/// Fails with the reason why the node `id` must not be drained and stopped now. Waits at most `patience` for a reason
+/// Fails with the reason why the node `id` must not be drained and stopped now. Waits at most `wait_max` for a reason
 /// that may pass by itself.
-pub async fn check_stop(node: &Node, id: u64, patience: Duration) -> Result<(), String> {
-    let begun = Instant::now();
+pub async fn check_stop(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
+    let started_at = Instant::now();
     loop {
-        let survey = report::survey(node, report::PATIENT).await;
+        let survey = report::survey(node, report::LONG_SURVEY_TIMEOUT).await;
         let voters = voters_with(node, id, &survey);
-        let (reason, patience) = match objection(id, &voters, &survey) {
+        let (reason, wait_max) = match lasting_objection(id, &voters, &survey) {
             // This node may still be reconnecting to one that has just restarted.
-            Some(reason) => (reason, patience.min(report::PATIENT)),
-            None => match measured(node, &survey, |applied| stall(id, &voters, &survey, applied)).await {
-                Some(reason) => (reason, patience),
+            Some(reason) => (reason, wait_max.min(report::LONG_SURVEY_TIMEOUT)),
+            None => match objection_after_catch_up(node, &survey, |progress| {
+                stall_after_stop(id, &voters, &survey, progress)
+            })
+            .await
+            {
+                Some(reason) => (reason, wait_max),
                 None => return Ok(()),
             },
         };
-        if begun.elapsed() >= patience {
+        if started_at.elapsed() >= wait_max {
             return Err(reason);
         }
         tokio::time::sleep(CHECK_EVERY).await;
@@ -39,19 +46,19 @@ pub async fn check_stop(node: &Node, id: u64, patience: Duration) -> Result<(), 
 }
 
 /// Like [`check_stop`], for the removal of a node from all partitions.
-pub async fn check_removal(node: &Node, id: u64, patience: Duration) -> Result<(), String> {
-    let mut voters = voters_with(node, id, &report::survey(node, report::PATIENT).await);
+pub async fn check_removal(node: &Node, id: u64, wait_max: Duration) -> Result<(), String> {
+    let mut voters = voters_with(node, id, &report::survey(node, report::LONG_SURVEY_TIMEOUT).await);
     voters.iter_mut().for_each(|(_, voters)| voters.retain(|voter| *voter != id));
-    check_voters(node, &voters, patience).await
+    check_voters(node, &voters, wait_max).await
 }
 
 /// Fails if the majority of these future voters depends on a replica that is behind. The change itself waits for new
 /// replicas, and rejects a majority that does not respond.
-pub async fn check_voters(node: &Node, voters: &Voters, patience: Duration) -> Result<(), String> {
-    let deadline = Instant::now() + patience;
+pub async fn check_voters(node: &Node, voters: &VotersByPartition, wait_max: Duration) -> Result<(), String> {
+    let deadline = Instant::now() + wait_max;
     loop {
-        let survey = report::survey(node, report::PATIENT).await;
-        match measured(node, &survey, |applied| stall_after_change(voters, &survey, applied)).await {
+        let survey = report::survey(node, report::LONG_SURVEY_TIMEOUT).await;
+        match objection_after_catch_up(node, &survey, |progress| stall_after_change(voters, &survey, progress)).await {
             None => return Ok(()),
             Some(reason) if Instant::now() >= deadline => return Err(reason),
             Some(_) => tokio::time::sleep(CHECK_EVERY).await,
@@ -60,9 +67,13 @@ pub async fn check_voters(node: &Node, voters: &Voters, patience: Duration) -> R
 }
 
 /// Returns the objection that remains when the replicas have had the time to keep up.
-async fn measured(node: &Node, survey: &Survey, objection: impl Fn(&Applied) -> Option<String>) -> Option<String> {
+async fn objection_after_catch_up(
+    node: &Node,
+    survey: &Survey,
+    objection: impl Fn(&ReplicaProgress) -> Option<String>,
+) -> Option<String> {
     let ids: Vec<u64> = survey.values().flatten().map(|report| report.node).collect();
-    objection(&Applied::measure(node, &ids, |applied| objection(applied).is_none()).await)
+    objection(&ReplicaProgress::measure(node, &ids, |progress| objection(progress).is_none()).await)
 }
 
 /// Returns the voters of the partitions in which the node `id` votes.
@@ -70,29 +81,31 @@ fn voters_with(node: &Node, id: u64, survey: &Survey) -> Vec<(u32, Vec<u64>)> {
     let voters = |group: raft::GroupStatus| match group.replicas.is_empty() {
         // No replica that responds knows the voters. Any member may be one.
         true => (group.partition, survey.keys().copied().collect()),
-        false => (group.partition, report::members(&group, true)),
+        false => (group.partition, report::voters(&group)),
     };
-    report::groups(node, survey).into_iter().map(voters).filter(|(_, voters)| voters.contains(&id)).collect()
+    report::group_statuses(node, survey).into_iter().map(voters).filter(|(_, voters)| voters.contains(&id)).collect()
 }
 
-fn report_of(survey: &Survey, node: u64) -> Option<&Report> {
+fn report_of(survey: &Survey, node: u64) -> Option<&HealthReport> {
     survey.get(&node)?.as_ref().ok()
 }
 
 /// Returns a node's replica if it is a running voter. One that has just started may not know that yet.
-fn voting(survey: &Survey, node: u64, partition: u32) -> Option<&ReplicaReport> {
+fn voting_replica(survey: &Survey, node: u64, partition: u32) -> Option<&ReplicaReport> {
     report_of(survey, node)?.replica(partition).filter(|replica| replica.votes || replica.behind.is_some())
 }
 
 /// Returns the reason against stopping `node` that only an operator can remove.
-fn objection(node: u64, voters: &Voters, survey: &Survey) -> Option<String> {
-    let (mut lost, mut absent) = (Vec::new(), Vec::new());
+fn lasting_objection(node: u64, voters: &VotersByPartition, survey: &Survey) -> Option<String> {
+    let mut lost = Vec::new();
+    let mut absent = Vec::new();
     for (partition, voters) in voters {
         let others = voters.iter().copied().filter(|voter| *voter != node);
-        let (able, unable): (Vec<u64>, Vec<u64>) = others.partition(|it| voting(survey, *it, *partition).is_some());
-        if able.len() * 2 <= voters.len() {
+        let (usable_voters, unusable_voters): (Vec<u64>, Vec<u64>) =
+            others.partition(|voter| voting_replica(survey, *voter, *partition).is_some());
+        if usable_voters.len() * 2 <= voters.len() {
             lost.push(*partition);
-            absent.extend(unable);
+            absent.extend(unusable_voters);
         }
     }
     if !lost.is_empty() {
@@ -110,66 +123,86 @@ fn objection(node: u64, voters: &Voters, survey: &Survey) -> Option<String> {
     // Stopping a node that is unfit itself loses no leader.
     report_of(survey, node).filter(|report| report.unfit.is_empty())?;
     voters.iter().find_map(|(partition, voters)| {
-        let able = voters.iter().filter(|voter| **voter != node && voting(survey, **voter, *partition).is_some());
-        let able: Vec<&Report> = able.filter_map(|voter| report_of(survey, *voter)).collect();
-        let Report { node: other, unfit, .. } = able.first().filter(|_| able.iter().all(|it| !it.unfit.is_empty()))?;
+        let usable_voters =
+            voters.iter().filter(|voter| **voter != node && voting_replica(survey, **voter, *partition).is_some());
+        let usable_voters: Vec<&HealthReport> = usable_voters.filter_map(|voter| report_of(survey, *voter)).collect();
+        let HealthReport { node: other, unfit, .. } =
+            usable_voters.first().filter(|_| usable_voters.iter().all(|report| !report.unfit.is_empty()))?;
         Some(format!("no other voter is fit to lead partition {partition}. Node {other} is not, because {unfit}"))
     })
 }
 
 /// Returns the reason why the other voters could not commit at once if `node` stopped.
-fn stall(node: u64, voters: &Voters, survey: &Survey, applied: &Applied) -> Option<String> {
-    let cannot_reach = |from: u64, to: u64| report_of(survey, from).is_some_and(|it| it.unreachable.contains(&to));
-    let cause = |partition: u32, voters: &[u64]| {
-        let (mut able, mut causes) = (Vec::new(), Vec::new());
-        for voter in voters.iter().copied().filter(|voter| *voter != node) {
-            let Some(replica) = voting(survey, voter, partition) else { continue };
-            match lag(voter, partition, replica, applied) {
-                Some(cause) => causes.push(cause),
-                None if !replica.led => causes.push(format!("node {voter} has no contact with a leader")),
-                None => able.push(voter),
-            }
+fn stall_after_stop(
+    node: u64,
+    voters: &VotersByPartition,
+    survey: &Survey,
+    progress: &ReplicaProgress,
+) -> Option<String> {
+    let cause = |partition, voters: &[u64]| stall_cause(node, partition, voters, survey, progress);
+    Some(format!("stopping node {node} would stall {}", describe_stalled(voters, cause)?))
+}
+
+/// Returns why one partition would have no connected majority that keeps up, if `node` stopped.
+fn stall_cause(
+    node: u64,
+    partition: u32,
+    voters: &[u64],
+    survey: &Survey,
+    progress: &ReplicaProgress,
+) -> Option<String> {
+    let cannot_reach =
+        |from: u64, to: u64| report_of(survey, from).is_some_and(|report| report.unreachable.contains(&to));
+    let mut usable_voters = Vec::new();
+    let mut causes = Vec::new();
+    for voter in voters.iter().copied().filter(|voter| *voter != node) {
+        let Some(replica) = voting_replica(survey, voter, partition) else { continue };
+        match describe_lag(voter, partition, replica, progress) {
+            Some(cause) => causes.push(cause),
+            None if !replica.led => causes.push(format!("node {voter} has no contact with a leader")),
+            None => usable_voters.push(voter),
         }
-        for leader in &able {
-            let is_cut_off = |other: &&u64| cannot_reach(*leader, **other) || cannot_reach(**other, *leader);
-            let cut_off: Vec<&u64> = able.iter().filter(is_cut_off).collect();
-            if (able.len() - cut_off.len()) * 2 > voters.len() {
-                return None;
-            }
-            causes.extend(cut_off.first().map(|other| format!("nodes {leader} and {other} cannot reach each other")));
+    }
+    for leader in &usable_voters {
+        let is_cut_off = |other: &&u64| cannot_reach(*leader, **other) || cannot_reach(**other, *leader);
+        let cut_off: Vec<&u64> = usable_voters.iter().filter(is_cut_off).collect();
+        if (usable_voters.len() - cut_off.len()) * 2 > voters.len() {
+            return None;
         }
-        causes.into_iter().next()
-    };
-    Some(format!("stopping node {node} would stall {}", describe(voters, cause)?))
+        causes.extend(cut_off.first().map(|other| format!("nodes {leader} and {other} cannot reach each other")));
+    }
+    causes.into_iter().next()
 }
 
 /// Returns the reason why these future voters could not commit at once.
-fn stall_after_change(voters: &Voters, survey: &Survey, applied: &Applied) -> Option<String> {
+fn stall_after_change(voters: &VotersByPartition, survey: &Survey, progress: &ReplicaProgress) -> Option<String> {
     let cause = |partition: u32, voters: &[u64]| {
         let responding = voters.iter().filter(|voter| report_of(survey, **voter).is_some()).count();
-        let lag_of = |voter: &u64| lag(*voter, partition, voting(survey, *voter, partition)?, applied);
+        let lag_of =
+            |voter: &u64| describe_lag(*voter, partition, voting_replica(survey, *voter, partition)?, progress);
         let causes: Vec<String> = voters.iter().filter_map(lag_of).collect();
         let is_decisive = responding * 2 > voters.len() && (responding - causes.len()) * 2 <= voters.len();
         causes.into_iter().next().filter(|_| is_decisive)
     };
-    Some(format!("the change would stall {}", describe(voters, cause)?))
+    Some(format!("the change would stall {}", describe_stalled(voters, cause)?))
 }
 
 /// Lists the partitions that have a cause, and the cause of the first.
-fn describe(voters: &Voters, cause: impl Fn(u32, &[u64]) -> Option<String>) -> Option<String> {
+fn describe_stalled(voters: &VotersByPartition, cause: impl Fn(u32, &[u64]) -> Option<String>) -> Option<String> {
     let (stalled, causes): (Vec<u32>, Vec<String>) =
         voters.iter().filter_map(|(partition, voters)| Some((*partition, cause(*partition, voters)?))).unzip();
     Some(format!("{}: {}", partition_list(&stalled), causes.first()?))
 }
 
 /// Describes the lag of a replica, if it has any.
-fn lag(node: u64, partition: u32, replica: &ReplicaReport, applied: &Applied) -> Option<String> {
-    let lacks = applied.lacks(node, partition);
-    (lacks > 0 || replica.behind.is_some()).then(|| behind(node, partition, lacks.max(replica.behind.unwrap_or(0))))
+fn describe_lag(node: u64, partition: u32, replica: &ReplicaReport, progress: &ReplicaProgress) -> Option<String> {
+    let missing_entries = progress.missing_entries(node, partition);
+    (missing_entries > 0 || replica.behind.is_some())
+        .then(|| lag_message(node, partition, missing_entries.max(replica.behind.unwrap_or(0))))
 }
 
 /// Describes a replica that lacks this many entries, or an unknown number for 0.
-pub fn behind(node: u64, partition: u32, entries: u64) -> String {
+pub fn lag_message(node: u64, partition: u32, entries: u64) -> String {
     let state = match entries {
         0 => "is catching up".to_owned(),
         1 => "is 1 entry behind".to_owned(),
@@ -181,42 +214,42 @@ pub fn behind(node: u64, partition: u32, entries: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::report::Missing;
+    use crate::health::report::MissingReport;
 
     /// Returns the survey of healthy nodes with one partition, after `change` has edited their reports.
-    fn survey(nodes: u64, change: impl Fn(&mut [Report])) -> Survey {
+    fn survey(nodes: u64, change: impl Fn(&mut [HealthReport])) -> Survey {
         let replicas = vec![ReplicaReport { votes: true, led: true, ..ReplicaReport::default() }];
-        let report = |node| Report { node, replicas: replicas.clone(), ..Report::default() };
-        let mut reports: Vec<Report> = (1..=nodes).map(report).collect();
+        let report = |node| HealthReport { node, replicas: replicas.clone(), ..HealthReport::default() };
+        let mut reports: Vec<HealthReport> = (1..=nodes).map(report).collect();
         change(&mut reports);
         reports.into_iter().map(|report| (report.node, Ok(report))).collect()
     }
 
-    fn applied(indexes: &[u64]) -> Applied {
-        Applied { targets: vec![100], by_node: (1..).zip(indexes.iter().map(|index| vec![*index])).collect() }
+    fn applied(indexes: &[u64]) -> ReplicaProgress {
+        ReplicaProgress { targets: vec![100], by_node: (1..).zip(indexes.iter().map(|index| vec![*index])).collect() }
     }
 
     #[test]
     fn a_drain_needs_a_majority_without_the_node() {
-        let of = |survey: &Survey| objection(1, &[(0, vec![1, 2, 3])], survey);
+        let of = |survey: &Survey| lasting_objection(1, &[(0, vec![1, 2, 3])], survey);
         assert_eq!(of(&survey(3, |all| all[1].drained = true)), None);
         let mut halted = survey(3, |all| all[2].replicas[0].votes = false);
         let expected = "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";
         assert_eq!(of(&halted).unwrap(), expected);
-        for missing in [Missing::Unreachable, Missing::NoAnswer("slow".into())] {
+        for missing in [MissingReport::Unreachable, MissingReport::NoAnswer("slow".into())] {
             halted.insert(3, Err(missing));
             assert_eq!(of(&halted).unwrap(), expected);
         }
         let drained = survey(3, |all| all[1..].iter_mut().for_each(|it| it.drained = true));
         assert!(of(&drained).unwrap().starts_with("all other nodes are drained"));
-        assert!(objection(1, &[(0, vec![1])], &survey(1, |_| ())).unwrap().ends_with("too few other voters"));
+        assert!(lasting_objection(1, &[(0, vec![1])], &survey(1, |_| ())).unwrap().ends_with("too few other voters"));
     }
 
     #[test]
     fn the_last_voter_with_disk_space_cannot_be_drained() {
         let with_full = |first: usize| {
             let survey = survey(3, |all| all[first..].iter_mut().for_each(|it| it.unfit = "it is full".into()));
-            objection(1, &[(0, vec![1, 2, 3])], &survey)
+            lasting_objection(1, &[(0, vec![1, 2, 3])], &survey)
         };
         assert_eq!((with_full(0), with_full(2)), (None, None));
         assert!(with_full(1).unwrap().ends_with("lead partition 0. Node 2 is not, because it is full"));
@@ -224,11 +257,12 @@ mod tests {
 
     #[test]
     fn a_drain_needs_a_majority_that_keeps_up_and_is_connected() {
-        let of = |indexes: &[u64], change: fn(&mut [Report])| {
+        let of = |indexes: &[u64], change: fn(&mut [HealthReport])| {
             let nodes = indexes.len() as u64;
-            let (survey, mut applied) = (survey(nodes, change), applied(indexes));
+            let survey = survey(nodes, change);
+            let mut applied = applied(indexes);
             applied.limit_to_stored(&survey);
-            let found = stall(1, &[(0, (1..=nodes).collect())], &survey, &applied);
+            let found = stall_after_stop(1, &[(0, (1..=nodes).collect())], &survey, &applied);
             found.map(|text| text.replace("stopping node 1 would stall partition 0: ", "")).unwrap_or_default()
         };
         assert_eq!(of(&[5, 100, 120], |_| ()), "", "the drained node itself may lag");

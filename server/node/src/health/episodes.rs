@@ -1,10 +1,13 @@
 //! Finds the start and the end of each alarm or warning in a series of their current texts.
+//!
+//! An **episode** is the time for which one alarm lasts. Its text may change meanwhile, so it is identified by its
+//! **subject**: "node 2 is silent for 4 s" and "node 2 is silent for 15 s" are the same alarm.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The texts that are present now, or were a moment ago.
-pub(super) struct Episodes {
+pub(super) struct EpisodeTracker {
     /// How long a text must be present before it starts.
     starts_after: Duration,
     /// How long it must be absent before it ends. Shorter gaps are ignored.
@@ -21,23 +24,24 @@ struct Episode {
 
 /// The texts that have started or ended in one update.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Changes {
+pub(super) struct EpisodeChanges {
     pub started: Vec<String>,
     pub ended: Vec<String>,
 }
 
-impl Episodes {
-    pub fn new(starts_after: Duration, ends_after: Duration) -> Episodes {
-        Episodes { starts_after, ends_after, by_subject: BTreeMap::new() }
+impl EpisodeTracker {
+    pub fn new(starts_after: Duration, ends_after: Duration) -> EpisodeTracker {
+        EpisodeTracker { starts_after, ends_after, by_subject: BTreeMap::new() }
     }
 
     /// Records the texts that are present at `now`.
-    pub fn update(&mut self, texts: &[String], now: Instant) -> Changes {
-        let mut changes = Changes::default();
+    pub fn update(&mut self, texts: &[String], now: Instant) -> EpisodeChanges {
+        let mut changes = EpisodeChanges::default();
         for text in texts {
-            let new = || Episode { text: String::new(), first_seen: now, last_seen: now, has_started: false };
-            let episode = self.by_subject.entry(subject(text)).or_insert_with(new);
-            (episode.text, episode.last_seen) = (text.clone(), now);
+            let new_episode = || Episode { text: String::new(), first_seen: now, last_seen: now, has_started: false };
+            let episode = self.by_subject.entry(subject(text)).or_insert_with(new_episode);
+            episode.text = text.clone();
+            episode.last_seen = now;
             if !episode.has_started && now - episode.first_seen >= self.starts_after {
                 episode.has_started = true;
                 changes.started.push(text.clone());
@@ -63,15 +67,15 @@ fn subject(text: &str) -> String {
     // A text may begin with the nodes that it is about, as in "node 3: ".
     let is_prefix = first.starts_with("node") && first.split(' ').skip(1).all(is_number);
     let mut words = first.split(' ').chain(parts.take(usize::from(is_prefix)).flat_map(|part| part.split(' ')));
-    let mut kept: Vec<&str> = Vec::new();
+    let mut subject_words: Vec<&str> = Vec::new();
     while let Some(word) = words.next() {
-        if !is_number(word) || matches!(kept.last(), Some(&("node" | "partition"))) {
-            kept.push(word);
-        } else if !matches!(kept.last(), Some(&("nodes" | "partitions"))) {
+        if !is_number(word) || matches!(subject_words.last(), Some(&("node" | "partition"))) {
+            subject_words.push(word);
+        } else if !matches!(subject_words.last(), Some(&("nodes" | "partitions"))) {
             words.next();
         }
     }
-    kept.join(" ")
+    subject_words.join(" ")
 }
 
 #[cfg(test)]
@@ -104,7 +108,8 @@ mod tests {
     /// Returns "+" or "-" and the second of each change. The text is present in the seconds that have an `x`.
     fn changes(delay_s: u64, timeline: &str) -> Vec<String> {
         let delay = Duration::from_secs(delay_s);
-        let (mut episodes, begin) = (Episodes::new(delay, delay), Instant::now());
+        let mut episodes = EpisodeTracker::new(delay, delay);
+        let begin = Instant::now();
         let mut found = Vec::new();
         for (second, mark) in (0..).zip(timeline.chars()) {
             let texts = Vec::from_iter((mark == 'x').then(|| format!("node 2 is silent for {second} s")));

@@ -13,71 +13,74 @@ use crate::cluster::forward;
 use crate::error::Error;
 use crate::node::{Node, SILENT_MAX};
 
-/// The method that returns the [`Identity`] of a node. It is not a part of the public API.
-pub const PATH: &str = "/bosingak.admin.internal.NodeService/Identify";
+/// The method that returns the [`NodeIdentity`] of a node. It is not a part of the public API.
+pub const IDENTIFY_PATH: &str = "/bosingak.admin.internal.NodeService/Identify";
 
 /// The response to a probe.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Identity {
+pub struct NodeIdentity {
     #[prost(uint64, tag = "1")]
     node: u64,
     #[prost(string, tag = "2")]
     cluster: String,
 }
 
-impl Identity {
-    pub fn of(node: &Node) -> Identity {
-        Identity { node: node.raft().id(), cluster: node.config().cluster.clone() }
+impl NodeIdentity {
+    pub fn of(node: &Node) -> NodeIdentity {
+        NodeIdentity { node: node.raft().id(), cluster: node.config().cluster.clone() }
     }
 }
 
 /// Returns the alarms for the reachable members to which this node cannot forward calls.
 pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
-    let mut failures = node.reports().lock().forwarding.clone();
+    let mut failures = node.cluster().reports.lock().forwarding_alarms.clone();
     failures.retain(|id, _| !unreachable.contains(id) && node.fitness().monitor().has_silent_client_port(*id));
     failures.into_values().collect()
 }
 
 /// Sends the probe of one round to a member, and records the result.
 pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u64, timeout: Duration) {
-    let sent = Instant::now();
+    let sent_at = Instant::now();
     match probe(&node, &member, timeout).await {
         Ok(()) => {
-            node.fitness().monitor().record_answer(member.node, Port::Client, round, sent.elapsed());
-            node.reports().lock().forwarding.remove(&member.node)
+            node.fitness().monitor().record_answer(member.node, Port::Client, round, sent_at.elapsed());
+            node.cluster().reports.lock().forwarding_alarms.remove(&member.node)
         }
-        Err(failure) => {
-            node.reports().lock().forwarding.insert(member.node, alarm(node.raft().id(), &member, &failure))
-        }
+        Err(failure) => node
+            .cluster()
+            .reports
+            .lock()
+            .forwarding_alarms
+            .insert(member.node, alarm(node.raft().id(), &member, &failure)),
     };
 }
 
-/// Returns who responds at a member's client address, if that is certainly another node.
-pub async fn stranger_at(node: &Node, member: &raft::Member) -> Option<String> {
+/// Describes the node that responds at a member's client address, if that is certainly another node.
+pub async fn describe_wrong_responder(node: &Node, member: &raft::Member) -> Option<String> {
     let failure = probe(node, member, SILENT_MAX / 2).await.err()?;
     (failure.code() == Code::NotFound).then(|| failure.message().to_owned())
 }
 
-async fn probe(node: &Node, member: &raft::Member, within: Duration) -> Result<(), Status> {
-    let found = tokio::time::timeout(within, identify(node, member)).await;
-    let found = found.map_err(|_| Status::deadline_exceeded("it does not respond"))??;
-    if found.cluster != node.config().cluster {
-        return Err(Status::not_found(format!("a node of the cluster {:?} responds there", found.cluster)));
+async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<(), Status> {
+    let identity = tokio::time::timeout(timeout, identify(node, member)).await;
+    let identity = identity.map_err(|_| Status::deadline_exceeded("it does not respond"))??;
+    if identity.cluster != node.config().cluster {
+        return Err(Status::not_found(format!("a node of the cluster {:?} responds there", identity.cluster)));
     }
-    if found.node != member.node {
-        return Err(Status::not_found(format!("node {} responds there", found.node)));
+    if identity.node != member.node {
+        return Err(Status::not_found(format!("node {} responds there", identity.node)));
     }
     Ok(())
 }
 
-async fn identify(node: &Node, member: &raft::Member) -> Result<Identity, Status> {
+async fn identify(node: &Node, member: &raft::Member) -> Result<NodeIdentity, Status> {
     let channel = node.forwarder().channel(&member.endpoint)?;
-    let answer = forward::send(channel, PATH, forward::marked(Bytes::new())).await?;
+    let answer = forward::send_once(channel, IDENTIFY_PATH, forward::mark_as_forwarded(Bytes::new())).await?;
     prost::Message::decode(answer)
         .map_err(|error| Error::Internal(format!("cannot decode its response: {error}")).into())
 }
 
-fn alarm(me: u64, member: &raft::Member, failure: &Status) -> String {
+fn alarm(own_id: u64, member: &raft::Member, failure: &Status) -> String {
     let raft::Member { node, endpoint, .. } = member;
     // The outer errors of a failed connection only say "transport error".
     let causes = std::iter::successors(std::error::Error::source(failure), |error| error.source());
@@ -91,5 +94,5 @@ fn alarm(me: u64, member: &raft::Member, failure: &Status) -> String {
              {node}, or repeat `bosingak cluster add-node {node}` with the right one"
         ),
     };
-    format!("node {me} cannot forward calls to node {node} at {endpoint}: {reason}. {remedy}")
+    format!("node {own_id} cannot forward calls to node {node} at {endpoint}: {reason}. {remedy}")
 }

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::cluster::labelled_list;
 use crate::config::Config;
 use crate::node::Node;
 
 /// Returns the nodes with which this configuration would bootstrap a cluster. It is empty for a node that only joins.
-pub(super) fn of_config(config: &Config) -> Vec<u64> {
+pub(super) fn initial_members(config: &Config) -> Vec<u64> {
     match (config.join, config.members.as_slice()) {
         (true, _) => Vec::new(),
         (false, []) => vec![config.node],
@@ -19,23 +20,23 @@ pub(super) fn of_config(config: &Config) -> Vec<u64> {
 
 /// Returns the warning about the members whose `cluster.members` lacks another member, if there are any.
 pub fn warning(node: &Node) -> Option<String> {
-    let mut lists = BTreeMap::from([(node.raft().id(), of_config(node.config()))]);
-    lists.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.founders.clone())));
+    let mut initial_members_by_node = BTreeMap::from([(node.raft().id(), initial_members(node.config()))]);
+    initial_members_by_node
+        .extend(node.cluster().reports.lock().others.iter().map(|(id, other)| (*id, other.founders.clone())));
     let members: Vec<u64> = node.raft().members().iter().map(|member| member.node).collect();
-    describe(&members, &lists)
+    describe(&members, &initial_members_by_node)
 }
 
-fn describe(members: &[u64], lists: &BTreeMap<u64, Vec<u64>>) -> Option<String> {
-    let is_outgrown = |list: &Vec<u64>| !list.is_empty() && members.iter().any(|member| !list.contains(member));
-    let ids = members.iter().filter(|member| lists.get(member).is_some_and(is_outgrown));
-    let ids: Vec<String> = ids.map(u64::to_string).collect();
+fn describe(members: &[u64], initial_members_by_node: &BTreeMap<u64, Vec<u64>>) -> Option<String> {
+    let lacks_a_member = |list: &Vec<u64>| !list.is_empty() && members.iter().any(|member| !list.contains(member));
+    let ids: Vec<_> =
+        members.iter().filter(|member| initial_members_by_node.get(member).is_some_and(lacks_a_member)).collect();
     (!ids.is_empty()).then(|| {
         format!(
-            "{} {}: the cluster has grown beyond cluster.members, so an empty disk could start a second cluster. In \
+            "{}: the cluster has grown beyond cluster.members, so an empty disk could start a second cluster. In \
              the section [cluster] of the configuration, write `join = \"true\"` instead of the line `members`. No \
              restart is needed, but this warning lasts until the next one",
-            if ids.len() == 1 { "node" } else { "nodes" },
-            ids.join(", ")
+            labelled_list("node", &ids)
         )
     })
 }

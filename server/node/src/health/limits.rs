@@ -3,9 +3,8 @@
 //! A partition delivers only within its share of a limit. No share moves without the leader of partition 0, and any
 //! other partition without a leader keeps the share that it has.
 
-use scheduler::record::Topic;
-
 use crate::cluster::partition_list;
+use crate::cluster::shares::has_limit;
 use crate::node::Node;
 
 /// The most topics that the alarm names.
@@ -19,20 +18,21 @@ pub fn alarm(node: &Node, groups: &[raft::GroupStatus]) -> Option<String> {
         return None;
     }
     let topics = node.settings_replica().ok()?.feed().topics();
-    let is_limited = |topic: &&Topic| topic.settings.rate_per_second_total > 0 || topic.settings.concurrency_total > 0;
-    let names = topics.iter().filter(is_limited).map(|topic| format!("{}/{}", topic.namespace, topic.name));
-    text(&leaderless, names.collect())
+    let names =
+        topics.iter().filter(|topic| has_limit(topic)).map(|topic| format!("{}/{}", topic.namespace, topic.name));
+    alarm_text(&leaderless, names.collect())
 }
 
-fn text(leaderless: &[u32], mut names: Vec<String>) -> Option<String> {
+fn alarm_text(leaderless: &[u32], mut names: Vec<String>) -> Option<String> {
     names.sort();
     let more = match names.len() {
         0 => return None,
         1..=NAMED_MAX => String::new(),
-        all => format!(" and {} more", all - NAMED_MAX),
+        count => format!(" and {} more", count - NAMED_MAX),
     };
     names.truncate(NAMED_MAX);
-    let (partitions, names) = (partition_list(leaderless), names.join(", "));
+    let partitions = partition_list(leaderless);
+    let names = names.join(", ");
     Some(format!(
         "topics with a rate or concurrency limit can stall in every partition: {names}{more}. Their shares need a \
          leader of {partitions}"
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn the_alarm_names_a_limited_number_of_topics() {
-        let of = |count: usize| text(&[0], (0..count).map(|number| format!("shop/t{number:02}")).collect());
+        let of = |count: usize| alarm_text(&[0], (0..count).map(|number| format!("shop/t{number:02}")).collect());
         assert_eq!(of(0), None);
         assert!(of(2).unwrap().ends_with(": shop/t00, shop/t01. Their shares need a leader of partition 0"));
         assert!(of(NAMED_MAX + 3).unwrap().contains("shop/t19 and 3 more."));

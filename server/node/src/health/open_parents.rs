@@ -6,7 +6,7 @@ use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::call::Call;
-use crate::cluster::at::Query;
+use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
@@ -18,13 +18,15 @@ pub const LISTED_MAX: usize = 50;
 
 /// Returns the ids of a namespace's oldest parents that have been open for an hour, oldest first.
 pub async fn find(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
-    let (query, now, mut found) = (OpenParentsQuery { namespace: namespace.to_owned() }, node.present(), Vec::new());
-    for part in node.at_all(&query, call).await? {
-        found.extend(part.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
+    let query = OpenParentsQuery { namespace: namespace.to_owned() };
+    let now = node.current_time();
+    let mut parents = Vec::new();
+    for response in node.query_all_partitions(&query, call).await? {
+        parents.extend(response.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
     }
-    found.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
-    found.sort();
-    Ok(found.into_iter().take(LISTED_MAX).map(|(_, id)| id).collect())
+    parents.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
+    parents.sort();
+    Ok(parents.into_iter().take(LISTED_MAX).map(|(_, id)| id).collect())
 }
 
 /// Asks for the oldest open parents of a namespace in a partition.
@@ -46,7 +48,7 @@ impl Query for OpenParentsQuery {
     type Response = OpenParents;
 
     async fn run(&self, replica: &Replica) -> Result<OpenParents, Error> {
-        let found = replica.read_local(|rows| read::open_parents(rows, &self.namespace, LISTED_MAX))?;
-        Ok(OpenParents { created: found.into_iter().map(|(id, created)| (id, created.as_millis())).collect() })
+        let parents = replica.read_local(|rows| read::open_parents(rows, &self.namespace, LISTED_MAX))?;
+        Ok(OpenParents { created: parents.into_iter().map(|(id, created)| (id, created.as_millis())).collect() })
     }
 }

@@ -10,31 +10,35 @@ const REBALANCE: &str = "run `bosingak cluster rebalance --apply`";
 
 /// Returns the warnings about the layout of the cluster.
 pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
-    let voters: Vec<_> = report::groups(node, survey).iter().map(|group| report::members(group, true)).collect();
-    let zones = survey.keys().map(|member| (*member, node.layout().zone(*member))).collect();
-    of_layout(node.layout().replicas(), &voters, &zones)
+    let voters: Vec<_> = report::group_statuses(node, survey).iter().map(report::voters).collect();
+    let zones = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
+    layout_warnings(node.cluster().layout.replicas(), &voters, &zones)
 }
 
 /// `voters` is empty for a partition whose members are unknown. `zones` has every member, with `None` if its zone is
 /// unknown.
-fn of_layout(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, Option<String>>) -> Vec<String> {
+fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, Option<String>>) -> Vec<String> {
     let mut warnings = Vec::new();
     // A single node promises no redundancy.
     if zones.len() <= 1 {
         return warnings;
     }
-    let partitions_where = |holds: &dyn Fn(&[u64]) -> bool| -> Vec<u32> {
-        (0..).zip(voters).filter(|(_, voters)| !voters.is_empty() && holds(voters)).map(|(number, _)| number).collect()
+    let partitions_where = |predicate: &dyn Fn(&[u64]) -> bool| -> Vec<u32> {
+        (0..)
+            .zip(voters)
+            .filter(|(_, voters)| !voters.is_empty() && predicate(voters))
+            .map(|(number, _)| number)
+            .collect()
     };
     if let Some(replicas) = replicas.map(|count| count as usize) {
         if replicas < 3 && zones.len() >= 3 {
             let remedy = "run `bosingak cluster rebalance --apply --replicas 3`";
             warnings.push(format!("the replica count is {replicas}, so losing one node can stop partitions; {remedy}"));
         }
-        let short = partitions_where(&|voters| voters.len() < replicas);
-        if !short.is_empty() {
+        let under_replicated = partitions_where(&|voters| voters.len() < replicas);
+        if !under_replicated.is_empty() {
             let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE };
-            warnings.push(format!("fewer than {replicas} nodes store {}; {remedy}", partition_list(&short)));
+            warnings.push(format!("fewer than {replicas} nodes store {}; {remedy}", partition_list(&under_replicated)));
         }
         if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zones.len() {
             let idle = zones.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
@@ -45,17 +49,19 @@ fn of_layout(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, O
     for (node, zone) in zones.iter().filter_map(|(node, zone)| Some((*node, zone.as_deref()?))) {
         by_zone.entry(zone).or_default().push(node);
     }
-    if let Some(unset) = by_zone.remove("").filter(|_| !by_zone.is_empty()) {
-        warnings.extend(unset.iter().map(|node| format!("node {node} has no node.zone, although other nodes have")));
+    if let Some(nodes_without_zone) = by_zone.remove("").filter(|_| !by_zone.is_empty()) {
+        warnings.extend(
+            nodes_without_zone.iter().map(|node| format!("node {node} has no node.zone, although other nodes have")),
+        );
     }
     for (zone, nodes) in &by_zone {
-        let exposed = partitions_where(&|voters| {
-            let inside = voters.iter().filter(|voter| nodes.contains(voter)).count();
-            inside > 1 && inside * 2 >= voters.len()
+        let at_risk = partitions_where(&|voters| {
+            let voters_in_zone = voters.iter().filter(|voter| nodes.contains(voter)).count();
+            voters_in_zone > 1 && voters_in_zone * 2 >= voters.len()
         });
-        if !exposed.is_empty() {
+        if !at_risk.is_empty() {
             let remedy = if by_zone.len() < 3 { "use three zones" } else { REBALANCE };
-            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", partition_list(&exposed)));
+            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", partition_list(&at_risk)));
         }
     }
     warnings
@@ -67,7 +73,7 @@ mod tests {
 
     fn of(replicas: Option<u32>, voters: &[&[u64]], zones: &[&str]) -> Vec<String> {
         let voters: Vec<_> = voters.iter().map(|voters| voters.to_vec()).collect();
-        of_layout(replicas, &voters, &(1..).zip(zones.iter().map(|zone| Some((*zone).to_owned()))).collect())
+        layout_warnings(replicas, &voters, &(1..).zip(zones.iter().map(|zone| Some((*zone).to_owned()))).collect())
     }
 
     #[test]

@@ -6,9 +6,9 @@ use std::time::Duration;
 use domain::review::ReviewList;
 
 use super::report::Survey;
-use crate::metrics::gauges::Page;
+use crate::metrics::gauges::MetricsPage;
 use crate::node::Node;
-use crate::partition::{Partition, Replica};
+use crate::partition::Replica;
 use crate::time::clock::sleep_about;
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
@@ -45,17 +45,17 @@ fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
 pub(crate) async fn run(node: Node) {
     loop {
         sleep_about(COUNT_EVERY).await;
-        let led: Vec<Replica> = node.partitions().iter().filter_map(Partition::led_here).collect();
-        let gifts = count(ReviewList::Gifts, &led);
-        let orders = count(ReviewList::Orders, &led);
-        let mut known = node.reports().lock();
-        known.gifts_in_review = gifts.into_iter().take(NAMESPACES_MAX).collect();
-        known.orders_in_review = orders.into_iter().take(NAMESPACES_MAX).collect();
+        let led_replicas = node.led_replicas();
+        let gifts = count(ReviewList::Gifts, &led_replicas);
+        let orders = count(ReviewList::Orders, &led_replicas);
+        let mut reports = node.cluster().reports.lock();
+        reports.gifts_in_review = gifts.into_iter().take(NAMESPACES_MAX).collect();
+        reports.orders_in_review = orders.into_iter().take(NAMESPACES_MAX).collect();
     }
 }
 
 /// Writes the counts of the partitions that this node leads.
-pub fn write_gauges(page: &mut Page, led: &[Replica]) {
+pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     let gifts = "Gifts that need manual review (`bosingak gift attention`). Labels: namespace.";
     let orders = "Orders that need manual review (`bosingak order list --attention`). Labels: namespace.";
     for (list, name, help) in [
@@ -63,15 +63,15 @@ pub fn write_gauges(page: &mut Page, led: &[Replica]) {
         (ReviewList::Orders, "bosingak_orders_attention", orders),
     ] {
         page.gauge(name, help);
-        for (namespace, count) in count(list, led) {
+        for (namespace, count) in count(list, led_replicas) {
             page.value(&[("namespace", namespace)], count as f64);
         }
     }
 }
 
-fn count(list: ReviewList, led: &[Replica]) -> BTreeMap<String, u64> {
+fn count(list: ReviewList, led_replicas: &[Replica]) -> BTreeMap<String, u64> {
     let mut totals = BTreeMap::new();
-    for partition in led {
+    for partition in led_replicas {
         // A replica that is being opened cannot be read, and is skipped.
         for (namespace, count) in partition.read_local(|rows| list.count(rows, RECORDS_MAX)).unwrap_or_default() {
             *totals.entry(namespace).or_default() += count;
@@ -83,11 +83,12 @@ fn count(list: ReviewList, led: &[Replica]) -> BTreeMap<String, u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::report::Report;
+    use crate::health::report::HealthReport;
 
     #[test]
     fn all_nodes_share_one_alarm() {
-        let report = |count| Report { orders_in_review: [("shop".to_owned(), count)].into(), ..Report::default() };
+        let report =
+            |count| HealthReport { orders_in_review: [("shop".to_owned(), count)].into(), ..HealthReport::default() };
         let survey = Survey::from([(1, Ok(report(10))), (2, Ok(report(20)))]);
         let text =
             "orders of namespace shop need manual review: 30 waiting; run `bosingak -n shop order list --attention`";

@@ -9,52 +9,53 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
-use super::episodes::{Changes, Episodes};
+use super::episodes::{EpisodeChanges, EpisodeTracker};
 use super::report::Survey;
+use crate::cluster::labelled_list;
 use crate::cluster::protocol::{self, WarningReport};
-use crate::cluster::reports::{Difference, Other};
+use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
 use crate::security::preflight::{is_client_port_exposed, is_exposed};
 use crate::time::clock::sleep_about;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
-pub const BLOCKED: &str = "blocked work: ";
+pub const BLOCKED_WORK_PREFIX: &str = "blocked work: ";
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
-pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
-    let mut by_node = BTreeMap::from([(node.raft().id(), local(node))]);
-    by_node.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.warnings.clone())));
+pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
+    let mut by_node = BTreeMap::from([(node.raft().id(), local_warnings(node))]);
+    by_node.extend(node.cluster().reports.lock().others.iter().map(|(id, peer)| (*id, peer.warnings.clone())));
     let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (id, warnings) in by_node {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
-    let mut all = of_differences(node);
-    all.extend(of_series);
+    let mut all_warnings = about_differences(node);
+    all_warnings.extend(series_warnings);
     for (text, ids) in by_text {
-        all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
+        all_warnings.push(format!("{}: {text}", labelled_list("node", &ids)));
     }
-    all
+    all_warnings
 }
 
 /// Returns the warnings that come from comparing the reports of the nodes.
-pub(super) fn of_differences(node: &Node) -> Vec<String> {
-    let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
-    all.extend(zone_difference(node));
-    all.extend(super::founders::warning(node));
-    all
+pub(super) fn about_differences(node: &Node) -> Vec<String> {
+    let mut all_warnings = describe_mismatches(node, |peer| &peer.keys, "api.keys_file", "copy one file to all nodes");
+    all_warnings.extend(zone_difference(node));
+    all_warnings.extend(super::founders::warning(node));
+    all_warnings
 }
 
 /// Logs the warnings that have started or ended.
-pub(super) fn log(changes: Changes) {
+pub(super) fn log_changes(changes: EpisodeChanges) {
     changes.started.into_iter().for_each(|text| tracing::warn!("{text}"));
     changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
 }
 
 /// Returns the warnings about nodes that are drained.
-pub fn of_survey(survey: &Survey) -> Vec<String> {
+pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
     let drained = survey.iter().filter(|(_, report)| report.as_ref().is_ok_and(|report| report.drained));
     drained
         .map(|(id, _)| format!("node {id} is drained; run `bosingak cluster undrain {id}` to return it to service"))
@@ -64,9 +65,9 @@ pub fn of_survey(survey: &Survey) -> Vec<String> {
 /// Returns the nodes that have each version of the time zone data, as far as this node knows.
 pub fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
     let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
-    let known = node.reports().lock();
-    for (id, other) in &known.others {
-        by_version.entry(other.zone_data.clone()).or_default().push(*id);
+    let reports = node.cluster().reports.lock();
+    for (id, peer) in &reports.others {
+        by_version.entry(peer.zone_data.clone()).or_default().push(*id);
     }
     by_version
 }
@@ -74,60 +75,69 @@ pub fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
 fn zone_difference(node: &Node) -> Option<String> {
     let describe = |(version, mut ids): (String, Vec<u64>)| {
         ids.sort_unstable();
-        let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
-        format!("{version} on {} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+        format!("{version} on {}", labelled_list("node", &ids))
     };
-    let all: Vec<String> = zone_versions(node).into_iter().map(describe).collect();
-    (all.len() > 1).then(|| format!("zone data differs between nodes: {}. Install the newest on all", all.join("; ")))
+    let versions: Vec<String> = zone_versions(node).into_iter().map(describe).collect();
+    (versions.len() > 1)
+        .then(|| format!("zone data differs between nodes: {}. Install the newest on all", versions.join("; ")))
 }
 
 /// Returns `None` unless all members are known to have this node's time zone data. The returned number changes whenever
 /// a node reports different data.
 pub fn zone_agreement(node: &Node) -> Option<u64> {
-    let (members, known) = (node.raft().members(), node.reports().lock());
-    let has_ours = |id: u64| known.others.get(&id).is_some_and(|other| other.zone_data == node.zones().version());
+    let members = node.raft().members();
+    let reports = node.cluster().reports.lock();
+    let has_ours = |id: u64| reports.others.get(&id).is_some_and(|peer| peer.zone_data == node.zones().version());
     members
         .iter()
         .all(|member| member.node == node.raft().id() || has_ours(member.node))
-        .then_some(known.zone_differences)
+        .then_some(reports.zone_differences)
 }
 
 /// Returns the alarms for nodes whose gift key differs. One node cannot decrypt what the other encrypts.
 pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
-    differences(node, |other| &other.gift_key, "gift.key_file", "install the cluster's key and restart that node")
+    describe_mismatches(node, |peer| &peer.gift_key, "gift.key_file", "install the cluster's key and restart that node")
 }
 
-fn differences(node: &Node, of: fn(&Other) -> &Difference, option: &str, advice: &str) -> Vec<String> {
-    let (me, now, known) = (node.raft().id(), node.clock().mono(), node.reports().lock());
-    let others = known.others.iter().filter(|(_, other)| of(other).lasts(now));
-    others.map(|(id, _)| format!("{option} differs between node {me} and node {id}; {advice}")).collect()
+fn describe_mismatches(
+    node: &Node,
+    mismatch_of: fn(&PeerReport) -> &HashMismatch,
+    option: &str,
+    advice: &str,
+) -> Vec<String> {
+    let own_id = node.raft().id();
+    let now = node.clock().mono();
+    let reports = node.cluster().reports.lock();
+    let others = reports.others.iter().filter(|(_, peer)| mismatch_of(peer).has_lasted(now));
+    others.map(|(id, _)| format!("{option} differs between node {own_id} and node {id}; {advice}")).collect()
 }
 
 /// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
 pub async fn exchange(node: Node) {
-    let mut logged = Episodes::new(Duration::ZERO, Duration::ZERO);
+    let mut logged = EpisodeTracker::new(Duration::ZERO, Duration::ZERO);
     loop {
         let this = node.clone();
-        let Ok(ours) = tokio::task::spawn_blocking(move || report(&this)).await else { return };
-        log(logged.update(&ours.warnings, Instant::now()));
-        node.reports().lock().own = Some(ours.clone());
+        let Ok(ours) = tokio::task::spawn_blocking(move || own_report(&this)).await else { return };
+        log_changes(logged.update(&ours.warnings, Instant::now()));
+        node.cluster().reports.lock().own = Some(ours.clone());
         for (id, theirs) in protocol::WARNINGS.ask_others(node.raft(), &(), ASK_EVERY).await {
-            node.reports().record(id, theirs, &ours, node.clock().mono());
+            node.cluster().reports.record(id, theirs, &ours, node.clock().mono());
         }
-        let (members, unreachable) = (node.raft().members(), node.unreachable());
+        let members = node.raft().members();
+        let unreachable = node.unreachable_members();
         let is_member = |id: &u64| members.iter().any(|member| member.node == *id);
-        node.reports().lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
+        node.cluster().reports.lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
         sleep_about(ASK_EVERY).await;
     }
 }
 
-fn report(node: &Node) -> WarningReport {
+fn own_report(node: &Node) -> WarningReport {
     WarningReport {
         keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
         gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
-        warnings: local(node),
+        warnings: local_warnings(node),
         zone_data: node.zones().version().to_owned(),
-        founders: super::founders::of_config(node.config()),
+        founders: super::founders::initial_members(node.config()),
     }
 }
 
@@ -142,8 +152,8 @@ fn keys_hash(path: &Path) -> Option<Bytes> {
     Some(Bytes::copy_from_slice(&Sha256::digest(file.to_string())))
 }
 
-fn local(node: &Node) -> Vec<String> {
-    let mut warnings = of_config(node.config());
+fn local_warnings(node: &Node) -> Vec<String> {
+    let mut warnings = about_config(node.config());
     warnings.extend(node.tls().warnings());
     warnings.extend(payload_key_warnings(node));
     // Linux adds this to the path of a running program whose file was replaced.
@@ -154,8 +164,9 @@ fn local(node: &Node) -> Vec<String> {
 }
 
 /// Returns the warnings about a configuration and its files.
-pub fn of_config(config: &Config) -> Vec<String> {
-    let (mut warnings, tls) = (Vec::new(), config.tls.as_ref());
+pub fn about_config(config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let tls = config.tls.as_ref();
     if is_exposed(config) && tls.is_none() {
         warnings.push("no TLS: traffic can be read, and anyone can act as a node; see `bosingak setup`".into());
     }
@@ -169,7 +180,9 @@ pub fn of_config(config: &Config) -> Vec<String> {
         ("tls.public_private_key_file", tls.and_then(|tls| tls.public.as_ref()).map(|pair| &pair.private_key)),
     ];
     for (option, path) in secrets {
-        if let Some(path) = path.filter(|path| path.metadata().is_ok_and(|it| it.permissions().mode() & 0o004 != 0)) {
+        if let Some(path) =
+            path.filter(|path| path.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0))
+        {
             warnings.push(format!("other users can read {option}; run `chmod o= {}`", path.display()));
         }
     }
@@ -178,11 +191,11 @@ pub fn of_config(config: &Config) -> Vec<String> {
 
 /// Returns the warnings about this node's keys of sealed namespaces.
 fn payload_key_warnings(node: &Node) -> Vec<String> {
-    let Ok(first) = node.settings_replica() else { return Vec::new() };
-    let all = first.feed().namespaces().all();
-    let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
-    let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {
-        Ok(_) => first.keyring().exposed_file(namespace).map(|path| {
+    let Ok(settings_replica) = node.settings_replica() else { return Vec::new() };
+    let namespaces = settings_replica.feed().namespaces().all();
+    let sealed = namespaces.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
+    let warning = |namespace: &str, hash: &[u8]| match settings_replica.keyring().key_with_hash(namespace, hash) {
+        Ok(_) => settings_replica.keyring().exposed_file(namespace).map(|path| {
             format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
         }),
         Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::episodes::Episodes;
+use super::episodes::EpisodeTracker;
 use super::{alarms, placement, report, review, warnings};
 use crate::node::Node;
 use crate::time::clock::sleep_about;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// An alarm must last this long to be logged. A shorter one is a start or an election.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 /// An alarm must last this long to raise an alert. A shorter one is a restart.
@@ -16,29 +16,32 @@ const ALERT_AFTER: Duration = Duration::from_secs(30);
 
 /// Watches the alarms and the warnings about the cluster until dropped.
 pub async fn run(node: Node) {
-    let (mut logged, mut warned) = (Episodes::new(LOG_AFTER, LOG_AFTER), Episodes::new(LOG_AFTER, LOG_AFTER));
-    let mut alerted = Episodes::new(ALERT_AFTER, LOG_AFTER);
+    let mut logged_alarms = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
+    let mut logged_warnings = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
+    let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);
     loop {
-        sleep_about(LOOK_EVERY).await;
-        let mut survey = report::survey(&node, report::PATIENT).await;
-        if node.is_leaving() {
+        sleep_about(CHECK_EVERY).await;
+        let mut survey = report::survey(&node, report::LONG_SURVEY_TIMEOUT).await;
+        if node.lifecycle().is_leaving() {
             continue;
         }
         // The other nodes log their own alarms.
         let others = survey.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
-        let alarms = [alarms::of_cluster(&node, &survey), review::alarms(&survey)].concat();
+        let alarms = [alarms::from_survey(&node, &survey), review::alarms(&survey)].concat();
         let now = Instant::now();
-        let changes = logged.update(&alarms, now);
+        let changes = logged_alarms.update(&alarms, now);
         changes.started.iter().for_each(|text| tracing::warn!("alarm: {text}"));
         changes.ended.iter().for_each(|text| tracing::info!("an alarm has ended: {text}"));
 
-        let layout = if node.is_member() { placement::warnings(&node, &survey) } else { Vec::new() };
-        warnings::log(warned.update(&[layout, warnings::of_differences(&node)].concat(), now));
+        let layout_warnings = if node.is_member() { placement::warnings(&node, &survey) } else { Vec::new() };
+        warnings::log_changes(
+            logged_warnings.update(&[layout_warnings, warnings::about_differences(&node)].concat(), now),
+        );
 
         // A node that has not yet joined the cluster cannot send alerts.
         let is_alerting = node.config().alerts_namespace.is_some() && !node.raft().members().is_empty();
-        let lasting = alerted.update(if is_alerting { &alarms } else { &[] }, now).started;
+        let lasting = alerted_alarms.update(if is_alerting { &alarms } else { &[] }, now).started;
         // Alarms that differ only in numbers are one kind of alert.
         let kinds: BTreeMap<_, _> = lasting.iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
         kinds.iter().for_each(|(kind, text)| crate::alerts::raise(kind, text));

@@ -19,13 +19,13 @@ use scheduler::reply::Refusal;
 use scheduler::time::{Delay, Timestamp};
 use tokio::sync::watch;
 
-pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_own};
+pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_canary_topic};
 
-use super::dispatch::Handle;
-use super::internal_executor::{Executor, succeed};
+use super::dispatch::DispatcherHandle;
+use super::internal_executor::{BuiltInExecutor, succeed};
 use super::leader_clock::LeaderClock;
 use super::proposer::{Proposer, refusal};
-use crate::replica::feed::Feed;
+use crate::replica::feed::ReplicaFeed;
 use crate::replica::routing;
 use crate::time::clock::{Clock, delay};
 
@@ -33,47 +33,47 @@ use crate::time::clock::{Clock, delay};
 pub const EXECUTOR: &str = TOPIC;
 
 /// The number of ids that a partition rotates through.
-const IDS: u64 = 4;
+const ID_COUNT: u64 = 4;
 /// The furthest that a canary is scheduled ahead. The finest level of the wheel always covers this range.
-const LEAD_MAX: Duration = Duration::from_secs(1);
+const LEAD_TIME_MAX: Duration = Duration::from_secs(1);
 /// Increase this when [`settings`] changes.
 const SETTINGS_VERSION: u64 = 1;
 /// The delay before a retry.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A canary is overdue after three intervals plus this time.
 const SLACK: Duration = Duration::from_secs(5);
 
 /// Returns whether a dispatcher session belongs to a built-in executor, such as that of canaries or internal triggers.
-pub fn is_session(session: &SessionStatus) -> bool {
-    session.executor.starts_with(crate::validate::RESERVED)
+pub fn is_built_in_session(session: &SessionStatus) -> bool {
+    session.executor.starts_with(crate::validate::RESERVED_PREFIX)
 }
 
 /// The age of a partition's canary, as this node knows it.
 #[derive(Debug)]
-pub struct Canary {
+pub struct CanaryAge {
     interval: Option<Duration>,
     clock: Clock,
     /// The monotonic time at which the newest completed canary was due, or else the start of the node. It may be
     /// negative. A new term does not reset it: otherwise a partition that keeps changing leaders and fires nothing
     /// would look healthy.
-    since_ms: AtomicI64,
+    last_due_ms: AtomicI64,
 }
 
-impl Canary {
+impl CanaryAge {
     /// Starts counting the age from now.
-    pub fn new(interval: Option<Duration>, clock: Clock) -> Canary {
-        let since_ms = AtomicI64::new(millis(clock.mono()));
-        Canary { interval, clock, since_ms }
+    pub fn new(interval: Option<Duration>, clock: Clock) -> CanaryAge {
+        let last_due_ms = AtomicI64::new(millis(clock.mono()));
+        CanaryAge { interval, clock, last_due_ms }
     }
 
     /// Records a canary that completed `late` after its due time.
     fn record_completion(&self, late: Duration) {
-        self.since_ms.fetch_max(millis(self.clock.mono()) - millis(late), Ordering::Relaxed);
+        self.last_due_ms.fetch_max(millis(self.clock.mono()) - millis(late), Ordering::Relaxed);
     }
 
     /// Records the age that the leader reported at the monotonic time `at`.
     pub fn record_age(&self, age: Duration, at: Duration) {
-        self.since_ms.store(millis(at) - millis(age), Ordering::Relaxed);
+        self.last_due_ms.store(millis(at) - millis(age), Ordering::Relaxed);
     }
 
     /// Returns the time since the newest completed canary was due, or since the node started. `None` if canaries are
@@ -83,9 +83,9 @@ impl Canary {
     /// since the clock last moved, because a jump of a day is not a fault.
     pub fn age(&self) -> Option<Duration> {
         self.interval?;
-        let age = (millis(self.clock.mono()) - self.since_ms.load(Ordering::Relaxed)).max(0);
+        let age = (millis(self.clock.mono()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
         let age = Duration::from_millis(age as u64);
-        Some(self.clock.standing_for().map_or(age, |standing| age.min(standing)))
+        Some(self.clock.time_since_advance().map_or(age, |since_advance| age.min(since_advance)))
     }
 
     /// Returns the age above which the canary is overdue. `None` if canaries are off.
@@ -98,65 +98,71 @@ fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The context in which canaries run for one term.
-pub struct Term<'a> {
-    /// The partition's number, and the number of partitions.
-    pub partition: (u32, u32),
-    pub canary: &'a Canary,
+/// Runs the canaries of a partition for one term.
+pub struct CanaryRunner<'a> {
+    pub partition: u32,
+    pub partition_count: u32,
+    pub canary: &'a CanaryAge,
     pub proposer: &'a Proposer,
-    pub feed: &'a Feed,
+    pub feed: &'a ReplicaFeed,
     pub clock: &'a LeaderClock,
     /// `None` until the dispatcher has started.
-    pub dispatcher: watch::Receiver<Option<Handle>>,
+    pub dispatcher: watch::Receiver<Option<DispatcherHandle>>,
 }
 
-impl Term<'_> {
+impl CanaryRunner<'_> {
     /// Schedules and completes canaries until dropped.
     pub async fn run(self) {
         let Some(interval) = self.canary.interval else { return std::future::pending().await };
-        self.set_up().await;
-        let (partition, _) = self.partition;
-        let executor = Executor { partition, namespace: NAMESPACE.into(), topic: TOPIC, in_flight_max: 2 * IDS as u32 };
+        self.store_settings().await;
+        let partition = self.partition;
+        let executor = BuiltInExecutor {
+            partition,
+            namespace: NAMESPACE.into(),
+            topic: TOPIC,
+            in_flight_max: 2 * ID_COUNT as u32,
+        };
         let work = |_, _, _| succeed(Bytes::new());
-        let complete = executor.serve(self.dispatcher.clone(), &work, |result| self.decided(result));
-        tokio::join!(self.schedule(interval), complete);
+        let complete = executor.serve(self.dispatcher.clone(), &work, |result| self.record_result(result));
+        tokio::join!(self.schedule_periodically(interval), complete);
     }
 
     /// Stores the settings of the canary topic, unless they are current.
-    async fn set_up(&self) {
-        while !self.feed.topics().iter().any(|topic| is_own(topic) && topic.version >= SETTINGS_VERSION) {
+    async fn store_settings(&self) {
+        while !self.feed.topics().iter().any(|topic| is_canary_topic(topic) && topic.version >= SETTINGS_VERSION) {
             let command = SetTopic {
                 namespace: NAMESPACE.into(),
                 topic: TOPIC.into(),
                 version: SETTINGS_VERSION,
                 settings: Some(settings()),
             };
-            if let Ok(awaited) = self.proposer.propose_internal(Kind::SetTopic(command))
-                && awaited.answer().await.is_ok()
+            if let Ok(pending) = self.proposer.propose_internal(Kind::SetTopic(command))
+                && pending.answer().await.is_ok()
             {
                 return;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn schedule(&self, interval: Duration) {
-        let (partition, count) = self.partition;
-        let prefix = id_prefix(partition, count);
+    async fn schedule_periodically(&self, interval: Duration) {
+        let partition = self.partition;
+        let prefix = id_prefix(partition, self.partition_count);
         let interval = delay(interval);
         // A virtual clock may never move, so the canary is due at once. With a real clock it is due later, so that it
         // also tests the wheel.
-        let lead = if self.clock.clock().is_virtual() { Delay::ZERO } else { delay(LEAD_MAX).min(half(interval)) };
+        let lead_time =
+            if self.clock.node_clock().is_virtual() { Delay::ZERO } else { delay(LEAD_TIME_MAX).min(half(interval)) };
         let mut number = 0;
         loop {
             let now = self.clock.now();
-            let clock = self.clock.clock();
+            let clock = self.clock.node_clock();
             let pause = if clock.is_virtual() { interval } else { until_next_beat(delay(clock.mono()), interval) };
-            for _ in 0..IDS {
-                number = (number + 1) % IDS;
-                let command = schedule(format!("{prefix}{number}"), now.after(lead));
+            for _ in 0..ID_COUNT {
+                number = (number + 1) % ID_COUNT;
+                let command = schedule_command(format!("{prefix}{number}"), now.after(lead_time));
                 let answer = match self.proposer.propose_internal(Kind::Schedule(command)) {
-                    Ok(awaited) => awaited.answer().await,
+                    Ok(pending) => pending.answer().await,
                     Err(error) => Err(error),
                 };
                 // If an earlier canary with this id is in flight or still retained, try the next id.
@@ -171,7 +177,7 @@ impl Term<'_> {
         }
     }
 
-    fn decided(&self, result: &OutcomeResult) {
+    fn record_result(&self, result: &OutcomeResult) {
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
             self.canary.record_completion(crate::metrics::lateness::lateness(self.clock.now(), receipt.due));
         }
@@ -191,7 +197,7 @@ fn settings() -> TopicSettings {
     TopicSettings { lease_ms: 5_000, retention_ms: 1_000, retry: Some(retry), ..record::default_settings() }
 }
 
-fn schedule(id: String, due: Timestamp) -> Schedule {
+fn schedule_command(id: String, due: Timestamp) -> Schedule {
     Schedule {
         namespace: NAMESPACE.into(),
         id,
@@ -206,9 +212,9 @@ fn schedule(id: String, due: Timestamp) -> Schedule {
 
 /// Returns the id prefix of a partition's canaries. Its hash tag routes to that partition, so that a read by id finds
 /// them.
-fn id_prefix(partition: u32, count: u32) -> String {
+fn id_prefix(partition: u32, partition_count: u32) -> String {
     let mut tags = (0u32..).map(|number| format!("{TOPIC}.{{{partition}-{number}}}."));
-    tags.find(|id| routing::partition(NAMESPACE, id, count) == partition).expect("slots are many and spread")
+    tags.find(|id| routing::partition(NAMESPACE, id, partition_count) == partition).expect("slots are many and spread")
 }
 
 /// Returns the time until the node's uptime is the next multiple of `interval`, so that the canaries of all its
@@ -237,9 +243,9 @@ mod tests {
 
     #[test]
     fn the_age_is_that_of_the_newest_completed_canary() {
-        let clock = Clock::standing_at(Timestamp::from_millis(0));
-        let canary = Canary::new(Some(10 * SECOND), clock.clone());
-        let age = || canary.clock.mono().as_millis() as i64 - canary.since_ms.load(Ordering::Relaxed);
+        let clock = Clock::virtual_at(Timestamp::from_millis(0));
+        let canary = CanaryAge::new(Some(10 * SECOND), clock.clone());
+        let age = || canary.clock.mono().as_millis() as i64 - canary.last_due_ms.load(Ordering::Relaxed);
         clock.advance_to(Timestamp::from_millis(60_000));
         assert_eq!(age(), 60_000);
         canary.record_completion(3 * SECOND);
@@ -252,11 +258,11 @@ mod tests {
 
     #[test]
     fn a_virtual_clock_that_leaps_ages_no_canary() {
-        let clock = Clock::standing_at(Timestamp::from_millis(0));
-        let canary = Canary::new(Some(SECOND), clock.clone());
+        let clock = Clock::virtual_at(Timestamp::from_millis(0));
+        let canary = CanaryAge::new(Some(SECOND), clock.clone());
         clock.advance_to(Timestamp::from_millis(86_400_000));
         assert!(canary.age().expect("there are canaries") < canary.age_max().expect("there are canaries"));
-        assert_eq!(Canary::new(None, clock).age(), None);
+        assert_eq!(CanaryAge::new(None, clock).age(), None);
     }
 
     #[test]
@@ -265,7 +271,10 @@ mod tests {
             for partition in [0, count / 2, count - 1] {
                 let id = format!("{}3", id_prefix(partition, count));
                 assert_eq!(routing::partition(NAMESPACE, &id, count), partition, "{id}");
-                assert!(id.starts_with(crate::validate::RESERVED) && id.len() <= crate::validate::ID_CHARS_MAX, "{id}");
+                assert!(
+                    id.starts_with(crate::validate::RESERVED_PREFIX) && id.len() <= crate::validate::ID_CHARS_MAX,
+                    "{id}"
+                );
             }
         }
     }
@@ -286,7 +295,7 @@ mod tests {
             version: SETTINGS_VERSION,
             settings: Some(settings()),
         };
-        let at = |due| Kind::Schedule(schedule(format!("{}0", id_prefix(0, 1)), Timestamp::from_millis(due)));
+        let at = |due| Kind::Schedule(schedule_command(format!("{}0", id_prefix(0, 1)), Timestamp::from_millis(due)));
         let commands = [Kind::SetTopic(set), at(5_000), at(6_000)].map(|kind| Command { kind: Some(kind) });
         let entry = Entry { time: 1_000, commands: commands.into(), level: FEATURE_LEVEL };
         let mut machine = Machine::new(scheduler::domain::NoDomain);

@@ -16,8 +16,8 @@ impl CommonLevel {
     /// Returns the level at which the leader of `term` may write. It is that of the previous release until the leader
     /// has polled the members.
     pub fn in_term(&self, term: u64) -> u32 {
-        let (of, level) = *self.0.lock();
-        if of == term { level.max(LEVEL_PREVIOUS) } else { LEVEL_PREVIOUS }
+        let (polled_term, level) = *self.0.lock();
+        if polled_term == term { level.max(LEVEL_PREVIOUS) } else { LEVEL_PREVIOUS }
     }
 }
 

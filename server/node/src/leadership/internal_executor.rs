@@ -16,16 +16,16 @@ use scheduler::dispatcher::{Delivery, HeldLease, Hello, Outcome, OutcomeResult, 
 use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
-use super::dispatch::{self, Event, Handle, Outbound};
-use crate::replica::feed::Feed;
+use super::dispatch::{self, DispatchEvent, DispatcherHandle, SessionMessage};
+use crate::replica::feed::ReplicaFeed;
 
 /// The limit of triggers in flight for each namespace.
 const IN_FLIGHT_MAX: u32 = 4_096;
 /// The delay before an ended session is reopened.
-const PAUSE: Duration = Duration::from_millis(200);
+const REOPEN_DELAY: Duration = Duration::from_millis(200);
 
 /// Completes internal triggers of a partition until dropped.
-pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option<Handle>>) {
+pub async fn run(partition: u32, feed: &ReplicaFeed, dispatcher: watch::Receiver<Option<DispatcherHandle>>) {
     // The payload is the command.
     execute(partition, feed, dispatcher, domain::triggers::INTERNAL, |_, _, command| succeed(command)).await;
 }
@@ -35,18 +35,18 @@ pub(super) async fn succeed(business: Bytes) -> WorkResult {
     WorkResult::success(business)
 }
 
-/// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `work` receives the
+/// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `handler` receives the
 /// namespace, the id and the payload.
 pub async fn execute<F: Future<Output = WorkResult>>(
     partition: u32,
-    feed: &Feed,
-    dispatcher: watch::Receiver<Option<Handle>>,
+    feed: &ReplicaFeed,
+    dispatcher: watch::Receiver<Option<DispatcherHandle>>,
     topic: &'static str,
-    work: impl Fn(Arc<str>, String, Bytes) -> F,
+    handler: impl Fn(Arc<str>, String, Bytes) -> F,
 ) {
     let serve = |namespace: Arc<str>| {
-        let executor = Executor { partition, namespace: namespace.clone(), topic, in_flight_max: IN_FLIGHT_MAX };
-        executor.serve(dispatcher.clone(), &work, move |result| log_result(partition, &namespace, result))
+        let executor = BuiltInExecutor { partition, namespace: namespace.clone(), topic, in_flight_max: IN_FLIGHT_MAX };
+        executor.serve(dispatcher.clone(), &handler, move |result| log_result(partition, &namespace, result))
     };
     for_each_namespace(feed.topics_changed(), topic, || feed.topics(), serve).await;
 }
@@ -61,15 +61,15 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     let mut served = BTreeSet::new();
     let mut sessions = FuturesUnordered::new();
     loop {
-        let seen = topics();
-        for topic in seen.iter().filter(|topic| topic.name == name) {
+        let scanned_topics = topics();
+        for topic in scanned_topics.iter().filter(|topic| topic.name == name) {
             if served.insert(topic.namespace.clone()) {
                 sessions.push(serve(topic.namespace.as_str().into()));
             }
         }
         let changed = async {
             // Every change replaces the list, so comparing with the list that was just scanned misses no topic.
-            while Arc::ptr_eq(&topics(), &seen) {
+            while Arc::ptr_eq(&topics(), &scanned_topics) {
                 if changes.changed().await.is_err() {
                     std::future::pending().await
                 }
@@ -83,20 +83,20 @@ async fn for_each_namespace<F: Future<Output = ()>>(
 }
 
 /// An executor inside the leader, for one topic of one namespace. It is named after the topic.
-pub(super) struct Executor {
+pub(super) struct BuiltInExecutor {
     pub partition: u32,
     pub namespace: Arc<str>,
     pub topic: &'static str,
     pub in_flight_max: u32,
 }
 
-impl Executor {
-    /// Runs `work` for each delivery and `decided` for each verdict, and reopens the session whenever it ends.
+impl BuiltInExecutor {
+    /// Runs `handler` for each delivery and `on_verdict` for each verdict, and reopens the session whenever it ends.
     pub async fn serve<F: Future<Output = WorkResult>>(
         self,
-        mut dispatcher: watch::Receiver<Option<Handle>>,
-        work: &impl Fn(Arc<str>, String, Bytes) -> F,
-        decided: impl Fn(&OutcomeResult),
+        mut dispatcher: watch::Receiver<Option<DispatcherHandle>>,
+        handler: &impl Fn(Arc<str>, String, Bytes) -> F,
+        on_verdict: impl Fn(&OutcomeResult),
     ) {
         loop {
             let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
@@ -104,19 +104,19 @@ impl Executor {
                 return std::future::pending().await;
             };
             if let Some(handle) = handle {
-                self.session(&handle, work, &decided).await;
+                self.run_session(&handle, handler, &on_verdict).await;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(REOPEN_DELAY).await;
         }
     }
 
-    async fn session<F: Future<Output = WorkResult>>(
+    async fn run_session<F: Future<Output = WorkResult>>(
         &self,
-        dispatcher: &Handle,
-        work: &impl Fn(Arc<str>, String, Bytes) -> F,
-        decided: &impl Fn(&OutcomeResult),
+        dispatcher: &DispatcherHandle,
+        handler: &impl Fn(Arc<str>, String, Bytes) -> F,
+        on_verdict: &impl Fn(&OutcomeResult),
     ) {
-        let Executor { partition, topic, in_flight_max, .. } = *self;
+        let BuiltInExecutor { partition, topic, in_flight_max, .. } = *self;
         let (outbound, mut outbox) = dispatch::outbox();
         let (reply, welcome) = oneshot::channel();
         let executor: Arc<str> = topic.into();
@@ -128,7 +128,7 @@ impl Executor {
             bytes_max: usize::MAX,
             ..Hello::default()
         };
-        if dispatcher.send(partition, Event::Open { hello, outbound, reply }).await.is_err() {
+        if dispatcher.send(partition, DispatchEvent::Open { hello, outbound, reply }).await.is_err() {
             return;
         }
         let Ok(welcome) = welcome.await else { return };
@@ -136,16 +136,16 @@ impl Executor {
         loop {
             tokio::select! {
                 outbound = outbox.recv() => match outbound {
-                    Some(Outbound::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|one| outcome(one, work))),
-                    Some(Outbound::Results(results)) => results.iter().for_each(decided),
-                    Some(Outbound::Assigned { .. } | Outbound::Extended(_)) => {}
-                    Some(Outbound::GoAway { .. }) | None => return,
+                    Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
+                    Some(SessionMessage::Results(results)) => results.iter().for_each(on_verdict),
+                    Some(SessionMessage::Assigned { .. } | SessionMessage::Extended(_)) => {}
+                    Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {
                     let mut outcomes = vec![first];
                     outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
-                    let credit = Event::Credit(welcome.session, outcomes.len() as u32);
-                    for event in [Event::Report(welcome.session, executor.clone(), outcomes), credit] {
+                    let credit = DispatchEvent::Credit(welcome.session, outcomes.len() as u32);
+                    for event in [DispatchEvent::Report(welcome.session, executor.clone(), outcomes), credit] {
                         if dispatcher.send(partition, event).await.is_err() {
                             return;
                         }
@@ -156,13 +156,14 @@ impl Executor {
     }
 }
 
-async fn outcome<F: Future<Output = WorkResult>>(
+async fn run_delivery<F: Future<Output = WorkResult>>(
     delivery: Delivery,
-    work: &impl Fn(Arc<str>, String, Bytes) -> F,
+    handler: &impl Fn(Arc<str>, String, Bytes) -> F,
 ) -> Outcome {
-    let (row, namespace) = (delivery.row, delivery.topic.namespace.clone());
+    let row = delivery.row;
+    let namespace = delivery.topic.namespace.clone();
     let result = match Trigger::decode(row.value.clone()) {
-        Ok(trigger) => work(namespace.clone(), row.id.to_string(), trigger.payload).await,
+        Ok(trigger) => handler(namespace.clone(), row.id.to_string(), trigger.payload).await,
         Err(error) => WorkResult::Fail { error: error.to_string() },
     };
     let generation = row.position.generation;
@@ -192,8 +193,10 @@ mod tests {
     /// missed for the rest of the term.
     #[tokio::test]
     async fn a_topic_that_comes_while_topics_are_read_is_served() {
-        let (settings, lanes) = (default_settings(), Default::default());
-        let (namespace, name) = ("shop".to_owned(), domain::triggers::INTERNAL.to_owned());
+        let settings = default_settings();
+        let lanes = Default::default();
+        let namespace = "shop".to_owned();
+        let name = domain::triggers::INTERNAL.to_owned();
         let topic = Topic {
             id: TopicId(0),
             namespace,
@@ -207,7 +210,9 @@ mod tests {
             former_leases: Default::default(),
             lanes,
         };
-        let (before, after, read) = (Arc::default(), Arc::new(vec![topic]), AtomicBool::new(false));
+        let before = Arc::default();
+        let after = Arc::new(vec![topic]);
+        let read = AtomicBool::new(false);
         let topics = || if read.swap(true, Ordering::Relaxed) { Arc::clone(&after) } else { Arc::clone(&before) };
         let (_changes, quiet) = watch::channel(());
         let (served, mut namespaces) = mpsc::unbounded_channel();

@@ -16,11 +16,11 @@ impl LateTriggers {
     /// Adds triggers of a partition, given oldest first. Beyond the limit, the oldest are dropped.
     pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = LateTrigger>) {
         let mut remembered = self.0.lock();
-        for one in late {
+        for trigger in late {
             if remembered.len() == REMEMBERED_MAX {
                 remembered.pop_front();
             }
-            remembered.push_back((partition, one));
+            remembered.push_back((partition, trigger));
         }
     }
 

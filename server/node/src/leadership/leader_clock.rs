@@ -1,5 +1,8 @@
 //! The clock that gives a partition's log entries their timestamps. It applies [`leader::time_rules`] to the node's
 //! clocks.
+//!
+//! A wrong clock would fire triggers early, which cannot be undone. So time is **held** after a jump of this node's
+//! clock: the timestamps do not follow the jump until a majority of clocks confirms it.
 
 use leader::time_rules::{ClockSample, TimeRules};
 use parking_lot::Mutex;
@@ -12,40 +15,44 @@ use crate::time::clock::Clock;
 pub struct LeaderClock {
     partition: u32,
     clock: Clock,
-    inner: Mutex<Inner>,
+    state: Mutex<ClockState>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct ClockState {
     rules: TimeRules,
     /// The ids of the nodes whose clocks count.
     voters: Vec<u64>,
     alarm: Option<String>,
     /// The reason why time is held, if it is.
-    hold: Option<String>,
+    hold_reason: Option<String>,
 }
 
 impl LeaderClock {
     /// Creates the clock at the start of a term. `watermark` is the newest time in the log. A virtual clock needs no
     /// agreement from other nodes.
     pub fn new(partition: u32, clock: Clock, watermark: Timestamp, voters: Vec<u64>) -> LeaderClock {
-        let count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
+        let voter_count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
         // A virtual clock continues from the newest time in the log, if that is later.
         clock.advance_to(watermark);
-        let rules = TimeRules::new(watermark, count, clock.mono());
-        LeaderClock { partition, clock, inner: Mutex::new(Inner { rules, voters, alarm: None, hold: None }) }
+        let rules = TimeRules::new(watermark, voter_count, clock.mono());
+        LeaderClock {
+            partition,
+            clock,
+            state: Mutex::new(ClockState { rules, voters, alarm: None, hold_reason: None }),
+        }
     }
 
     /// Returns the timestamp for an entry that is proposed now. It never decreases.
     pub fn now(&self) -> Timestamp {
-        let mut inner = self.inner.lock();
-        let stamp = inner.rules.stamp(self.clock.read());
+        let mut state = self.state.lock();
+        let stamp = state.rules.stamp(self.clock.read());
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
         if let Some(from) = stamp.jumped_from.filter(|from| stamp.time.since(*from) >= Delay::from_secs(1)) {
             let gap = stamp.time.since(from);
             tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time jumped forward");
         }
-        match (&inner.alarm, &stamp.alarm) {
+        match (&state.alarm, &stamp.alarm) {
             // Time is often held briefly after a start. A hold that lasts is logged as an alarm of the node.
             (None, Some(alarm)) if alarm.is_hold() => {
                 tracing::info!(partition = self.partition, %alarm, "time is held")
@@ -54,61 +61,61 @@ impl LeaderClock {
             (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm cleared"),
             _ => {}
         }
-        inner.hold = stamp.alarm.as_ref().filter(|alarm| alarm.is_hold()).map(ToString::to_string);
-        inner.alarm = stamp.alarm.map(|alarm| alarm.to_string());
+        state.hold_reason = stamp.alarm.as_ref().filter(|alarm| alarm.is_hold()).map(ToString::to_string);
+        state.alarm = stamp.alarm.map(|alarm| alarm.to_string());
         stamp.time
     }
 
     /// Records a sample of another node's clock, if that clock counts.
-    pub fn sample(&self, node: u64, sample: ClockSample) {
-        let mut inner = self.inner.lock();
-        if inner.voters.contains(&node) {
-            inner.rules.sample(node, sample);
+    pub fn record_sample(&self, node: u64, sample: ClockSample) {
+        let mut state = self.state.lock();
+        if state.voters.contains(&node) {
+            state.rules.sample(node, sample);
         }
     }
 
     /// Sets the nodes whose clocks count, including this node.
     pub fn set_voters(&self, voters: Vec<u64>) {
-        let mut inner = self.inner.lock();
+        let mut state = self.state.lock();
         if !self.clock.is_virtual() {
-            inner.rules.set_voters(voters.len().max(1));
+            state.rules.set_voters(voters.len().max(1));
         }
-        inner.voters = voters;
+        state.voters = voters;
     }
 
     /// Accepts this node's clock on an operator's request, and returns the new time.
     pub fn accept(&self) -> Timestamp {
-        let mut inner = self.inner.lock();
-        let time = inner.rules.accept(self.clock.read());
-        inner.hold = None;
-        inner.alarm = None;
+        let mut state = self.state.lock();
+        let time = state.rules.accept(self.clock.read());
+        state.hold_reason = None;
+        state.alarm = None;
         time
     }
 
     /// Returns the reason why time is held, as of the latest timestamp.
-    pub fn hold(&self) -> Option<String> {
-        self.inner.lock().hold.clone()
+    pub fn hold_reason(&self) -> Option<String> {
+        self.state.lock().hold_reason.clone()
     }
 
     /// Returns the clock alarm, as of the latest timestamp.
     pub fn alarm(&self) -> Option<String> {
-        self.inner.lock().alarm.clone()
+        self.state.lock().alarm.clone()
     }
 
     /// Waits until the partition's time has reached `at`.
     pub async fn sleep_until(&self, at: Timestamp) {
         loop {
-            let left = at.since(self.now());
-            if left == Delay::ZERO {
+            let time_left = at.since(self.now());
+            if time_left == Delay::ZERO {
                 return;
             }
             // Check every second, because the clock may be set or other nodes may confirm a jump.
-            let left = std::time::Duration::from_millis(left.as_millis().min(1_000));
-            self.clock.sleep_until_mono(self.clock.mono() + left).await;
+            let time_left = std::time::Duration::from_millis(time_left.as_millis().min(1_000));
+            self.clock.sleep_until_mono(self.clock.mono() + time_left).await;
         }
     }
 
-    pub fn clock(&self) -> &Clock {
+    pub fn node_clock(&self) -> &Clock {
         &self.clock
     }
 }
@@ -126,11 +133,11 @@ mod tests {
             let now = clock.read();
             ClockSample { wall: now.wall, mono: now.mono }
         };
-        leader.sample(4, agrees());
+        leader.record_sample(4, agrees());
         leader.now();
-        assert!(leader.hold().is_some(), "one listed clock and another");
-        leader.sample(2, agrees());
+        assert!(leader.hold_reason().is_some(), "one listed clock and another");
+        leader.record_sample(2, agrees());
         leader.now();
-        assert_eq!(leader.hold(), None, "two of three voters");
+        assert_eq!(leader.hold_reason(), None, "two of three voters");
     }
 }

@@ -1,7 +1,7 @@
 //! Lateness targets: how late a topic's triggers may be delivered before alerts count them.
 //!
-//! A deadline is the user's to set. A topic without one may wait for its executors for the default target, but the
-//! cluster itself may delay it only by `late.bound`.
+//! Users set the target of a topic, and the built-in topics have their own. Any other topic has the default target
+//! while it waits for its executors. If the cluster itself delays it, the stricter `late.bound` applies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use scheduler::lane::TopicId;
 use scheduler::record::{ALERT_TOPIC, Topic};
 use scheduler::time::{Delay, Timestamp};
 
-use crate::metrics::lateness::is_first;
+use crate::metrics::lateness::is_first_attempt;
 
 /// Returns the target of a topic, or `None` if it has only the default.
-fn own(topic: &str, settings: &TopicSettings) -> Option<Delay> {
+fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
     Some(match topic {
         _ if settings.target_ms > 0 => Delay::from_millis(settings.target_ms),
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
@@ -26,28 +26,31 @@ fn own(topic: &str, settings: &TopicSettings) -> Option<Delay> {
 }
 
 /// Returns the target of a topic.
-pub fn of(topic: &str, settings: &TopicSettings, default: Duration) -> Delay {
-    own(topic, settings).unwrap_or(crate::time::clock::delay(default))
+pub fn lateness_target(topic: &str, settings: &TopicSettings, default: Duration) -> Delay {
+    specific_target(topic, settings).unwrap_or(crate::time::clock::delay(default))
 }
 
 /// The targets of a partition's topics, in one term of its leader.
 #[derive(Clone, Debug, Default)]
-pub struct Targets(BTreeMap<TopicId, Target>);
+pub struct LatenessTargets(BTreeMap<TopicId, TopicTarget>);
 
 #[derive(Clone, Copy, Debug)]
-struct Target {
+struct TopicTarget {
     target: Delay,
     /// Triggers due up to this time were delayed on purpose, by a pause, a rate limit or a concurrency limit.
     held_until: Timestamp,
 }
 
-impl Targets {
+impl LatenessTargets {
     /// Records the settings that a topic has from `now` on.
     pub fn set(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
-        let before = self.0.get(&topic.id).map_or(Timestamp::MIN, |known| known.held_until);
+        let previously_held_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.held_until);
         let is_held = topic.is_held() || topic.settings.concurrency_max > 0;
-        let held_until = if is_held { Timestamp::MAX } else { before.min(now) };
-        self.0.insert(topic.id, Target { target: of(&topic.name, &topic.settings, default), held_until });
+        let held_until = if is_held { Timestamp::MAX } else { previously_held_until.min(now) };
+        self.0.insert(
+            topic.id,
+            TopicTarget { target: lateness_target(&topic.name, &topic.settings, default), held_until },
+        );
     }
 
     /// Returns by how much a trigger that still waits at `now` has missed its target.
@@ -57,23 +60,33 @@ impl Targets {
 
     /// Returns `None` for a trigger that was delayed on purpose.
     fn target(&self, topic: TopicId, due: Timestamp) -> Option<Delay> {
-        self.0.get(&topic).filter(|known| due > known.held_until).map(|known| known.target)
+        self.0.get(&topic).filter(|entry| due > entry.held_until).map(|entry| entry.target)
     }
 
     /// Returns how many first attempts among these deliveries met their target, and how many missed it. A trigger
     /// that an executor has returned counts again only when it has missed its target since.
-    pub fn count(&self, deliveries: &[Delivery], now: Timestamp) -> (u64, u64) {
-        deliveries.iter().filter(|one| is_first(one)).fold((0, 0), |(met, missed), one| {
-            let due = one.row.position.due;
-            let is_missed = self.target(one.topic.id, due).is_some_and(|target| match one.late_cause {
-                Some(LateCause::NoLeader | LateCause::Consensus | LateCause::DispatchQueue)
-                    if own(&one.topic.name, &one.topic.settings).is_none() =>
-                {
-                    true
-                }
-                _ => (one.delivered_before.unwrap_or(due)..now).contains(&due.after(target)),
-            });
-            (met + u64::from(!is_missed && one.delivered_before.is_none()), missed + u64::from(is_missed))
+    pub fn count_met_and_missed(&self, deliveries: &[Delivery], now: Timestamp) -> (u64, u64) {
+        let mut met = 0;
+        let mut missed = 0;
+        for delivery in deliveries.iter().filter(|delivery| is_first_attempt(delivery)) {
+            if self.has_missed_target(delivery, now) {
+                missed += 1;
+            } else if delivery.delivered_before.is_none() {
+                met += 1;
+            }
+        }
+        (met, missed)
+    }
+
+    fn has_missed_target(&self, delivery: &Delivery, now: Timestamp) -> bool {
+        let due = delivery.row.position.due;
+        self.target(delivery.topic.id, due).is_some_and(|target| match delivery.late_cause {
+            Some(LateCause::NoLeader | LateCause::Consensus | LateCause::DispatchQueue)
+                if specific_target(&delivery.topic.name, &delivery.topic.settings).is_none() =>
+            {
+                true
+            }
+            _ => (delivery.delivered_before.unwrap_or(due)..now).contains(&due.after(target)),
         })
     }
 }

@@ -3,16 +3,16 @@
 use std::fmt::Write;
 
 /// A metrics page under construction.
-pub struct Page {
+pub struct MetricsPage {
     text: String,
     /// The labels that every sample has.
     labels: String,
     name: &'static str,
 }
 
-impl Page {
-    pub fn new(labels: &[(&str, String)]) -> Page {
-        Page { text: String::new(), labels: written(labels), name: "" }
+impl MetricsPage {
+    pub fn new(labels: &[(&str, String)]) -> MetricsPage {
+        MetricsPage { text: String::new(), labels: format_labels(labels), name: "" }
     }
 
     pub fn into_text(self) -> String {
@@ -37,13 +37,15 @@ impl Page {
 
     /// Adds a sample to the metric that was started last.
     pub fn value(&mut self, labels: &[(&str, String)], value: f64) {
-        let (name, of_all, own) = (self.name, &self.labels, written(labels));
-        let comma = if own.is_empty() { "" } else { "," };
-        let _ = writeln!(self.text, "{name}{{{of_all}{comma}{own}}} {value}");
+        let name = self.name;
+        let common_labels = &self.labels;
+        let sample_labels = format_labels(labels);
+        let comma = if sample_labels.is_empty() { "" } else { "," };
+        let _ = writeln!(self.text, "{name}{{{common_labels}{comma}{sample_labels}}} {value}");
     }
 }
 
-fn written(labels: &[(&str, String)]) -> String {
+fn format_labels(labels: &[(&str, String)]) -> String {
     let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     let labels = labels.iter().map(|(key, value)| format!("{key}=\"{}\"", escaped(value)));
     labels.collect::<Vec<_>>().join(",")
@@ -56,7 +58,7 @@ mod tests {
     /// Fails if quotes in label values are not escaped.
     #[test]
     fn a_page_has_the_text_format_of_prometheus() {
-        let mut page = Page::new(&[("cluster", "the \"old\\new\" one".into())]);
+        let mut page = MetricsPage::new(&[("cluster", "the \"old\\new\" one".into())]);
         page.gauge("bosingak_things", "How many");
         page.value(&[("partition", "3".into())], 1.5);
         page.value(&[], 0.0);

@@ -15,18 +15,20 @@ pub const BOUNDS_MS: [u32; 60] = [
 
 /// The number of deliveries in each bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lateness([u64; BOUNDS_MS.len() + 1]);
+pub struct LatenessHistogram([u64; BOUNDS_MS.len() + 1]);
 
-impl Default for Lateness {
+impl Default for LatenessHistogram {
     fn default() -> Self {
-        Lateness([0; BOUNDS_MS.len() + 1])
+        LatenessHistogram([0; BOUNDS_MS.len() + 1])
     }
 }
 
-impl Lateness {
+impl LatenessHistogram {
     /// Counts triggers that were dispatched at `now`. Only first attempts count, because retries are late on purpose.
     pub fn add(&mut self, now: Timestamp, deliveries: &[Delivery]) {
-        for delivery in deliveries.iter().filter(|delivery| is_first(delivery) && delivery.delivered_before.is_none()) {
+        for delivery in
+            deliveries.iter().filter(|delivery| is_first_attempt(delivery) && delivery.delivered_before.is_none())
+        {
             let late_ms = now.since(delivery.row.position.due).as_millis();
             self.0[bucket(late_ms)] += 1;
         }
@@ -39,7 +41,7 @@ impl Lateness {
 }
 
 /// Returns whether this is the trigger's first attempt.
-pub fn is_first(delivery: &Delivery) -> bool {
+pub fn is_first_attempt(delivery: &Delivery) -> bool {
     !delivery.lane.class().is_retry() && delivery.row.attempt <= 1
 }
 

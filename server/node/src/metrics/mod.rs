@@ -1,7 +1,7 @@
 //! The metrics of the server. docs/reference/metrics.md is generated from their help texts.
 //!
 //! Counters and histograms of events go to the recorder of the process, and [`describe`] has their help texts. Metrics
-//! of the current state are written to a [`gauges::Page`] at scrape time, together with their help texts.
+//! of the current state are written to a [`gauges::MetricsPage`] at scrape time, together with their help texts.
 //!
 //! A help text ends with the metric's labels, as in "Labels: partition, cause." A name includes its unit. Durations are
 //! histograms with buckets, so that they can be added up across nodes.
@@ -21,7 +21,7 @@ use scheduler::dispatcher::{Delivery, LateCause, LatenessEvents, OutcomeResult, 
 use scheduler::reply::Outcome;
 use scheduler::time::Timestamp;
 
-use lateness::{is_first, lateness};
+use lateness::{is_first_attempt, lateness};
 
 pub const LATENESS: &str = "bosingak_trigger_lateness_seconds";
 pub const CANARY_LATENESS: &str = "bosingak_canary_lateness_seconds";
@@ -193,22 +193,22 @@ fn start_at_zero() {
 }
 
 /// Adds 1 to a counter without labels.
-pub fn count(name: &'static str) {
+pub fn increment(name: &'static str) {
     counter!(name).increment(1);
 }
 
 /// Records the time to apply a batch of entries.
-pub fn applied(took: Duration) {
-    histogram!(APPLY_SECONDS).record(took);
+pub fn record_apply(duration: Duration) {
+    histogram!(APPLY_SECONDS).record(duration);
 }
 
 /// Records the time to recount a slot of the wheel.
-pub fn recounted(took: Duration) {
-    histogram!(RECOUNT_SECONDS).record(took);
+pub fn record_recount(duration: Duration) {
+    histogram!(RECOUNT_SECONDS).record(duration);
 }
 
 /// Counts a proposed entry.
-pub fn proposed(commands: usize, bytes: usize) {
+pub fn record_proposal(commands: usize, bytes: usize) {
     if commands > 0 {
         counter!(ENTRIES).increment(1);
         counter!(COMMANDS).increment(commands as u64);
@@ -217,61 +217,61 @@ pub fn proposed(commands: usize, bytes: usize) {
 }
 
 /// Records the time until a proposed entry was applied or failed.
-pub fn decided(took: Duration, applied: bool) {
-    histogram!(PROPOSAL_SECONDS, "result" => if applied { "applied" } else { "failed" }).record(took);
+pub fn record_proposal_result(duration: Duration, applied: bool) {
+    histogram!(PROPOSAL_SECONDS, "result" => if applied { "applied" } else { "failed" }).record(duration);
 }
 
 /// Counts dispatched triggers, and records the lateness of first attempts.
-pub fn delivered(now: Timestamp, deliveries: &[Delivery]) {
+pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
     counter!(DELIVERIES).increment(deliveries.len() as u64);
-    let late = histogram!(LATENESS, "stage" => "dispatched");
-    let mut again = 0;
+    let lateness_histogram = histogram!(LATENESS, "stage" => "dispatched");
+    let mut redeliveries = 0;
     for delivery in deliveries {
-        if !is_first(delivery) {
-            again += 1;
+        if !is_first_attempt(delivery) {
+            redeliveries += 1;
         } else if delivery.delivered_before.is_none() {
-            late.record(lateness(now, delivery.row.position.due));
+            lateness_histogram.record(lateness(now, delivery.row.position.due));
         }
     }
-    if again > 0 {
-        counter!(REDELIVERIES).increment(again);
+    if redeliveries > 0 {
+        counter!(REDELIVERIES).increment(redeliveries);
     }
 }
 
 /// Counts the triggers that met and missed their topic's target.
-pub fn targets(partition: u32, (met, missed): (u64, u64)) {
+pub fn record_target_results(partition: u32, (met, missed): (u64, u64)) {
     for (result, count) in [("met", met), ("missed", missed)] {
         counter!(TARGET_TRIGGERS, "partition" => partition.to_string(), "result" => result).increment(count);
     }
 }
 
 /// Records the lateness of dispatched canaries.
-pub fn canaries_delivered(now: Timestamp, deliveries: &[Delivery]) {
-    let late = histogram!(CANARY_LATENESS, "stage" => "dispatched");
+pub fn record_canary_deliveries(now: Timestamp, deliveries: &[Delivery]) {
+    let lateness_histogram = histogram!(CANARY_LATENESS, "stage" => "dispatched");
     for delivery in deliveries.iter().filter(|delivery| delivery.row.attempt == 1) {
-        late.record(lateness(now, delivery.row.position.due));
+        lateness_histogram.record(lateness(now, delivery.row.position.due));
     }
 }
 
 /// Records the lateness of completed canaries.
-pub fn canaries_completed(results: &[OutcomeResult]) {
-    let late = histogram!(CANARY_LATENESS, "stage" => "acked");
+pub fn record_canary_completions(results: &[OutcomeResult]) {
+    let lateness_histogram = histogram!(CANARY_LATENESS, "stage" => "acked");
     for receipt in results.iter().filter_map(|result| result.receipt.as_ref()) {
-        late.record(lateness(receipt.decided, receipt.due));
+        lateness_histogram.record(lateness(receipt.decided, receipt.due));
     }
 }
 
-/// Counts the late triggers and expired leases that a dispatcher has noted.
-pub fn noted(noted: &LatenessEvents) {
-    for (cause, count) in LateCause::ALL.into_iter().zip(noted.late_counts).filter(|(_, count)| *count > 0) {
+/// Counts the late triggers and expired leases of a dispatcher.
+pub fn record_lateness_events(events: &LatenessEvents) {
+    for (cause, count) in LateCause::ALL.into_iter().zip(events.late_counts).filter(|(_, count)| *count > 0) {
         counter!(LATE, "cause" => cause.name()).increment(count);
     }
-    counter!(LEASES_EXPIRED).increment(noted.leases_expired);
+    counter!(LEASES_EXPIRED).increment(events.leases_expired);
 }
 
 /// Counts the verdicts on outcomes, and records the lateness of completed first attempts.
-pub fn outcomes(results: &[OutcomeResult]) {
-    let late = histogram!(LATENESS, "stage" => "acked");
+pub fn record_outcomes(results: &[OutcomeResult]) {
+    let lateness_histogram = histogram!(LATENESS, "stage" => "acked");
     let name = |result: &OutcomeResult| match result.verdict {
         Verdict::Accepted => "accepted",
         Verdict::AlreadyDecided => "already_decided",
@@ -279,21 +279,21 @@ pub fn outcomes(results: &[OutcomeResult]) {
         Verdict::NotFound => "not_found",
         Verdict::Refused(_) => "refused",
     };
-    for alike in results.chunk_by(|one, next| name(one) == name(next)) {
-        counter!(OUTCOMES, "verdict" => name(&alike[0])).increment(alike.len() as u64);
+    for same_verdict in results.chunk_by(|one, next| name(one) == name(next)) {
+        counter!(OUTCOMES, "verdict" => name(&same_verdict[0])).increment(same_verdict.len() as u64);
     }
     for result in results {
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt)
             && receipt.outcome == Outcome::Completed
             && receipt.attempt == 1
         {
-            late.record(lateness(receipt.decided, receipt.due));
+            lateness_histogram.record(lateness(receipt.decided, receipt.due));
         }
     }
 }
 
 /// Counts a finished unary call, and records its duration.
-pub fn called(method: &'static str, code: tonic::Code, took: Duration) {
+pub fn record_call(method: &'static str, code: tonic::Code, duration: Duration) {
     type Handles = HashMap<(&'static str, tonic::Code), (Counter, Histogram)>;
     // A lookup in the recorder allocates the labels, and takes a lock that all threads share.
     thread_local!(static HANDLES: RefCell<Handles> = RefCell::default());
@@ -303,18 +303,18 @@ pub fn called(method: &'static str, code: tonic::Code, took: Duration) {
             (calls, histogram!(CALL_SECONDS, "method" => method))
         });
         calls.increment(1);
-        seconds.record(took);
+        seconds.record(duration);
     });
 }
 
 /// Counts a call of a user that was rejected by the limit on `calls` or on `purchases`.
-pub fn user_limited(limit: &'static str) {
+pub fn record_user_limit(limit: &'static str) {
     counter!(USERS_LIMITED, "limit" => limit).increment(1);
 }
 
 /// The result of a shop terminal's attempt to redeem a code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Attempt {
+pub enum RedeemAttempt {
     /// The code belongs to a gift, or the call failed without revealing whether it does.
     Right,
     WrongCode,
@@ -324,18 +324,18 @@ pub enum Attempt {
 }
 
 /// Counts a terminal's attempt to redeem a code.
-pub fn attempted(attempt: Attempt) {
+pub fn record_redeem_attempt(attempt: RedeemAttempt) {
     let result = match attempt {
-        Attempt::Right => "right",
-        Attempt::WrongCode => "wrong_code",
-        Attempt::WrongSecret => "wrong_secret",
-        Attempt::Locked => "locked",
+        RedeemAttempt::Right => "right",
+        RedeemAttempt::WrongCode => "wrong_code",
+        RedeemAttempt::WrongSecret => "wrong_secret",
+        RedeemAttempt::Locked => "locked",
     };
     counter!(TERMINAL_ATTEMPTS, "result" => result).increment(1);
 }
 
 /// Records the offset of another node's clock, and the round-trip time of reading it.
-pub fn peer_clock(peer: u64, offset_seconds: f64, rtt: Duration) {
+pub fn record_peer_clock(peer: u64, offset_seconds: f64, rtt: Duration) {
     gauge!(CLOCK_OFFSET, "peer" => peer.to_string()).set(offset_seconds);
     histogram!(PEER_RTT, "peer" => peer.to_string()).record(rtt);
 }

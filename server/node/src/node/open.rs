@@ -5,106 +5,121 @@ use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::leadership::activity::History;
-use crate::leadership::proposer::Rounds;
+use crate::cluster::drained::{self, DrainedNodes};
+use crate::cluster::feature_levels::PeerLevels;
+use crate::cluster::layout::Layout;
+use crate::cluster::pins::LeaderPins;
+use crate::leadership::activity::ActivityHistory;
+use crate::leadership::proposer::SharedRounds;
 use crate::ports::PeerTransport;
-use crate::replica::feed::Feed;
+use crate::replica::feed::ReplicaFeed;
 use crate::replica::recount::Recounter;
 
 impl Node {
     /// Opens the data directory, and starts Raft on the peer port.
-    pub async fn open(config: Config, me: raft::Member, listener: TcpListener, clock: Clock) -> anyhow::Result<Node> {
-        let (tls, reports) = (Tls::open(&config)?, Reports::default());
+    pub async fn open(
+        config: Config,
+        member: raft::Member,
+        listener: TcpListener,
+        clock: Clock,
+    ) -> anyhow::Result<Node> {
+        let tls = Tls::open(&config)?;
         let ports = Ports::new(&config)?;
-        let (cache_mib, write_buffer_mib) = (config.cache_bytes >> 20, config.write_buffer_bytes >> 20);
+        let cache_mib = config.cache_bytes >> 20;
+        let write_buffer_mib = config.write_buffer_bytes >> 20;
         tracing::info!(cache_mib, write_buffer_mib, threads = config.storage_threads, "opening the stores");
         let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
-        let zones = Arc::new(Zones::open(config.time_zone_database.as_deref())?);
-        let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
+        let zones = Arc::new(TimeZones::open(config.time_zone_database.as_deref())?);
+        let keyring = Keyring::from_directory(config.payload_key_directory.as_deref())?;
         let recounter = Recounter::start()?;
-        let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
-        let levels = Levels::default();
-        let raft = raft::Node::open(raft_config(&config, me.clone(), transport, levels.clone()), listener, {
+        let feeds: Vec<Arc<ReplicaFeed>> =
+            (0..config.partitions).map(|partition| ReplicaFeed::new(partition, recounter.clone())).collect();
+        let levels = PeerLevels::default();
+        let raft = raft::Node::open(raft_config(&config, member.clone(), transport, levels.clone()), listener, {
             let feeds = feeds.clone();
-            move |partition| Adapter::new(feeds[partition as usize].clone())
+            move |partition| PartitionMachine::new(feeds[partition as usize].clone())
         })
         .await?;
-        ports.make_room(raft.store_files_max()).await;
+        ports.reserve_store_files(raft.store_files_max()).await;
         let disk = DiskGuard::new(config.free_space_min_bytes);
         disk.measure(&config.data);
         raft.set_full(disk.check().is_err());
         raft.set_spare_bytes(disk.spare_bytes());
-        let (late, rounds) = (LateTriggers::default(), Rounds::start(raft.runtime()));
-        let activity = History::new(clock.wall());
-        let partitions: Vec<Partition> = raft
-            .groups()
-            .iter()
-            .zip(feeds)
-            .map(|(group, feed)| {
-                let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
-                let (rounds, keyring, zones) = (rounds.clone(), keyring.clone(), zones.clone());
-                let (group, activity) = (group.clone(), activity.clone());
-                Partition::new(me.node, group, feed, &config, disk, rounds, late, activity, clock, keyring, zones)
-            })
-            .collect();
-        let drained = Drained::default();
-        let is_drained = crate::cluster::drained::is_marked(&config.data);
-        if is_drained {
-            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to return it to service", me.node);
-        }
-        drained.set(me.node, is_drained);
-        raft.set_draining(is_drained);
-        let keys = Keys::open(config.api_keys_file.as_deref())?;
+        let parts = NodeParts {
+            node: member.node,
+            disk,
+            rounds: SharedRounds::start(raft.runtime()),
+            late_triggers: LateTriggers::default(),
+            activity: ActivityHistory::new(clock.wall()),
+            clock,
+            keyring,
+            zones,
+        };
+        let groups = raft.groups().iter().cloned();
+        let partitions =
+            groups.zip(feeds).map(|(group, feed)| Partition::new(group, feed, &config, parts.clone())).collect();
+        let drained = restore_drain(&config, &raft);
+        let keys = ApiKeys::open(config.api_keys_file.as_deref())?;
         let may_create = crate::security::preflight::may_create_gift_key(&config);
         let gift_vault = config.gift_key_file.as_deref().map(|file| Vault::open(file, may_create)).transpose()?;
-        let fitness = Fitness::new(me.node, raft.timing());
+        let fitness = Fitness::new(member.node, raft.timing());
+        let cluster = ClusterState {
+            levels,
+            drained,
+            pins: LeaderPins::open(&config.data, config.partitions),
+            layout: Layout::open(&config.data),
+            clocks: Default::default(),
+            reports: Default::default(),
+            pauses: Default::default(),
+            quotas: Default::default(),
+            shares: Default::default(),
+            reserved_topics: Default::default(),
+        };
         Ok(Node(Arc::new(Shared {
-            zones,
+            parts,
             forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
-            queries: Queries::new(raft.clone(), fitness.clone(), config.election_max),
+            queries: QueryRouter::new(raft.clone(), fitness.clone(), config.election_max),
             tls,
             ports,
-            reports,
-            quotas,
-            coordination: Coordination::default(),
-            reserved_topics: ReservedTopics::default(),
+            cluster,
             keys,
-            drained,
-            pauses: Pauses::default(),
-            pins: Pins::open(&config.data, config.partitions),
-            layout: Layout::open(&config.data),
-            clocks: Clocks::default(),
             fitness,
-            is_bootstrapping: AtomicBool::new(!config.join),
-            is_new: AtomicBool::new(config.join && raft.groups().iter().all(raft::Group::is_vacant)),
-            leaving: CancellationToken::new(),
-            stopping: CancellationToken::new(),
-            companions: OnceLock::new(),
+            lifecycle: Lifecycle::new(config.join, raft.groups().iter().all(raft::Group::is_vacant)),
+            process_nodes: OnceLock::new(),
             config,
-            clock,
             raft,
             partitions,
-            disk,
-            late,
-            levels,
             gift_vault,
         })))
     }
+}
+
+/// Keeps this node drained if it was drained before its restart.
+fn restore_drain(config: &Config, raft: &raft::Node<PartitionMachine>) -> DrainedNodes {
+    let is_drained = drained::has_marker(&config.data);
+    if is_drained {
+        tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to return it to service", raft.id());
+    }
+    let drained = DrainedNodes::default();
+    drained.set(raft.id(), is_drained);
+    raft.set_draining(is_drained);
+    drained
 }
 
 /// Returns whether other nodes can reach this node at the addresses that it knows. An operator may have added a joining
 /// node under other addresses, and 0.0.0.0 is not reachable.
 fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
     let is_advertised = config.advertise_client.is_some() && config.advertise_peers.is_some();
-    let somewhere =
+    let is_routable =
         |endpoint: &str| endpoint.parse::<SocketAddr>().map_or(true, |address| !address.ip().is_unspecified());
-    (is_advertised || !config.join) && somewhere(&member.endpoint) && somewhere(&member.peer_endpoint)
+    (is_advertised || !config.join) && is_routable(&member.endpoint) && is_routable(&member.peer_endpoint)
 }
 
 /// The shortest and the longest interval between checks for a due checkpoint.
-const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(250);
+const CHECKPOINT_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, levels: Levels) -> raft::Config {
+fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, levels: PeerLevels) -> raft::Config {
     raft::Config {
         transport: Arc::new(transport),
         admission: Some(Arc::new(levels)),
@@ -120,7 +135,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, 
             age: config.checkpoint_age,
             log_bytes_max: config.log_max_bytes,
             // Check often enough to respect a short `checkpoint_age`.
-            interval: (config.checkpoint_age / 4).clamp(CHECKPOINTS_LOOKED_AT.0, CHECKPOINTS_LOOKED_AT.1),
+            interval: (config.checkpoint_age / 4).clamp(CHECKPOINT_INTERVAL_MIN, CHECKPOINT_INTERVAL_MAX),
             ..Default::default()
         },
         log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },

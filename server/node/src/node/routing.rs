@@ -8,8 +8,8 @@ use scheduler::upgrade::LEVEL_PREVIOUS;
 
 use super::Node;
 use crate::call::Call;
-use crate::cluster::at::{NodeQuery, Query};
 use crate::cluster::forward;
+use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::partition::{Partition, Replica};
 use crate::replica::routing;
@@ -37,53 +37,51 @@ impl Node {
     }
 
     /// Returns the replicas of the partitions that this node leads.
-    pub fn led(&self) -> Vec<Replica> {
-        self.partitions().iter().filter_map(Partition::led_here).collect()
+    pub fn led_replicas(&self) -> Vec<Replica> {
+        self.partitions().iter().filter_map(Partition::led_replica).collect()
     }
 
     /// Returns this node's replica of partition 0, which has the settings. Every node has one. Fails while it is not
     /// open.
     pub fn settings_replica(&self) -> Result<Replica, Error> {
         let not_open = || Error::NoQuorum { partition: 0, reason: "it is not open on this node".into() };
-        self.0.partitions[0].local().ok_or_else(not_open)
+        self.0.partitions[0].local_replica().ok_or_else(not_open)
     }
 
-    /// Lets the other nodes send queries of this type. Call it for each type before the node starts its tasks.
-    pub fn serve<Q: Query>(&self) {
-        self.0.queries.serve::<Q>();
+    /// Fails if this node is cut off from the leader of any partition.
+    pub fn check_leaders_reachable(&self) -> Result<(), Error> {
+        let cut_off = self.partitions().iter().find(|partition| self.fitness().is_cut_off_from(partition));
+        cut_off.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition: partition.number() }))
     }
 
-    /// Runs a query on this node's replica of a partition, or else on its leader. See [`crate::cluster::at`].
-    pub async fn at<Q: Query>(&self, partition: &Partition, query: &Q, call: Call) -> Result<Q::Response, Error> {
+    /// Runs a query on this node's replica of a partition, or else on its leader. See [`crate::cluster::queries`].
+    pub async fn query_partition<Q: Query>(
+        &self,
+        partition: &Partition,
+        query: &Q,
+        call: Call,
+    ) -> Result<Q::Response, Error> {
         // Leave time to report which partition is unavailable.
-        self.0.queries.at(partition, query, call.left() * 9 / 10).await
+        self.0.queries.query_partition(partition, query, call.time_left() * 9 / 10).await
     }
 
     /// Runs a query on all partitions concurrently, and returns the responses by partition. Fails if one fails.
-    pub async fn at_all<Q: Query>(&self, query: &Q, call: Call) -> Result<Vec<Q::Response>, Error> {
-        let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
-        futures::future::try_join_all(asked).await
+    pub async fn query_all_partitions<Q: Query>(&self, query: &Q, call: Call) -> Result<Vec<Q::Response>, Error> {
+        let responses: Vec<_> =
+            self.partitions().iter().map(|partition| self.query_partition(partition, query, call)).collect();
+        futures::future::try_join_all(responses).await
     }
 
-    /// Answers the queries of this type from `state`, which must not hold the node.
-    pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
-        self.0.queries.serve_node::<Q>(state);
-    }
-
-    /// Runs a query on the node with this id, which may be this one. It has no timeout.
-    pub async fn at_node<Q: NodeQuery>(&self, id: u64, partition: &Partition, query: Q) -> Result<Q::Response, Error> {
-        self.0.queries.at_node(id, partition, query).await
-    }
-
-    /// Rejects a request with fields of this feature level while a node that would ignore them may get it.
-    pub fn check_builds(&self, partition: &Partition, level: u32) -> Result<(), Error> {
+    /// Fails if a node may run a build below this feature level. Such a node would silently ignore the newer fields of
+    /// a forwarded request.
+    pub fn check_builds_support(&self, partition: &Partition, level: u32) -> Result<(), Error> {
         if level <= LEVEL_PREVIOUS {
             return Ok(());
         }
         // A node that has just started may not know the build of the leader yet.
-        let is_unknown = |leader| leader != self.raft().id() && self.levels().of(leader).is_none();
+        let is_unknown = |leader| leader != self.raft().id() && self.cluster().levels.reported_by(leader).is_none();
         let may_be_older = partition.level_here() < level && partition.leader().is_some_and(is_unknown);
-        if may_be_older || self.levels().has_build_below(level) {
+        if may_be_older || self.cluster().levels.has_build_below(level) {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         Ok(())
@@ -100,10 +98,10 @@ impl Node {
             return Ok(None);
         }
         let error = partition.not_leader();
-        let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
+        let Some(leader) = call.forwarding_address(&error) else { return Err(error) };
         let response = self.forward_encoded(&leader, R::CALL.path, message.encode_to_vec().into(), call);
         self.await_encoded(partition, response).await.and_then(decode::<R>).map(Some).map_err(|error| match error {
-            Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
+            Error::Remote(status) if status.code() == tonic::Code::Unimplemented => {
                 Error::UpgradeUnfinished { partition: partition.number() }
             }
             error => error,
@@ -120,9 +118,9 @@ impl Node {
         decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
     }
 
-    /// Boxes [`await_leader`](Self::await_leader), which would otherwise be compiled into every call.
+    /// Boxes `Fitness::await_leader`, which would otherwise be compiled into every call.
     fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
-        self.await_leader(partition, response).boxed()
+        self.fitness().await_leader(partition, response).boxed()
     }
 
     /// Forwards an encoded request on the stream to a node, or else as a unary call.
@@ -137,14 +135,16 @@ impl Node {
         call: Call,
     ) -> EncodedResponse<'a> {
         Box::pin(async move {
-            crate::metrics::count(crate::metrics::FORWARDED);
+            crate::metrics::increment(crate::metrics::FORWARDED);
             if let Some(stream) = self.forwarder().stream(endpoint)
-                && let Some(result) = stream.call(call.item(path, request.clone())).await
+                && let Some(result) = stream.call(call.to_forwarded_call(path, request.clone())).await
             {
                 return result;
             }
             let channel = self.forwarder().channel(endpoint)?;
-            forward::pass_on(channel, path, move || call.request(request.clone())).boxed().await
+            forward::send_with_retry(channel, path, move || call.uncounted_forwarded_request(request.clone()))
+                .boxed()
+                .await
         })
     }
 }

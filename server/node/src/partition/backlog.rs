@@ -11,25 +11,25 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::Partition;
 use crate::leadership::canary;
-use crate::leadership::dispatch::{Event, Standing};
+use crate::leadership::dispatch::{DispatchEvent, DispatchStatus};
 
 /// How long a caller waits for the dispatcher's status before it continues without it.
-const WITHIN: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The most rows that are scanned for a waiting one. Rows of ended triggers may briefly precede it.
-const ROWS: usize = 64;
+const SCANNED_ROWS_MAX: usize = 64;
 
 /// Returns the status of a partition's dispatcher, or `None` if this node does not lead or the dispatcher does not
 /// respond.
-pub async fn standing(partition: &Partition) -> Option<Standing> {
+pub async fn dispatch_status(partition: &Partition) -> Option<DispatchStatus> {
     let dispatcher = partition.dispatcher()?;
-    tokio::time::timeout(WITHIN, dispatcher.ask(partition.number(), Event::Status)).await.ok().flatten()
+    tokio::time::timeout(STATUS_TIMEOUT, dispatcher.ask(partition.number(), DispatchEvent::Status)).await.ok().flatten()
 }
 
 /// The backlog of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
     /// The number of triggers in flight.
-    pub held: usize,
+    pub in_flight: usize,
     /// The time since the oldest fired trigger that has not ended was due.
     pub oldest: Option<Delay>,
     /// Like `oldest`, but only for waiting triggers that no pause, rate limit or concurrency limit holds back.
@@ -39,7 +39,7 @@ pub struct Backlog {
 impl Backlog {
     /// Computes the backlog from a dispatcher's status. `unread` returns the first waiting position of a lane that the
     /// dispatcher has not read.
-    pub fn of(
+    pub fn from_status(
         status: &dispatcher::Status,
         now: Timestamp,
         unread: impl Fn(&LaneStatus) -> Option<Position>,
@@ -47,9 +47,9 @@ impl Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
             let first = first_waiting(lane, &unread);
-            backlog.held += lane.held;
-            let due = |position: Position| now.since(position.due);
-            let first = first.map(due);
+            backlog.in_flight += lane.held;
+            let overdue_by = |position: Position| now.since(position.due);
+            let first = first.map(overdue_by);
             backlog.oldest = backlog.oldest.max(lane.overdue(now)).max(first);
             let Some(cause) = lane.cause else { continue };
             if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit | WaitCause::Concurrency) {
@@ -59,17 +59,17 @@ impl Backlog {
         backlog
     }
 
-    /// Like [`of`](Self::of), and reads unread lanes from the partition's rows.
+    /// Like [`from_status`](Self::from_status), and reads unread lanes from the partition's rows.
     pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
-        Backlog::of(status, now, |lane| first_unread(partition, lane))
+        Backlog::from_status(status, now, |lane| first_unread(partition, lane))
     }
 }
 
 /// Returns by how much the oldest waiting trigger of a lane has missed its target.
-pub fn past_target(partition: &Partition, standing: &Standing, lane: &LaneStatus, now: Timestamp) -> Delay {
+pub fn past_target(partition: &Partition, status: &DispatchStatus, lane: &LaneStatus, now: Timestamp) -> Delay {
     let first =
         first_waiting(lane, |lane| first_unread(partition, lane)).filter(|_| *lane.namespace != *canary::NAMESPACE);
-    first.map_or(Delay::ZERO, |first| standing.targets.missed_by(lane.lane.topic(), first.due, now))
+    first.map_or(Delay::ZERO, |first| status.targets.missed_by(lane.lane.topic(), first.due, now))
 }
 
 fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
@@ -81,10 +81,11 @@ fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Posit
 
 fn first_unread(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
-    let found =
-        partition.local()?.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
+    let due_rows = partition
+        .local_replica()?
+        .read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, SCANNED_ROWS_MAX, usize::MAX));
     // A partition that is being opened reports nothing.
-    Some(found.ok()?.rows.first()?.position)
+    Some(due_rows.ok()?.rows.first()?.position)
 }
 
 #[cfg(test)]
@@ -114,7 +115,7 @@ mod tests {
 
     fn backlog(lanes: Vec<LaneStatus>, unread: Option<Position>) -> Backlog {
         let status = dispatcher::Status { lanes, ..crate::leadership::dispatch::pollers::idle_status() };
-        Backlog::of(&status, Timestamp::from_millis(10_000), |_| unread)
+        Backlog::from_status(&status, Timestamp::from_millis(10_000), |_| unread)
     }
 
     /// Fails if an unread lane counts without a check of its rows: a topic with no executor and nothing due would raise
@@ -140,7 +141,7 @@ mod tests {
             ..lane(WaitCause::RateLimit)
         };
         let found = backlog(vec![works, limited], None);
-        assert_eq!(found.held, 1);
+        assert_eq!(found.in_flight, 1);
         assert_eq!((found.oldest, found.oldest_waiting), (Some(Delay::from_millis(9_000)), None));
     }
 

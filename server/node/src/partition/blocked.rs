@@ -11,16 +11,16 @@ use scheduler::time::{Delay, Timestamp};
 use super::{Partition, Replica};
 use crate::error::Error;
 
-/// How often the marks are discarded. A trigger is rarely blocked at a due time before its topic's mark, for example
-/// when it yields its slot in a paused topic. It is then found with this delay.
+/// How often the scans start from the beginning again. In rare cases a trigger becomes blocked with a due time before
+/// its topic's mark, for example when it yields its concurrency slot in a paused topic. Only such a rescan finds it.
 const RESCAN_EVERY: Duration = Duration::from_secs(600);
 
 /// The due time at which the next scan of each topic's blocked lane starts. Without the marks, every scan would pass
 /// the tombstones of all triggers that were unblocked.
 #[derive(Default)]
-pub(super) struct Marks(Mutex<Option<(Instant, BTreeMap<TopicId, Timestamp>)>>);
+pub(super) struct ScanMarks(Mutex<Option<(Instant, BTreeMap<TopicId, Timestamp>)>>);
 
-impl Marks {
+impl ScanMarks {
     fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<TopicId, Timestamp>) -> T) -> T {
         let mut marks = self.0.lock();
         marks.take_if(|(since, _)| since.elapsed() > RESCAN_EVERY);
@@ -32,14 +32,16 @@ impl Replica {
     /// Returns the id of the blocked trigger of a topic that is furthest past its due time, and by how much. It scans
     /// rows, so call it only for a topic whose counter shows blocked triggers.
     pub fn longest_blocked(&self, topic: TopicId) -> Result<Option<(Delay, String)>, Error> {
-        let (partition, now): (&Partition, _) = (self, self.estimated_present());
+        let partition: &Partition = self;
+        let now = self.estimated_time();
         let marks = &partition.0.blocked_marks;
-        let from = marks.with(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
-        let (first, watermark) =
-            self.read_local(|rows| Ok((read::first_blocked(rows, topic, from, now)?, read::meta(rows)?.watermark())))?;
+        let scan_from = marks.with(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
+        let (first, watermark) = self.read_local(|rows| {
+            Ok((read::first_blocked(rows, topic, scan_from, now)?, read::meta(rows)?.watermark()))
+        })?;
         // New triggers are not due before the watermark.
-        let next = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
-        marks.with(|marks| marks.insert(topic, next));
+        let next_mark = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
+        marks.with(|marks| marks.insert(topic, next_mark));
         Ok(first.map(|(due, id)| (now.since(due), id)))
     }
 }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use domain::{Business, BusinessCommand, Command, CommandOutcome, Kind, Refusal, Reply};
 use prost::Message;
-use scheduler::command::{Business as Wrapped, Kind as Proposed};
-use scheduler::reply::{Refusal as Refused, Reply as Answer};
+use scheduler::command::{Business as BusinessEnvelope, Kind as SchedulerCommand};
+use scheduler::reply::{Refusal as SchedulerRefusal, Reply as SchedulerReply};
 
 use super::Partition;
 use crate::error::Error;
@@ -12,8 +12,8 @@ use crate::validate::Violations;
 
 impl Partition {
     /// Proposes a command of the scheduler, and waits until a majority has stored it. A rejection is an error.
-    pub async fn decide(&self, command: Proposed) -> Result<Answer, Error> {
-        self.proposer().propose(command)?.answer().await?.accepted(self.number())
+    pub async fn commit_scheduler_command(&self, command: SchedulerCommand) -> Result<SchedulerReply, Error> {
+        self.proposer().propose(command)?.answer().await?.into_result(self.number())
     }
 
     /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
@@ -22,11 +22,13 @@ impl Partition {
         self.commit_with_room(namespace, kind, 0).await
     }
 
-    async fn commit_with_room(&self, namespace: &str, kind: Kind, triggers: usize) -> Result<Reply, Error> {
+    /// Like [`commit`](Self::commit), for a command that may schedule this many further triggers.
+    async fn commit_with_room(&self, namespace: &str, kind: Kind, extra_triggers: usize) -> Result<Reply, Error> {
         Violations::check(|v| v.not_reserved_namespace("namespace", namespace))?;
-        let command = Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(kind) });
-        let answer = self.proposer().propose_with_room(command, triggers)?.answer().await?;
-        reply_of(answer.accepted(self.number()))
+        let command =
+            SchedulerCommand::Business(BusinessEnvelope { namespace: namespace.to_owned(), body: encode(kind) });
+        let answer = self.proposer().propose_with_room(command, extra_triggers)?.answer().await?;
+        decode_business_reply(answer.into_result(self.number()))
     }
 
     /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
@@ -37,7 +39,7 @@ impl Partition {
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
         let kind = Kind::Own(BusinessCommand::of::<B>(&command));
-        self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(unreadable)
+        self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(undecodable_reply)
     }
 
     /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an
@@ -48,15 +50,16 @@ impl Partition {
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
-        let (wrapped, triggers) = (wrapped::<B>(namespace, &command), B::triggers(&command));
-        let answer = self.proposer().propose_internal_with_room(wrapped, triggers)?.answer().await?;
-        reply_of(answer.accepted(self.number()))?.own::<B>().map_err(unreadable)
+        let wrapped = wrap_business_command::<B>(namespace, &command);
+        let extra_triggers = B::triggers(&command);
+        let answer = self.proposer().propose_internal_with_room(wrapped, extra_triggers)?.answer().await?;
+        decode_business_reply(answer.into_result(self.number()))?.own::<B>().map_err(undecodable_reply)
     }
 }
 
 /// Wraps the command of a business for a log entry.
-pub fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Proposed {
-    Proposed::Business(Wrapped {
+pub fn wrap_business_command<B: Business>(namespace: &str, command: &B::Command) -> SchedulerCommand {
+    SchedulerCommand::Business(BusinessEnvelope {
         namespace: namespace.to_owned(),
         body: encode(Kind::Own(BusinessCommand::of::<B>(command))),
     })
@@ -64,17 +67,21 @@ pub fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Proposed {
 
 /// Rejects a request until the feature level that it needs is in force in the partition.
 pub fn require_level(partition: &Partition, level: u32) -> Result<(), Error> {
-    if partition.writes_at() < level { Err(Error::UpgradeUnfinished { partition: partition.number() }) } else { Ok(()) }
+    if partition.write_level() < level {
+        Err(Error::UpgradeUnfinished { partition: partition.number() })
+    } else {
+        Ok(())
+    }
 }
 
-fn reply_of(answer: Result<Answer, Error>) -> Result<Reply, Error> {
-    match answer.map_err(refused)? {
-        Answer::Business(body) => Reply::decode(body).map_err(unreadable),
+fn decode_business_reply(answer: Result<SchedulerReply, Error>) -> Result<Reply, Error> {
+    match answer.map_err(decode_business_error)? {
+        SchedulerReply::Business(body) => Reply::decode(body).map_err(undecodable_reply),
         other => Err(Error::Internal(format!("unexpected reply to a business command: {other:?}"))),
     }
 }
 
-fn unreadable(error: prost::DecodeError) -> Error {
+fn undecodable_reply(error: prost::DecodeError) -> Error {
     Error::Internal(format!("cannot decode the reply to a business command: {error}"))
 }
 
@@ -84,15 +91,15 @@ pub fn encode(kind: Kind) -> Bytes {
 }
 
 /// Decodes a business rejection. Other errors are returned unchanged.
-pub fn refused(error: Error) -> Error {
+pub fn decode_business_error(error: Error) -> Error {
     match error {
-        Error::Refused { partition, refusal: Refused::Business(body) } => of_domain(partition, body),
+        Error::Refused { partition, refusal: SchedulerRefusal::Business(body) } => decode_rejection(partition, body),
         other => other,
     }
 }
 
 /// Decodes the rejection of a business domain.
-pub fn of_domain(partition: u32, body: Bytes) -> Error {
+pub fn decode_rejection(partition: u32, body: Bytes) -> Error {
     match Refusal::decode(body) {
         Ok(refusal) => Error::Domain { partition, refusal },
         Err(error) => Error::Internal(format!("cannot decode the rejection of a business command: {error}")),

@@ -7,7 +7,7 @@ use scheduler::time::Timestamp;
 
 use super::Partition;
 use crate::error::Error;
-use crate::replica::feed::Feed;
+use crate::replica::feed::ReplicaFeed;
 
 /// A partition that had an open replica on this node when this handle was made. Clones share it.
 ///
@@ -25,25 +25,25 @@ impl Deref for Replica {
 
 impl Partition {
     /// Returns the replica on this node, if there is an open one. It may lack rows: see [`Replica::is_complete`]. To
-    /// read a partition wherever it is, use `Node::at`.
-    pub fn local(&self) -> Option<Replica> {
+    /// read a partition wherever it is, use `Node::query_partition`.
+    pub fn local_replica(&self) -> Option<Replica> {
         self.0.group.store().map(|_| Replica(self.clone()))
     }
 
     /// Returns the replica on this node, if this node leads the partition.
-    pub fn led_here(&self) -> Option<Replica> {
+    pub fn led_replica(&self) -> Option<Replica> {
         self.leads().then(|| Replica(self.clone()))
     }
 
     /// Returns the replica on this node, for work that only a leader does. Fails with the leader's address if there is
     /// none.
     pub fn replica(&self) -> Result<Replica, Error> {
-        self.led_here().or_else(|| self.local()).ok_or_else(|| self.not_leader())
+        self.led_replica().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader())
     }
 
     /// Returns the replica on this node, if it is open and [complete](Replica::is_complete).
-    pub fn complete(&self) -> Option<Replica> {
-        self.local().filter(Replica::is_complete)
+    pub fn complete_replica(&self) -> Option<Replica> {
+        self.local_replica().filter(Replica::is_complete)
     }
 
     /// Returns a namespace's pending triggers in the replica on this node, which may have halted. `None` without one.
@@ -53,7 +53,8 @@ impl Partition {
 
     /// Frees the memory of a replica whenever it is removed from this node, until dropped.
     pub async fn forget_removed(self) {
-        let (mut machines, mut leadership) = (self.0.feed.machines(), self.0.group.leadership());
+        let mut machines = self.0.feed.watch_machine_count();
+        let mut leadership = self.0.group.leadership();
         loop {
             // A halted replica keeps its last state, for `cluster status`.
             if self.0.group.is_vacant() {
@@ -69,12 +70,12 @@ impl Partition {
 }
 
 impl Replica {
-    pub fn feed(&self) -> &Arc<Feed> {
+    pub fn feed(&self) -> &Arc<ReplicaFeed> {
         &self.0.0.feed
     }
 
     /// Returns the timestamp of an entry that is proposed now. On a follower, returns that of the newest applied entry.
-    pub fn present(&self) -> Timestamp {
+    pub fn current_time(&self) -> Timestamp {
         self.time_here()
     }
 
@@ -83,7 +84,7 @@ impl Replica {
     ///
     /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
     pub fn log_time(&self) -> Timestamp {
-        if self.leads() && self.group().lease_valid() { self.present() } else { self.feed().watermark() }
+        if self.leads() && self.group().lease_valid() { self.current_time() } else { self.feed().watermark() }
     }
 
     /// Fails if the replica has been closed since this handle was made. A task that waits for changes calls this after

@@ -22,20 +22,20 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::error::Error;
-use crate::leadership::activity::History;
-use crate::leadership::canary::Canary;
+use crate::leadership::activity::ActivityHistory;
+use crate::leadership::canary::CanaryAge;
 use crate::leadership::common_level::CommonLevel;
 use crate::leadership::dispatch;
 use crate::leadership::late_triggers::LateTriggers;
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::{Proposer, Rounds};
+use crate::leadership::proposer::{Proposer, SharedRounds};
 use crate::replica::disk::DiskGuard;
-use crate::replica::feed::Feed;
-use crate::replica::machine::Adapter;
-use crate::replica::record_watchers::Records;
+use crate::replica::feed::ReplicaFeed;
+use crate::replica::machine::PartitionMachine;
+use crate::replica::record_watchers::RecordWatchers;
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::Clock;
-use crate::time::zones::Zones;
+use crate::time::zones::TimeZones;
 
 pub use local::Replica;
 
@@ -46,62 +46,68 @@ pub struct Partition(Arc<Shared>);
 struct Shared {
     node: u64,
     number: u32,
-    group: raft::Group<Adapter>,
-    feed: Arc<Feed>,
+    group: raft::Group<PartitionMachine>,
+    feed: Arc<ReplicaFeed>,
     proposer: Proposer,
     clock: Clock,
     /// The leadership as the proposer knows it. This node appears as leader only after it accepts commands.
     leadership: watch::Sender<raft::Leadership>,
     /// Present while this node leads and is ready.
-    dispatcher: watch::Sender<Option<dispatch::Handle>>,
+    dispatcher: watch::Sender<Option<dispatch::DispatcherHandle>>,
     /// True while this node leads, has applied the entries of earlier terms, and has started the term's clock.
     caught_up: watch::Sender<bool>,
     keyring: Keyring,
-    zones: Arc<Zones>,
+    zones: Arc<TimeZones>,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
-    canary: Canary,
+    canary: CanaryAge,
     /// The number of partitions in the cluster.
-    partitions: u32,
+    partition_count: u32,
     late_bound: Duration,
     default_target: Duration,
-    late: LateTriggers,
-    activity: History,
+    late_triggers: LateTriggers,
+    activity: ActivityHistory,
     /// The latest sample of each other node's clock.
-    samples: Mutex<BTreeMap<u64, ClockSample>>,
+    clock_samples: Mutex<BTreeMap<u64, ClockSample>>,
     /// The members of the cluster that respond, including this node. Empty until it has joined.
-    responding: Mutex<Vec<u64>>,
+    responding_members: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
     common_level: CommonLevel,
-    blocked_marks: blocked::Marks,
+    blocked_marks: blocked::ScanMarks,
+}
+
+/// The parts of a node that all its partitions share.
+#[derive(Clone)]
+pub(crate) struct NodeParts {
+    /// The id of the node.
+    pub node: u64,
+    pub disk: DiskGuard,
+    pub rounds: Arc<SharedRounds>,
+    pub late_triggers: LateTriggers,
+    pub activity: ActivityHistory,
+    pub clock: Clock,
+    pub keyring: Keyring,
+    pub zones: Arc<TimeZones>,
 }
 
 impl Partition {
-    /// Creates the partition of a Raft group. `feed` publishes its applied entries, and `late` receives its late
-    /// triggers.
-    #[expect(clippy::too_many_arguments, reason = "each is a part of the node that all partitions share")]
-    pub fn new(
-        node: u64,
-        group: raft::Group<Adapter>,
-        feed: Arc<Feed>,
+    /// Creates the partition of a Raft group. `feed` publishes its applied entries.
+    pub(crate) fn new(
+        group: raft::Group<PartitionMachine>,
+        feed: Arc<ReplicaFeed>,
         config: &Config,
-        disk: DiskGuard,
-        rounds: Arc<Rounds>,
-        late: LateTriggers,
-        activity: History,
-        clock: Clock,
-        keyring: Keyring,
-        zones: Arc<Zones>,
+        parts: NodeParts,
     ) -> Partition {
+        let NodeParts { node, disk, rounds, late_triggers, activity, clock, keyring, zones } = parts;
         let number = group.partition();
         Partition(Arc::new(Shared {
             node,
             number,
             proposer: Proposer::new(number, config.proposer, disk, rounds),
-            canary: Canary::new(config.canary_interval, clock.clone()),
-            partitions: config.partitions,
+            canary: CanaryAge::new(config.canary_interval, clock.clone()),
+            partition_count: config.partitions,
             late_bound: config.late_bound,
             default_target: config.default_target,
-            late,
+            late_triggers,
             activity,
             group,
             feed,
@@ -112,10 +118,10 @@ impl Partition {
             keyring,
             zones,
             leader_clock: Mutex::new(None),
-            samples: Mutex::default(),
-            responding: Mutex::default(),
+            clock_samples: Mutex::default(),
+            responding_members: Mutex::default(),
             common_level: CommonLevel::default(),
-            blocked_marks: blocked::Marks::default(),
+            blocked_marks: blocked::ScanMarks::default(),
         }))
     }
 
@@ -124,11 +130,11 @@ impl Partition {
     }
 
     /// Returns the recent work of topics in all partitions that this node has led.
-    pub fn activity(&self) -> &History {
+    pub fn activity(&self) -> &ActivityHistory {
         &self.0.activity
     }
 
-    pub fn group(&self) -> &raft::Group<Adapter> {
+    pub fn group(&self) -> &raft::Group<PartitionMachine> {
         &self.0.group
     }
 
@@ -143,8 +149,8 @@ impl Partition {
     }
 
     /// Returns the watchers of business records. They are notified only while this node has a replica.
-    pub fn records(&self) -> &Records {
-        self.0.feed.records()
+    pub fn record_watchers(&self) -> &RecordWatchers {
+        self.0.feed.record_watchers()
     }
 
     pub fn proposer(&self) -> &Proposer {
@@ -157,7 +163,7 @@ impl Partition {
     }
 
     /// Returns this node's time zone data.
-    pub fn zones(&self) -> &Zones {
+    pub fn zones(&self) -> &TimeZones {
         &self.0.zones
     }
 
@@ -183,14 +189,14 @@ impl Partition {
         Ok(())
     }
 
-    /// Like [`catch_up`](Self::catch_up), and fails with [`Error::NoQuorum`] if that takes longer than `within`.
-    pub async fn catch_up_within(&self, within: Duration) -> Result<(), Error> {
+    /// Like [`catch_up`](Self::catch_up), and fails with [`Error::NoQuorum`] if that takes longer than `timeout`.
+    pub async fn catch_up_within(&self, timeout: Duration) -> Result<(), Error> {
         if self.has_caught_up() {
             return Ok(());
         }
-        let late = |_| Error::NoQuorum { partition: self.0.number, reason: "its new leader is not ready".into() };
+        let timed_out = |_| Error::NoQuorum { partition: self.0.number, reason: "its new leader is not ready".into() };
         // Boxed, because the future of every call includes this one.
-        Box::pin(tokio::time::timeout(within, self.catch_up())).await.map_err(late)?
+        Box::pin(tokio::time::timeout(timeout, self.catch_up())).await.map_err(timed_out)?
     }
 
     /// Returns the id of the leader, as far as this node knows.
@@ -200,12 +206,12 @@ impl Partition {
 
     /// Returns the leader's client address, if another node leads.
     pub fn leader_endpoint(&self) -> Option<String> {
-        self.elsewhere(&self.0.group.leadership().borrow())
+        self.remote_leader_endpoint(&self.0.group.leadership().borrow())
     }
 
     /// Returns the address of the leader unless it is this node. A candidate lists itself as leader before it is
     /// elected, which is useless for forwarding.
-    fn elsewhere(&self, leadership: &raft::Leadership) -> Option<String> {
+    fn remote_leader_endpoint(&self, leadership: &raft::Leadership) -> Option<String> {
         leadership.leader.as_ref().filter(|leader| leader.node != self.0.node).map(|leader| leader.endpoint.clone())
     }
 
@@ -217,13 +223,13 @@ impl Partition {
     /// Returns whether this node can serve the partition: it has a leader, and partition 0 has a complete replica here.
     /// A replica that has halted knows no leader.
     pub fn is_served(&self) -> bool {
-        self.has_leader() && (self.0.number != 0 || self.complete().is_some())
+        self.has_leader() && (self.0.number != 0 || self.complete_replica().is_some())
     }
 
     /// Waits until [`is_served`](Self::is_served). Returns false if the node stops first.
-    pub async fn led(&self) -> bool {
+    pub async fn wait_until_served(&self) -> bool {
         let mut leadership = self.0.leadership.subscribe();
-        if leadership.wait_for(|now| is_led(self.0.node, now)).await.is_err() {
+        if leadership.wait_for(|current| is_led(self.0.node, current)).await.is_err() {
             return false;
         }
         // After a restart the node remembers the previous leader, so wait for actual contact with one.
@@ -239,17 +245,17 @@ impl Partition {
     }
 
     /// Returns the dispatcher, if this node leads and is ready.
-    pub fn dispatcher(&self) -> Option<dispatch::Handle> {
+    pub fn dispatcher(&self) -> Option<dispatch::DispatcherHandle> {
         self.0.dispatcher.borrow().clone()
     }
 
     /// Subscribes to the dispatcher, which changes with each term.
-    pub fn dispatchers(&self) -> watch::Receiver<Option<dispatch::Handle>> {
+    pub fn watch_dispatcher(&self) -> watch::Receiver<Option<dispatch::DispatcherHandle>> {
         self.0.dispatcher.subscribe()
     }
 
     /// Waits for the dispatcher. Fails if another node leads.
-    pub async fn ready(&self) -> Result<dispatch::Handle, Error> {
+    pub async fn wait_for_dispatcher(&self) -> Result<dispatch::DispatcherHandle, Error> {
         let mut handle = self.0.dispatcher.subscribe();
         let mut leadership = self.0.group.leadership();
         loop {
@@ -257,7 +263,7 @@ impl Partition {
             if let Some(handle) = current {
                 return Ok(handle);
             }
-            if self.elsewhere(&leadership.borrow_and_update()).is_some() {
+            if self.remote_leader_endpoint(&leadership.borrow_and_update()).is_some() {
                 return Err(self.not_leader());
             }
             tokio::select! {
@@ -268,7 +274,7 @@ impl Partition {
     }
 
     /// Returns the clock alarm of this leader, such as the reason why time is held.
-    pub fn clock_hold(&self) -> Option<String> {
+    pub fn clock_alarm(&self) -> Option<String> {
         self.leader_clock().and_then(|clock| clock.alarm())
     }
 
@@ -276,7 +282,7 @@ impl Partition {
     /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
         // Nodes on a virtual clock ignore clock responses, which also carry the canary ages.
-        let is_elsewhere = || self.0.group.is_vacant() && !self.0.responding.lock().is_empty();
+        let is_elsewhere = || self.0.group.is_vacant() && !self.0.responding_members.lock().is_empty();
         let is_reported = !self.0.clock.is_virtual() && (self.0.group.store().is_some() || is_elsewhere());
         if is_reported || self.leads() { self.0.canary.age() } else { None }
     }
@@ -310,7 +316,7 @@ impl Partition {
 
     /// Records which members of the cluster respond.
     pub fn set_responding(&self, nodes: &[u64]) {
-        nodes.clone_into(&mut self.0.responding.lock());
+        nodes.clone_into(&mut self.0.responding_members.lock());
     }
 
     /// Returns the nodes whose clocks count: the voters of the partition, and all other members that respond. So two
@@ -318,7 +324,7 @@ impl Partition {
     /// a majority keeps its time however many other nodes are down.
     fn clock_voters(&self) -> Vec<u64> {
         let replicas = self.0.group.status().replicas;
-        let mut nodes = self.0.responding.lock().clone();
+        let mut nodes = self.0.responding_members.lock().clone();
         nodes.extend(replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node));
         nodes.sort_unstable();
         nodes.dedup();
@@ -326,14 +332,14 @@ impl Partition {
     }
 
     /// Records a sample of another node's clock, and refreshes the list of the clocks that count.
-    pub fn sample(&self, node: u64, sample: ClockSample) {
+    pub fn record_clock_sample(&self, node: u64, sample: ClockSample) {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
-        self.0.samples.lock().insert(node, sample);
+        self.0.clock_samples.lock().insert(node, sample);
         if let Some(clock) = self.leader_clock() {
             clock.set_voters(self.clock_voters());
-            clock.sample(node, sample);
+            clock.record_sample(node, sample);
             clock.now();
-            self.0.proposer.set_hold(clock.hold());
+            self.0.proposer.set_hold_reason(clock.hold_reason());
         }
     }
 
@@ -343,18 +349,18 @@ impl Partition {
     }
 
     /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
-    pub fn writes_at(&self) -> u32 {
+    pub fn write_level(&self) -> u32 {
         let term = self.0.group.leadership().borrow().term;
         self.0.common_level.in_term(term).max(self.0.feed.progress().borrow().level)
     }
 
-    /// See [`Replica::present`].
+    /// See [`Replica::current_time`].
     fn time_here(&self) -> Timestamp {
         self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
     }
 
     /// Returns the current time for estimates. A follower's clock may be wrong, so no state may depend on it.
-    pub fn estimated_present(&self) -> Timestamp {
+    pub fn estimated_time(&self) -> Timestamp {
         if self.leads() { self.time_here() } else { self.0.clock.wall().max(self.time_here()) }
     }
 

@@ -9,26 +9,26 @@ use scheduler::store::{Read, StoreError};
 use scheduler::wheel::forecast::{Grid, Part};
 
 use super::{Partition, Replica};
-use crate::deadline::{LimitedRows, blocking};
+use crate::deadline::{LimitedRows, run_blocking};
 use crate::error::Error;
-use crate::replica::machine::Rows;
+use crate::replica::machine::RaftRows;
 
 impl Partition {
     /// Reads rows linearizably: the read sees every acknowledged write. Fails if this node does not lead, cannot reach
     /// a majority, or cannot read the rows.
     pub async fn read<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        self.barrier().await?;
+        self.read_barrier().await?;
         self.replica()?.read_local(read)
     }
 
     /// Like [`read`](Self::read), for a few rows with known keys. See [`find_local`](Replica::find_local).
     pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        self.barrier().await?;
+        self.read_barrier().await?;
         self.replica()?.find_local(read)
     }
 
     /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
-    pub async fn barrier(&self) -> Result<(), Error> {
+    pub async fn read_barrier(&self) -> Result<(), Error> {
         self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
     }
 }
@@ -46,11 +46,11 @@ impl Replica {
         snapshot: &raft::Snapshot,
         read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
-        let rows = Rows(snapshot);
+        let rows = RaftRows(snapshot);
         let rows = LimitedRows::new(&rows);
-        blocking(|| read(&rows)).map_err(|error| match rows.is_interrupted() {
+        run_blocking(|| read(&rows)).map_err(|error| match rows.is_interrupted() {
             true => Error::OutcomeUnknown { reason: error.0 },
-            false => self.unreadable(&error),
+            false => self.halt_after_read_error(&error),
         })
     }
 
@@ -61,9 +61,9 @@ impl Replica {
     pub fn find_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
         let in_memory = rows.in_memory();
-        let found = read(&Rows(&in_memory));
-        let found = if in_memory.missed() { blocking(|| read(&Rows(&rows))) } else { found };
-        found.map_err(|error| self.unreadable(&error))
+        let result = read(&RaftRows(&in_memory));
+        let result = if in_memory.missed() { run_blocking(|| read(&RaftRows(&rows))) } else { result };
+        result.map_err(|error| self.halt_after_read_error(&error))
     }
 
     fn snapshot(&self) -> Result<raft::Snapshot, Error> {
@@ -71,8 +71,9 @@ impl Replica {
     }
 
     /// Halts the replica, so that a retry reaches one with readable rows.
-    fn unreadable(&self, error: &StoreError) -> Error {
-        let (group, reason) = (self.group().clone(), error.to_string());
+    fn halt_after_read_error(&self, error: &StoreError) -> Error {
+        let group = self.group().clone();
+        let reason = error.to_string();
         tokio::spawn(async move { group.halt(&reason).await });
         Error::Internal(error.to_string())
     }
@@ -96,8 +97,8 @@ impl Replica {
         loop {
             progress.mark_unchanged();
             let store = self.group().store().ok_or_else(|| self.not_open())?;
-            if let Some(found) = self.feed().with_wheel(&store, &read) {
-                return Ok(found);
+            if let Some(result) = self.feed().with_wheel(&store, &read) {
+                return Ok(result);
             }
             // Entries are being applied, and will be published soon.
             let _ = tokio::time::timeout(Duration::from_millis(50), progress.changed()).await;

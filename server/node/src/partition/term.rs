@@ -1,4 +1,7 @@
 //! Runs the tasks of a leader for each term in which this node leads the partition.
+//!
+//! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose any missed
+//! pauses. Then the proposer, the dispatcher, the canary and the executor of internal triggers run side by side.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Partition, is_led};
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::{Missed, Term};
+use crate::leadership::proposer::{FindMissedCommands, TermContext};
 use crate::leadership::{canary, dispatch, internal_executor};
 
 /// How long the sessions of an ended term wait for the address of the new leader.
@@ -26,46 +29,48 @@ const AGREE_WITHIN: Duration = Duration::from_secs(1);
 
 impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
-    pub async fn run(self, missed: Box<Missed>) {
-        let (missed, mut leadership) = (Arc::<Missed>::from(missed), self.0.group.leadership());
+    pub async fn run(self, find_missed: Box<FindMissedCommands>) {
+        let find_missed = Arc::<FindMissedCommands>::from(find_missed);
+        let mut leadership = self.0.group.leadership();
         loop {
-            let now = leadership.borrow_and_update().clone();
-            crate::metrics::count(crate::metrics::LEADER_CHANGES);
-            if now.we_lead {
-                tracing::info!(partition = self.0.number, term = now.term, "became leader");
+            let current = leadership.borrow_and_update().clone();
+            crate::metrics::increment(crate::metrics::LEADER_CHANGES);
+            if current.we_lead {
+                tracing::info!(partition = self.0.number, term = current.term, "became leader");
                 self.0.proposer.lead();
-                self.0.leadership.send_replace(now.clone());
-                let ended = async {
+                self.0.leadership.send_replace(current.clone());
+                let term_ended = async {
                     // Ignore changes that keep the term and the leader.
                     while leadership.changed().await.is_ok() {
                         let new = leadership.borrow_and_update();
-                        if !new.we_lead || new.term != now.term {
+                        if !new.we_lead || new.term != current.term {
                             return;
                         }
                     }
                 };
-                let (mut running, mut proposing) = (None, None);
+                let mut dispatcher_thread = None;
+                let mut proposer_task = None;
                 tokio::select! {
-                    () = self.lead(now.term, &missed, &mut running, &mut proposing) => {}
-                    () = ended => {}
+                    () = self.lead(current.term, &find_missed, &mut dispatcher_thread, &mut proposer_task) => {}
+                    () = term_ended => {}
                 }
                 // The proposer runs on another thread, and must not touch the queue of the next term.
-                if let Some(proposing) = proposing.filter(|task| !task.is_finished()) {
-                    proposing.abort();
-                    let _ = proposing.await;
+                if let Some(proposer_task) = proposer_task.filter(|task| !task.is_finished()) {
+                    proposer_task.abort();
+                    let _ = proposer_task.await;
                 }
                 self.0.dispatcher.send_replace(None);
                 *self.0.leader_clock.lock() = None;
                 self.0.proposer.follow(self.leader_endpoint());
                 self.0.caught_up.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
-                if let Some(running) = running {
-                    tokio::spawn(self.clone().part(running));
+                if let Some(dispatcher_thread) = dispatcher_thread {
+                    tokio::spawn(self.clone().close_sessions(dispatcher_thread));
                 }
-                tracing::info!(partition = self.0.number, term = now.term, "no longer leader");
+                tracing::info!(partition = self.0.number, term = current.term, "no longer leader");
             } else {
-                self.0.proposer.follow(self.elsewhere(&now));
-                self.0.leadership.send_replace(now);
+                self.0.proposer.follow(self.remote_leader_endpoint(&current));
+                self.0.leadership.send_replace(current);
                 if leadership.changed().await.is_err() {
                     return;
                 }
@@ -75,107 +80,70 @@ impl Partition {
 
     /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See
     /// [`internal_executor::execute`].
-    pub async fn execute<F: Future<Output = WorkResult>>(
+    pub async fn run_built_in_executor<F: Future<Output = WorkResult>>(
         &self,
         topic: &'static str,
         work: impl Fn(Arc<str>, String, Bytes) -> F,
     ) {
-        internal_executor::execute(self.0.number, &self.0.feed, self.dispatchers(), topic, work).await;
+        internal_executor::execute(self.0.number, &self.0.feed, self.watch_dispatcher(), topic, work).await;
     }
 
     /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
     /// but receive no deliveries.
-    async fn part(self, running: dispatch::Running) {
+    async fn close_sessions(self, dispatcher_thread: dispatch::DispatcherThread) {
         let mut leadership = self.0.group.leadership();
-        let known = leadership.wait_for(|now| is_led(self.0.node, now));
-        let _ = tokio::time::timeout(LEADER_KNOWN_WITHIN, known).await;
-        running.stop(self.leader_endpoint());
+        let leader_known = leadership.wait_for(|current| is_led(self.0.node, current));
+        let _ = tokio::time::timeout(LEADER_KNOWN_WITHIN, leader_known).await;
+        dispatcher_thread.stop(self.leader_endpoint());
     }
 
     /// Runs the leader's tasks for one term, until dropped.
     async fn lead(
         &self,
         term: u64,
-        missed: &Arc<Missed>,
-        running: &mut Option<dispatch::Running>,
-        proposing: &mut Option<AbortOnDropHandle<()>>,
+        find_missed: &Arc<FindMissedCommands>,
+        dispatcher_thread: &mut Option<dispatch::DispatcherThread>,
+        proposer_task: &mut Option<AbortOnDropHandle<()>>,
     ) {
         // Apply the entries of earlier terms first: the first timestamp must not be before the newest one in the log.
-        let first_index = loop {
-            match self.0.group.read_barrier().await {
-                Ok(index) => break index + 1,
-                Err(error) => {
-                    tracing::debug!(partition = self.0.number, term, %error, "waiting for earlier terms to be applied");
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-            }
-        };
+        let first_index = self.wait_for_earlier_terms(term).await;
         let status = match self.replica().and_then(|replica| replica.read_local(read::meta)) {
             Ok(status) => status,
             Err(error) => {
                 tracing::error!(partition = self.0.number, term, %error, "cannot lead");
-                return self.give_up(term).await;
+                return self.step_down(term).await;
             }
         };
-        let voters = self.clock_voters();
-        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), status.watermark(), voters));
-        for (node, sample) in self.0.samples.lock().iter() {
-            clock.sample(*node, *sample);
-        }
-        *self.0.leader_clock.lock() = Some(clock.clone());
-        self.agree(&clock).await;
-        let replicas = self.0.group.status().replicas;
-        let is_alone = self.0.responding.lock().len() <= 1;
-        if is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
-            // This node is the only member, so its own level is the common one.
+        let clock = self.start_clock(status.watermark()).await;
+        if self.is_only_member() {
             self.0.common_level.set(term, build_level());
         }
         // Not earlier: without the term's clock, handlers would take the watermark for the present.
         self.0.caught_up.send_replace(true);
-        while self.0.proposer.catch_up(&self.term(term, &clock, &**missed), true).await.is_err() {
+        while self.0.proposer.propose_missed(&self.term_context(term, &clock, &**find_missed), true).await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        let proposing = proposing.insert(self.0.proposer.spawn({
-            let (this, clock, missed) = (self.clone(), clock.clone(), missed.clone());
-            async move { this.0.proposer.run(this.term(term, &clock, &*missed)).await }
+        let proposer_task = proposer_task.insert(self.0.proposer.spawn({
+            let this = self.clone();
+            let clock = clock.clone();
+            let find_missed = find_missed.clone();
+            async move { this.0.proposer.run(this.term_context(term, &clock, &*find_missed)).await }
         }));
         let propose = async {
-            if let Err(Ok(panic)) = proposing.await.map_err(|error| error.try_into_panic()) {
+            if let Err(Ok(panic)) = proposer_task.await.map_err(|error| error.try_into_panic()) {
                 std::panic::resume_unwind(panic);
             }
         };
+        let dispatch_term =
+            scheduler::dispatcher::Term { epoch: status.epoch, term, first_index, watermark: status.watermark() };
         let dispatch = async {
-            let context = dispatch::Context {
-                partition: self.0.number,
-                term: scheduler::dispatcher::Term {
-                    epoch: status.epoch,
-                    term,
-                    first_index,
-                    watermark: status.watermark(),
-                },
-                group: self.0.group.clone(),
-                feed: self.0.feed.clone(),
-                clock: clock.clone(),
-                proposer: self.0.proposer.clone(),
-                late_bound: self.0.late_bound,
-                default_target: self.0.default_target,
-                late: self.0.late.clone(),
-                activity: self.0.activity.clone(),
-                keyring: self.0.keyring.clone(),
-            };
-            match dispatch::Running::start(context) {
-                Ok(started) => {
-                    self.0.dispatcher.send_replace(Some(started.handle()));
-                    running.insert(started).ended().await;
-                    self.0.dispatcher.send_replace(None);
-                }
-                Err(error) => tracing::error!(partition = self.0.number, %error, "cannot start the dispatcher"),
-            }
+            self.run_dispatcher(dispatch_term, &clock, dispatcher_thread).await;
             // End the term: a second dispatcher in it would reuse fencing tokens.
-            self.give_up(term).await
+            self.step_down(term).await
         };
-        let canary = canary::Term {
-            partition: (self.0.number, self.0.partitions),
+        let canary = canary::CanaryRunner {
+            partition: self.0.number,
+            partition_count: self.0.partition_count,
             canary: &self.0.canary,
             proposer: &self.0.proposer,
             feed: &self.0.feed,
@@ -186,12 +154,78 @@ impl Partition {
         tokio::join!(propose, dispatch, canary.run(), internal);
     }
 
-    fn term<'a>(&'a self, term: u64, clock: &'a LeaderClock, missed: &'a Missed) -> Term<'a> {
-        Term { term, group: &self.0.group, feed: &self.0.feed, clock, level: &self.0.common_level, missed }
+    /// Waits until the entries of earlier terms are applied, and returns the next log index.
+    async fn wait_for_earlier_terms(&self, term: u64) -> u64 {
+        loop {
+            match self.0.group.read_barrier().await {
+                Ok(index) => break index + 1,
+                Err(error) => {
+                    tracing::debug!(partition = self.0.number, term, %error, "waiting for earlier terms to be applied");
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            }
+        }
+    }
+
+    /// Starts the clock of a term. `watermark` is the newest time in the log.
+    async fn start_clock(&self, watermark: Timestamp) -> Arc<LeaderClock> {
+        let voters = self.clock_voters();
+        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), watermark, voters));
+        for (node, sample) in self.0.clock_samples.lock().iter() {
+            clock.record_sample(*node, *sample);
+        }
+        *self.0.leader_clock.lock() = Some(clock.clone());
+        self.wait_for_clock_agreement(&clock).await;
+        clock
+    }
+
+    fn is_only_member(&self) -> bool {
+        let replicas = self.0.group.status().replicas;
+        let is_alone = self.0.responding_members.lock().len() <= 1;
+        is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node)
+    }
+
+    /// Starts the dispatcher, and returns if it fails. The caller keeps its thread, to stop it after the term.
+    async fn run_dispatcher(
+        &self,
+        term: scheduler::dispatcher::Term,
+        clock: &Arc<LeaderClock>,
+        dispatcher_thread: &mut Option<dispatch::DispatcherThread>,
+    ) {
+        let context = dispatch::DispatchContext {
+            partition: self.0.number,
+            term,
+            group: self.0.group.clone(),
+            feed: self.0.feed.clone(),
+            clock: clock.clone(),
+            proposer: self.0.proposer.clone(),
+            late_bound: self.0.late_bound,
+            default_target: self.0.default_target,
+            late_triggers: self.0.late_triggers.clone(),
+            activity: self.0.activity.clone(),
+            keyring: self.0.keyring.clone(),
+        };
+        match dispatch::DispatcherThread::start(context) {
+            Ok(started) => {
+                self.0.dispatcher.send_replace(Some(started.handle()));
+                dispatcher_thread.insert(started).ended().await;
+                self.0.dispatcher.send_replace(None);
+            }
+            Err(error) => tracing::error!(partition = self.0.number, %error, "cannot start the dispatcher"),
+        }
+    }
+
+    fn term_context<'a>(
+        &'a self,
+        term: u64,
+        clock: &'a LeaderClock,
+        find_missed: &'a FindMissedCommands,
+    ) -> TermContext<'a> {
+        TermContext { term, group: &self.0.group, feed: &self.0.feed, clock, level: &self.0.common_level, find_missed }
     }
 
     /// Transfers leadership, or else ends the term so that a new election starts. Retries until dropped.
-    async fn give_up(&self, term: u64) {
+    async fn step_down(&self, term: u64) {
         loop {
             if !self.resign().await
                 && let Err(error) = self.0.group.end_term(term).await
@@ -204,20 +238,20 @@ impl Partition {
 
     /// Waits briefly for a majority of clocks to agree, so that the term does not start at the time of the previous
     /// term's end.
-    async fn agree(&self, clock: &LeaderClock) {
-        let give_up = tokio::time::Instant::now() + AGREE_WITHIN;
+    async fn wait_for_clock_agreement(&self, clock: &LeaderClock) {
+        let deadline = tokio::time::Instant::now() + AGREE_WITHIN;
         let mut now = clock.now();
-        while clock.hold().is_some() && tokio::time::Instant::now() < give_up {
+        while clock.hold_reason().is_some() && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
             now = clock.now();
         }
-        let fresh = self.0.feed.watermark() == Timestamp::MIN;
-        if clock.hold().is_some() && fresh {
+        let is_new_partition = self.0.feed.watermark() == Timestamp::MIN;
+        if clock.hold_reason().is_some() && is_new_partition {
             // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
             now = clock.accept();
             tracing::warn!(partition = self.0.number, %now, "no majority of clocks agrees; using this node's clock");
         }
-        self.0.proposer.set_hold(clock.hold());
+        self.0.proposer.set_hold_reason(clock.hold_reason());
         tracing::debug!(partition = self.0.number, %now, "the term's clock has started");
     }
 

@@ -8,31 +8,34 @@ use scheduler::time::Delay;
 
 use super::Partition;
 use crate::leadership::dispatch;
-use crate::wire::{child_counts, delay, dependency, local_time, moment, receipt, state};
+use crate::wire::{child_counts, delay_to_proto, dependency, local_time, receipt, state, timestamp_to_proto};
 
 /// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress` are unset, because the rows do
 /// not record deliveries.
-pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
+pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger {
     let dropped = view.state == Outcome::DeadLettered && view.content.is_none();
     let content = view.content.unwrap_or_default();
-    let (snoozes, expired_leases) = content.progress.as_ref().map_or((0, 0), |it| (it.snoozes, it.expired_leases));
+    let (snoozes, expired_leases) =
+        content.progress.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
     let mut unreadable = false;
-    let mut open = |stored| {
-        partition.keyring().open(&view.namespace, stored).inspect_err(|_| unreadable = true).unwrap_or_default()
+    let mut unseal = |stored| {
+        partition.keyring().unseal(&view.namespace, stored).inspect_err(|_| unreadable = true).unwrap_or_default()
     };
-    let (payload, output) = (open(content.payload), open(view.output));
+    let payload = unseal(content.payload);
+    let output = unseal(view.output);
     let links = content.links.map(|links| *links).unwrap_or_default();
     let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency).collect();
-    dependencies.iter_mut().for_each(|it| it.output = open(std::mem::take(&mut it.output)));
+    dependencies.iter_mut().for_each(|dependency| dependency.output = unseal(std::mem::take(&mut dependency.output)));
     let retry = content.retry.map(retry_policy);
-    let late = some_delay(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
+    let late =
+        nonzero_duration(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
     v1::Trigger {
         namespace: view.namespace,
         id: view.id,
         topic: view.topic,
-        due: Some(moment(view.due)),
-        requested_due: view.requested_due.map(moment),
+        due: Some(timestamp_to_proto(view.due)),
+        requested_due: view.requested_due.map(timestamp_to_proto),
         shard_key: content.shard_key,
         unreadable,
         payload,
@@ -45,24 +48,28 @@ pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
         attempt: view.attempt,
         local_time: content.local.map(local_time),
         delivered: false,
-        created: Some(moment(view.created)),
+        created: Some(timestamp_to_proto(view.created)),
         receipt: fired.then(|| receipt(partition.number(), &view.receipt)),
         last_error: view.last_error,
-        retry_at: view.retry_at.map(moment),
+        retry_at: view.retry_at.map(timestamp_to_proto),
         traceparent: content.traceparent,
         depends_on: dependencies.iter().map(|dependency| dependency.id.clone()).collect(),
         ignore_failed_dependencies: links.ignore_failed_dependencies,
         parent: links.parent,
         former_parent: Some(view.former_parent).filter(|id| !id.is_empty()),
         first_generation: links.children.is_some().then_some(links.first_generation),
-        children: links.children.map(|it| v1::Children { wait_for_dead_letters: it.wait_for_dead_letters }),
-        concurrency: links.concurrency.map(|it| v1::Concurrency { key: it.key, limit: it.limit, strict: it.strict }),
+        children: links.children.map(|children| v1::Children { wait_for_dead_letters: children.wait_for_dead_letters }),
+        concurrency: links.concurrency.map(|rule| v1::Concurrency {
+            key: rule.key,
+            limit: rule.limit,
+            strict: rule.strict,
+        }),
         output,
         progress: None,
-        blocked: view.blocked.map(|it| v1::Blocked {
-            dependencies: it.dependencies,
-            children: it.children,
-            key_holders: it.key_holders,
+        blocked: view.blocked.map(|blocked| v1::Blocked {
+            dependencies: blocked.dependencies,
+            children: blocked.children,
+            key_holders: blocked.key_holders,
         }),
         child_counts: view.child_counts.map(child_counts),
         dependencies,
@@ -76,15 +83,15 @@ pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
 pub fn retry_policy(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
     v1::RetryPolicy {
         max_attempts: retry.max_attempts,
-        initial_backoff: some_delay(retry.initial_backoff_ms),
-        max_backoff: some_delay(retry.max_backoff_ms),
+        initial_backoff: nonzero_duration(retry.initial_backoff_ms),
+        max_backoff: nonzero_duration(retry.max_backoff_ms),
         multiplier_percent: retry.multiplier_percent,
         jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
     }
 }
 
-fn some_delay(ms: u64) -> Option<prost_types::Duration> {
-    (ms != 0).then(|| delay(Delay::from_millis(ms)))
+fn nonzero_duration(ms: u64) -> Option<prost_types::Duration> {
+    (ms != 0).then(|| delay_to_proto(Delay::from_millis(ms)))
 }
 
 pub fn priority(class: Class) -> v1::Priority {
@@ -98,23 +105,26 @@ pub fn priority(class: Class) -> v1::Priority {
 impl Partition {
     /// Converts triggers for a client, and asks the dispatcher for `delivered` and `progress`. Without a dispatcher
     /// they are unset.
-    pub async fn shown(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
-        let may_be_held = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
+    pub async fn triggers_to_proto(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
+        let may_be_in_flight = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
         let rows: Vec<_> =
-            views.iter().filter(|view| may_be_held(view)).map(|view| (view.lane, view.position)).collect();
-        let fired: Vec<bool> = views.iter().map(may_be_held).collect();
-        let mut held = self.held(rows).await.into_iter();
-        let triggers = views.into_iter().map(|view| trigger(self, view));
-        let shown = triggers.zip(fired).map(|(trigger, fired)| {
-            let holding = fired.then(|| held.next()).flatten().unwrap_or_default();
-            v1::Trigger { delivered: holding.is_held, progress: holding.progress, ..trigger }
+            views.iter().filter(|view| may_be_in_flight(view)).map(|view| (view.lane, view.position)).collect();
+        let fired: Vec<bool> = views.iter().map(may_be_in_flight).collect();
+        let mut deliveries = self.delivery_states(rows).await.into_iter();
+        let triggers = views.into_iter().map(|view| trigger_to_proto(self, view));
+        let with_delivery = triggers.zip(fired).map(|(trigger, fired)| {
+            let delivery = fired.then(|| deliveries.next()).flatten().unwrap_or_default();
+            v1::Trigger { delivered: delivery.is_held, progress: delivery.progress, ..trigger }
         });
-        shown.collect()
+        with_delivery.collect()
     }
 
-    async fn held(&self, rows: Vec<(LaneId, Position)>) -> Vec<dispatch::Holding> {
+    async fn delivery_states(&self, rows: Vec<(LaneId, Position)>) -> Vec<dispatch::DeliveryState> {
         let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
         // If the term has ended, no delivery is known to be in flight.
-        dispatcher.ask(self.0.number, |reply| dispatch::Event::Holds { rows, reply }).await.unwrap_or_default()
+        dispatcher
+            .ask(self.0.number, |reply| dispatch::DispatchEvent::DeliveryStates { rows, reply })
+            .await
+            .unwrap_or_default()
     }
 }

@@ -13,8 +13,8 @@ use scheduler::read;
 use scheduler::record::default_settings;
 
 use crate::call::Call;
-use crate::cluster::at::{NodeQuery, Query};
-use crate::cluster::pauses::Pauses;
+use crate::cluster::pauses::KnownPauses;
+use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
@@ -28,85 +28,104 @@ const OFFER_EVERY: Duration = Duration::from_millis(100);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<Offer>();
-    node.serve_node::<NewestQuery>((node.pauses().clone(), node.partitions().to_vec()));
+    node.queries().serve::<PauseOffer>();
+    node.queries().serve_node::<NewestPausesQuery>((node.cluster().pauses.clone(), node.partitions().to_vec()));
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
 pub(crate) async fn run(node: Node) {
     loop {
-        compare(&node, ANSWER_WITHIN).await;
+        compare_with_peers(&node, ANSWER_WITHIN).await;
         // A leader without a majority waits for its proposal until its term ends.
-        let _ = tokio::time::timeout(COMPARE_EVERY, join_all(node.led().iter().map(|led| update(&node, led)))).await;
+        let _ = tokio::time::timeout(
+            COMPARE_EVERY,
+            join_all(node.led_replicas().iter().map(|replica| store_known_pauses(&node, replica))),
+        )
+        .await;
         sleep_about(COMPARE_EVERY).await;
     }
 }
 
-/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::Missed). It waits for
-/// other nodes only if this node has just started, was cut off, or was frozen.
-pub(crate) fn missed(node: &Node, partition: &Partition, is_new_term: bool) -> Option<BoxFuture<'static, Vec<Kind>>> {
-    if !is_new_term && node.pauses().woke_at().is_none() {
+/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::FindMissedCommands). It
+/// waits for other nodes only if this node has just started, was cut off, or was frozen.
+pub(crate) fn find_missed(
+    node: &Node,
+    partition: &Partition,
+    is_new_term: bool,
+) -> Option<BoxFuture<'static, Vec<Kind>>> {
+    if !is_new_term && node.cluster().pauses.woke_at().is_none() {
         return None;
     }
-    let (node, partition) = (node.clone(), partition.clone());
+    let node = node.clone();
+    let partition = partition.clone();
     Some(Box::pin(async move {
-        let known = node.pauses();
+        let known = &node.cluster().pauses;
         if known.compared_at().is_none_or(|at| at.elapsed() >= COMPARISON_LASTS) {
-            compare(&node, ANSWER_WITHIN).await;
+            compare_with_peers(&node, ANSWER_WITHIN).await;
         }
         // The first requests after a freeze fail, because the other nodes have closed their connections.
         while known.woke_at() > known.compared_at() {
             tokio::time::sleep(OFFER_EVERY).await;
-            compare(&node, ANSWER_WITHIN).await;
+            compare_with_peers(&node, ANSWER_WITHIN).await;
         }
-        let Some(replica) = partition.local() else { return Vec::new() };
-        let stored = Pauses::of(&replica);
+        let Some(replica) = partition.local_replica() else { return Vec::new() };
+        let stored = KnownPauses::from_replica(&replica);
         let pauses = known.all().into_iter().filter(|newest| newest.pause.is_some() && !stored.covers(newest));
-        pauses.filter_map(|pause| command(&replica, pause).ok()).collect()
+        pauses.filter_map(|pause| pause_command(&replica, pause).ok()).collect()
     }))
 }
 
 /// Learns the newest pauses and resumes from this node's replicas, and from the members that respond in time.
-pub async fn compare(node: &Node, within: Duration) {
-    let pauses = node.pauses();
+pub async fn compare_with_peers(node: &Node, timeout: Duration) {
+    let pauses = &node.cluster().pauses;
     let began = pauses.begin_comparison();
     read_replicas(pauses, node.partitions());
-    let (members, digest) = (node.raft().members(), pauses.digest());
+    let members = node.raft().members();
+    let digest = pauses.digest();
     let others = members.iter().map(|member| member.node).filter(|id| *id != node.raft().id());
-    let asked = others.map(|id| async move {
-        let answer = tokio::time::timeout(within, node.at_node(id, &node.partitions()[0], NewestQuery { digest }));
+    let requests = others.map(|id| async move {
+        let answer = tokio::time::timeout(
+            timeout,
+            node.queries().query_node(id, &node.partitions()[0], NewestPausesQuery { digest }),
+        );
         answer.await.ok()?.ok().map(|newest| pauses.merge(newest.pauses))
     });
-    let informed = 1 + join_all(asked).await.into_iter().flatten().count();
-    if !members.is_empty() && informed * 2 > members.len() {
+    let responding = 1 + join_all(requests).await.into_iter().flatten().count();
+    if !members.is_empty() && responding * 2 > members.len() {
         pauses.set_compared(began);
     }
 }
 
 /// Offers a pause or resume to the leader of a partition, until that has stored it or a newer one.
-pub async fn bring(node: &Node, partition: &Partition, pause: &SetPause) {
-    let offer = Offer { pause: pause.clone() };
-    while !node.at(partition, &offer, Call::within(ANSWER_WITHIN)).await.unwrap_or(false) {
+pub async fn offer_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
+    let offer = PauseOffer { pause: pause.clone() };
+    while !node.query_partition(partition, &offer, Call::with_timeout(ANSWER_WITHIN)).await.unwrap_or(false) {
         tokio::time::sleep(OFFER_EVERY).await;
     }
-    node.pauses().merge([offer.pause]);
+    node.cluster().pauses.merge([offer.pause]);
 }
 
-fn read_replicas(pauses: &Pauses, partitions: &[Partition]) {
-    partitions.iter().filter_map(Partition::local).for_each(|replica| pauses.merge(Pauses::of(&replica).all()));
+fn read_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
+    partitions
+        .iter()
+        .filter_map(Partition::local_replica)
+        .for_each(|replica| pauses.merge(KnownPauses::from_replica(&replica).all()));
 }
 
 /// Stores the known pauses and resumes that a partition of this leader lacks.
-async fn update(node: &Node, replica: &Replica) {
-    let (mut known, stored) = (node.pauses().all(), Pauses::of(replica));
+async fn store_known_pauses(node: &Node, replica: &Replica) {
+    let mut known = node.cluster().pauses.all();
+    let stored = KnownPauses::from_replica(replica);
     // A deletion has the stamp of a resume, which must not create the topic again.
     known.retain(|newest| !stored.covers(newest) && (newest.pause.is_some() || has_subject(replica, newest)));
     // The leader of partition 0 sends a resume after the settings that preceded it, such as a lower rate.
-    if let Some(first) = node.partitions()[0].local().filter(|first| first.has_leader()) {
-        let is_behind = |resume: &SetPause| version_in(replica, resume) < version_in(&first, resume);
+    if let Some(settings_replica) =
+        node.partitions()[0].local_replica().filter(|settings_replica| settings_replica.has_leader())
+    {
+        let is_behind = |resume: &SetPause| version_in(replica, resume) < version_in(&settings_replica, resume);
         known.retain(|newest| newest.pause.is_some() || !is_behind(newest));
     }
-    if let Err(error) = store(replica, known).await {
+    if let Err(error) = store_missing(replica, known).await {
         tracing::debug!(partition = replica.number(), %error, "cannot store a pause or a resume");
     }
 }
@@ -114,60 +133,61 @@ async fn update(node: &Node, replica: &Replica) {
 /// Returns whether a pause or resume is for a namespace, or for a topic that exists in the partition.
 fn has_subject(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> bool {
     let find = || replica.find_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
-    topic.is_empty() || find().is_some_and(|found| !found.deleted)
+    topic.is_empty() || find().is_some_and(|stored_topic| !stored_topic.deleted)
 }
 
 /// Returns the version of the settings that a pause or resume belongs to. It is 0 if the replica cannot be read.
 fn version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
     let version = replica.find_local(|rows| match topic.as_str() {
         "" => Ok(read::namespace(rows, namespace)?.version),
-        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |found| found.version)),
+        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.version)),
     });
     version.unwrap_or(0)
 }
 
 /// Proposes those of `wanted` that the partition lacks, and waits for the replies.
-async fn store(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error> {
-    let stored = Pauses::of(replica);
+async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error> {
+    let stored = KnownPauses::from_replica(replica);
     wanted.retain(|newest| !stored.covers(newest));
     // Pauses first: a partition that missed the pause of a topic and the resume of its namespace must not run between.
     wanted.sort_by_key(|newest| newest.pause.is_none());
     let mut replies = Vec::new();
     for pause in wanted {
-        replies.push(replica.proposer().propose_internal(command(replica, pause)?)?.answer());
+        replies.push(replica.proposer().propose_internal(pause_command(replica, pause)?)?.answer());
     }
-    join_all(replies).await.into_iter().try_for_each(|reply| reply?.accepted(replica.number()).map(drop))
+    join_all(replies).await.into_iter().try_for_each(|reply| reply?.into_result(replica.number()).map(drop))
 }
 
 /// Returns the newest pause or resume that this node knows of, of a topic or else of the namespace if `topic` is empty.
-pub fn newest(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
-    let first = node.settings_replica()?;
+pub fn newest_pause(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
+    let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
-        let mut row = first.find_local(|rows| read::namespace(rows, namespace))?;
-        node.pauses().update_namespace(&mut row);
+        let mut row = settings_replica.find_local(|rows| read::namespace(rows, namespace))?;
+        node.cluster().pauses.update_namespace(&mut row);
         return Ok(row.stamped_pause());
     }
-    let stored = first.find_local(|rows| read::find_topic(rows, namespace, topic))?;
+    let stored = settings_replica.find_local(|rows| read::find_topic(rows, namespace, topic))?;
     let mut settings = stored.map_or_else(default_settings, |stored| stored.settings);
-    node.pauses().update_topic(namespace, topic, &mut settings);
+    node.cluster().pauses.update_topic(namespace, topic, &mut settings);
     Ok(SetPause::of_topic(namespace, topic, &settings))
 }
 
-fn command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
+fn pause_command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
     if replica.number() == 0 { next_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
 }
 
 /// Returns the next version of the settings in partition 0, with this pause or resume. If a concurrent change takes
 /// that version, the command has no effect, and the next round repeats it.
-fn next_version(first: &Replica, pause: &SetPause) -> Result<Kind, Error> {
-    let (namespace, topic) = (pause.namespace.clone(), pause.topic.clone());
+fn next_version(settings_replica: &Replica, pause: &SetPause) -> Result<Kind, Error> {
+    let namespace = pause.namespace.clone();
+    let topic = pause.topic.clone();
     if topic.is_empty() {
-        let mut row = first.find_local(|rows| read::namespace(rows, &namespace))?;
+        let mut row = settings_replica.find_local(|rows| read::namespace(rows, &namespace))?;
         row.update_pause(pause);
         row.version += 1;
         return Ok(Kind::SetNamespace(row));
     }
-    let (version, stored) = first.find_local(|rows| {
+    let (version, stored) = settings_replica.find_local(|rows| {
         let stored = read::find_topic(rows, &namespace, &topic)?;
         Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
     })?;
@@ -178,44 +198,44 @@ fn next_version(first: &Replica, pause: &SetPause) -> Result<Kind, Error> {
 
 /// Asks a leader to store a pause or resume. The response is true if the partition now has it, or a newer one.
 #[derive(prost::Message)]
-struct Offer {
+struct PauseOffer {
     #[prost(message, required, tag = "1")]
     pause: SetPause,
 }
 
-impl Query for Offer {
+impl Query for PauseOffer {
     const NAME: &'static str = "pauses.offer";
     const LEADER_ONLY: bool = true;
     type Response = bool;
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
-        store(replica, vec![self.pause.clone()]).await?;
-        Ok(Pauses::of(replica).covers(&self.pause))
+        store_missing(replica, vec![self.pause.clone()]).await?;
+        Ok(KnownPauses::from_replica(replica).covers(&self.pause))
     }
 }
 
 /// Asks a node for the pauses and resumes that it knows of.
 #[derive(prost::Message)]
-struct NewestQuery {
-    /// The digest of the sender's. The response is empty if the receiver has the same.
+struct NewestPausesQuery {
+    /// The digest of the sender's pauses. The response is empty if the receiver has the same.
     #[prost(fixed64, tag = "1")]
     digest: u64,
 }
 
 #[derive(prost::Message)]
-struct Newest {
+struct NewestPauses {
     #[prost(message, repeated, tag = "1")]
     pauses: Vec<SetPause>,
 }
 
-impl NodeQuery for NewestQuery {
+impl NodeQuery for NewestPausesQuery {
     const NAME: &'static str = "pauses.newest";
-    type Response = Newest;
-    type State = (Pauses, Vec<Partition>);
+    type Response = NewestPauses;
+    type State = (KnownPauses, Vec<Partition>);
 
-    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<Newest, Error> {
+    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<NewestPauses, Error> {
         let (pauses, partitions) = &*state;
         read_replicas(pauses, partitions);
-        Ok(Newest { pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.all() } })
+        Ok(NewestPauses { pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.all() } })
     }
 }

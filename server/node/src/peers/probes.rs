@@ -14,13 +14,14 @@ use crate::cluster::protocol;
 use crate::health::forwarding;
 use crate::node::Node;
 
-/// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck still stands aside.
+/// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck still stands
+/// aside.
 pub async fn run(node: Node) {
     let rounds = node.raft().runtime().spawn(run_rounds(node.clone(), Handle::current()));
     let _ = AbortOnDropHandle::new(rounds).await;
 }
 
-async fn run_rounds(node: Node, handlers: Handle) {
+async fn run_rounds(node: Node, handler_runtime: Handle) {
     let raft = node.raft();
     let interval = raft.timing().round_trip_max();
     let timeout = interval * PROBE_ROUNDS_MAX;
@@ -33,18 +34,18 @@ async fn run_rounds(node: Node, handlers: Handle) {
             members: members.iter().map(|member| member.node).collect(),
             write_latency: raft.write_latency(),
             task_delay: latest_delay,
-            has_wrong_clock: node.clock_verdict().wrong.contains(&raft.id()),
+            has_wrong_clock: node.compare_clocks().wrong_nodes.contains(&raft.id()),
             can_serve_in_minority: raft.is_placed() && raft.groups().iter().any(raft::Group::is_led),
         });
         raft.set_candidacy(node.fitness().monitor().candidacy());
         let skips_probes = node.fitness().monitor().skips_probes();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {
             probes.spawn(probe_peer_port(node.clone(), member.node, round, timeout));
-            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, round, timeout), &handlers);
+            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, round, timeout), &handler_runtime);
         }
         let round_end = Instant::now() + interval;
         tokio::time::sleep_until(round_end).await;
-        probes.spawn_on(measure_task_delay(task_delay.clone(), round_end), &handlers);
+        probes.spawn_on(measure_task_delay(task_delay.clone(), round_end), &handler_runtime);
         while probes.try_join_next().is_some() {}
     }
 }
@@ -57,7 +58,7 @@ async fn measure_task_delay(task_delay: watch::Sender<Duration>, due: Instant) {
 
 async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
     let own_report = node.fitness().monitor().report().clone();
-    let sent = Instant::now();
+    let sent_at = Instant::now();
     let response = protocol::FITNESS.ask(node.raft(), peer, &own_report, timeout).await;
     let mut monitor = node.fitness().monitor();
     match response {
@@ -66,7 +67,7 @@ async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
         Err(CallError::Refused(_)) => {}
         Err(_) => return,
     }
-    monitor.record_answer(peer, Port::Peer, round, sent.elapsed());
+    monitor.record_answer(peer, Port::Peer, round, sent_at.elapsed());
 }
 
 /// Answers a probe. Reports travel both ways, so a node that cannot open connections still learns of its fault.

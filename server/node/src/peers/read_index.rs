@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use crate::call::Call;
-use crate::cluster::protocol::{self, Indexes};
+use crate::cluster::protocol::{self, AppliedIndexes};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
 
@@ -23,24 +23,27 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// If a leader does not respond in time, its partitions are read in their local state. So lists work without a
 /// majority.
 pub async fn catch_up(node: &Node, call: Call) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
-    let others: BTreeSet<u64> =
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
+    let remote_leaders: BTreeSet<u64> =
         replicas.iter().filter_map(|replica| replica.leader()).filter(|leader| *leader != node.raft().id()).collect();
-    let followed = join_all(others.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
+    let as_follower = join_all(remote_leaders.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
     // A new leader may not have applied the end of the last term yet.
-    let led = join_all(node.partitions().iter().map(Partition::catch_up));
+    let as_leader = join_all(node.partitions().iter().map(Partition::catch_up));
     // A caller with a short deadline still gets its answer.
-    let _ = tokio::time::timeout(WAIT_MAX.min(call.left() / 2), async { tokio::join!(followed, led) }).await;
+    let _ =
+        tokio::time::timeout(WAIT_MAX.min(call.time_left() / 2), async { tokio::join!(as_follower, as_leader) }).await;
 }
 
 /// Returns this node's applied indexes, and lets the followers reach them without delay.
-pub(super) fn applied(node: &Node) -> Indexes {
-    let indexes = Indexes(node.applied_indexes());
+pub(super) fn report_applied_indexes(node: &Node) -> AppliedIndexes {
+    let indexes = AppliedIndexes(node.applied_indexes());
     node.raft().send_commits();
     indexes
 }
 
-/// A leader applies a change before it acknowledges it, and every applied entry is committed.
+/// Waits until the replicas have applied as much as the node `leader`.
+///
+/// That is enough: a leader applies a change before it acknowledges it, and every applied entry is committed.
 async fn catch_up_with(node: &Node, leader: u64, replicas: &[Replica]) {
     let Ok(indexes) = protocol::APPLIED.ask(node.raft(), leader, &(), WAIT_MAX).await else { return };
     for replica in replicas {

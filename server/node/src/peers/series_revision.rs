@@ -3,19 +3,19 @@
 use domain::series::{self, State};
 
 use crate::call::Call;
-use crate::cluster::at::Query;
+use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
 
 /// Returns the revision of a series, or `None` if it does not exist.
-pub async fn find(node: &Node, namespace: &str, id: &str, call: Call) -> Result<Option<Revision>, Error> {
+pub async fn find(node: &Node, namespace: &str, id: &str, call: Call) -> Result<Option<SeriesRevision>, Error> {
     let query = RevisionQuery { namespace: namespace.to_owned(), id: id.to_owned() };
-    Ok(node.at(node.partition_of(namespace, id), &query, call).await?.revision)
+    Ok(node.query_partition(node.partition_of(namespace, id), &query, call).await?.revision)
 }
 
 #[derive(Clone, Copy, prost::Message)]
-pub struct Revision {
+pub struct SeriesRevision {
     #[prost(uint64, tag = "1")]
     pub number: u64,
     #[prost(bool, tag = "2")]
@@ -32,18 +32,21 @@ pub struct RevisionQuery {
 }
 
 #[derive(prost::Message)]
-pub struct Found {
+pub struct RevisionResponse {
     #[prost(message, optional, tag = "1")]
-    revision: Option<Revision>,
+    revision: Option<SeriesRevision>,
 }
 
 impl Query for RevisionQuery {
     const NAME: &'static str = "series.revision";
     const LEADER_ONLY: bool = true;
-    type Response = Found;
+    type Response = RevisionResponse;
 
-    async fn run(&self, replica: &Replica) -> Result<Found, Error> {
-        let found = replica.read_local(|rows| series::get(rows, &self.namespace, &self.id))?;
-        Ok(Found { revision: found.map(|it| Revision { number: it.revision, is_paused: it.state() == State::Paused }) })
+    async fn run(&self, replica: &Replica) -> Result<RevisionResponse, Error> {
+        let stored = replica.read_local(|rows| series::get(rows, &self.namespace, &self.id))?;
+        Ok(RevisionResponse {
+            revision: stored
+                .map(|series| SeriesRevision { number: series.revision, is_paused: series.state() == State::Paused }),
+        })
     }
 }

@@ -11,10 +11,10 @@ use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
 
 use crate::call::Call;
-use crate::cluster::at::Query;
-use crate::cluster::protocol::{Proposal, SET_NAMESPACE, SET_TOPIC};
+use crate::cluster::protocol::{PartitionCommand, SET_NAMESPACE, SET_TOPIC};
+use crate::cluster::queries::Query;
 use crate::error::Error;
-use crate::leadership::proposer::Awaited;
+use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
 
@@ -28,54 +28,59 @@ const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
 /// One version of the settings of a topic or a namespace.
 #[derive(Clone)]
-pub enum Change {
+pub enum SettingsChange {
     Topic(SetTopic),
     Namespace(SetNamespace),
     Deletion(DeleteTopic),
 }
 
-impl From<Topic> for Change {
-    fn from(Topic { namespace, name: topic, version, settings, deleted, .. }: Topic) -> Change {
+impl From<Topic> for SettingsChange {
+    fn from(Topic { namespace, name: topic, version, settings, deleted, .. }: Topic) -> SettingsChange {
         match deleted {
-            true => Change::Deletion(DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp }),
-            false => Change::Topic(SetTopic { namespace, topic, version, settings: Some(settings) }),
+            true => {
+                SettingsChange::Deletion(DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp })
+            }
+            false => SettingsChange::Topic(SetTopic { namespace, topic, version, settings: Some(settings) }),
         }
     }
 }
 
-impl From<Namespace> for Change {
-    fn from(row: Namespace) -> Change {
-        Change::Namespace(row)
+impl From<Namespace> for SettingsChange {
+    fn from(row: Namespace) -> SettingsChange {
+        SettingsChange::Namespace(row)
     }
 }
 
-impl Change {
+impl SettingsChange {
     /// Proposes the change in a partition that this node leads. It is accepted even if the disk is low, because
     /// operators must be able to pause then.
-    pub fn propose(self, partition: &Partition) -> Result<Awaited, Error> {
+    pub fn propose(self, partition: &Partition) -> Result<PendingReply, Error> {
         partition.proposer().propose_internal(match self {
-            Change::Topic(command) => Kind::SetTopic(command),
-            Change::Namespace(command) => Kind::SetNamespace(command),
-            Change::Deletion(command) => Kind::DeleteTopic(command),
+            SettingsChange::Topic(command) => Kind::SetTopic(command),
+            SettingsChange::Namespace(command) => Kind::SetNamespace(command),
+            SettingsChange::Deletion(command) => Kind::DeleteTopic(command),
         })
     }
 
     /// Waits until every partition has applied the change, offering it to each.
-    pub async fn spread(&self, node: &Node) {
-        futures::future::join_all(node.partitions().iter().skip(1).map(|partition| self.bring(node, partition))).await;
+    pub async fn copy_to_all_partitions(&self, node: &Node) {
+        futures::future::join_all(
+            node.partitions().iter().skip(1).map(|partition| self.offer_until_applied(node, partition)),
+        )
+        .await;
     }
 
     /// Offers the change to a partition until it is applied: by this node's replica, or else by the leader.
-    pub async fn bring(&self, node: &Node, partition: &Partition) {
+    pub async fn offer_until_applied(&self, node: &Node, partition: &Partition) {
         while !self.is_applied(node, partition).await {
             self.offer(node, partition).await;
-            let _ = tokio::time::timeout(OFFER_EVERY, self.applied(node, partition)).await;
+            let _ = tokio::time::timeout(OFFER_EVERY, self.wait_until_applied(node, partition)).await;
         }
     }
 
     /// Waits until a partition has applied the change.
-    async fn applied(&self, node: &Node, partition: &Partition) {
-        let mut progress = partition.complete().map(|replica| replica.feed().progress());
+    async fn wait_until_applied(&self, node: &Node, partition: &Partition) {
+        let mut progress = partition.complete_replica().map(|replica| replica.feed().progress());
         while !self.is_applied(node, partition).await {
             match &mut progress {
                 // The feed lives as long as the partition.
@@ -88,22 +93,29 @@ impl Change {
     /// Asks the leader of a partition to propose the change. Use `is_applied` to learn the result.
     async fn offer(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
-        if let Change::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
-            *settings = crate::cluster::shares::share_of(settings, partition.number(), node.config().partitions);
+        if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
+            *settings = crate::cluster::shares::even_share(settings, partition.number(), node.config().partitions);
         }
         if partition.leads() {
-            if let Ok(awaited) = change.propose(partition) {
-                let _ = awaited.answer().await;
+            if let Ok(pending) = change.propose(partition) {
+                let _ = pending.answer().await;
             }
             return;
         }
         let Some(leader) = partition.leader() else { return };
-        let (raft, number) = (node.raft(), partition.number());
+        let raft = node.raft();
+        let number = partition.number();
         let sent = match change {
-            Change::Topic(it) => SET_TOPIC.ask(raft, leader, &Proposal(number, it), ANSWER_WITHIN).await,
-            Change::Namespace(it) => SET_NAMESPACE.ask(raft, leader, &Proposal(number, it), ANSWER_WITHIN).await,
-            Change::Deletion(command) => {
-                let _ = node.at(partition, &Deletion { command }, Call::within(ANSWER_WITHIN)).await;
+            SettingsChange::Topic(command) => {
+                SET_TOPIC.ask(raft, leader, &PartitionCommand(number, command), ANSWER_WITHIN).await
+            }
+            SettingsChange::Namespace(command) => {
+                SET_NAMESPACE.ask(raft, leader, &PartitionCommand(number, command), ANSWER_WITHIN).await
+            }
+            SettingsChange::Deletion(command) => {
+                let _ = node
+                    .query_partition(partition, &DeleteTopicQuery { command }, Call::with_timeout(ANSWER_WITHIN))
+                    .await;
                 return;
             }
         };
@@ -114,52 +126,59 @@ impl Change {
 
     async fn is_applied(&self, node: &Node, partition: &Partition) -> bool {
         let query = VersionsQuery { namespace: Some(self.namespace().to_owned()) };
-        node.at(partition, &query, Call::within(ANSWER_WITHIN)).await.is_ok_and(|versions| self.is_in(&versions))
+        node.query_partition(partition, &query, Call::with_timeout(ANSWER_WITHIN))
+            .await
+            .is_ok_and(|versions| self.is_in(&versions))
     }
 
-    fn is_in(&self, versions: &Versions) -> bool {
-        let found = match self {
-            Change::Topic(command) => versions.topics.get(&topic_key(&command.namespace, &command.topic)),
-            Change::Namespace(command) => versions.namespaces.get(&command.namespace),
+    fn is_in(&self, versions: &SettingsVersions) -> bool {
+        let stored_version = match self {
+            SettingsChange::Topic(command) => versions.topics.get(&topic_key(&command.namespace, &command.topic)),
+            SettingsChange::Namespace(command) => versions.namespaces.get(&command.namespace),
             // A partition without settings of the topic has none to delete.
-            Change::Deletion(command) => {
+            SettingsChange::Deletion(command) => {
                 versions.topics.get(&topic_key(&command.namespace, &command.topic)).or(Some(&command.version))
             }
         };
-        found.copied().unwrap_or(0) >= self.version()
+        stored_version.copied().unwrap_or(0) >= self.version()
     }
 
     fn namespace(&self) -> &str {
         match self {
-            Change::Topic(command) => &command.namespace,
-            Change::Namespace(command) => &command.namespace,
-            Change::Deletion(command) => &command.namespace,
+            SettingsChange::Topic(command) => &command.namespace,
+            SettingsChange::Namespace(command) => &command.namespace,
+            SettingsChange::Deletion(command) => &command.namespace,
         }
     }
 
     fn version(&self) -> u64 {
         match self {
-            Change::Topic(command) => command.version,
-            Change::Namespace(command) => command.version,
-            Change::Deletion(command) => command.version,
+            SettingsChange::Topic(command) => command.version,
+            SettingsChange::Namespace(command) => command.version,
+            SettingsChange::Deletion(command) => command.version,
         }
     }
 }
 
 /// Asks the leader of a partition to delete a topic. It also succeeds if the partition has this version or a newer one.
 #[derive(prost::Message)]
-pub struct Deletion {
+pub struct DeleteTopicQuery {
     #[prost(message, required, tag = "1")]
     pub command: DeleteTopic,
 }
 
-impl Query for Deletion {
+impl Query for DeleteTopicQuery {
     const NAME: &'static str = "topics.delete";
     const LEADER_ONLY: bool = true;
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
-        match Change::Deletion(self.command.clone()).propose(replica)?.answer().await?.accepted(replica.number()) {
+        match SettingsChange::Deletion(self.command.clone())
+            .propose(replica)?
+            .answer()
+            .await?
+            .into_result(replica.number())
+        {
             Ok(_) | Err(Error::Refused { refusal: Refusal::StaleTopicVersion { .. }, .. }) => Ok(()),
             Err(error) => Err(error),
         }
@@ -175,7 +194,7 @@ pub(crate) struct VersionsQuery {
 }
 
 #[derive(prost::Message)]
-pub(crate) struct Versions {
+pub(crate) struct SettingsVersions {
     /// By [`topic_key`].
     #[prost(btree_map = "string, uint64", tag = "1")]
     topics: BTreeMap<String, u64>,
@@ -185,10 +204,10 @@ pub(crate) struct Versions {
 
 impl Query for VersionsQuery {
     const NAME: &'static str = "settings.versions";
-    type Response = Versions;
+    type Response = SettingsVersions;
 
-    async fn run(&self, replica: &Replica) -> Result<Versions, Error> {
-        let mut versions = Versions::default();
+    async fn run(&self, replica: &Replica) -> Result<SettingsVersions, Error> {
+        let mut versions = SettingsVersions::default();
         for topic in replica.feed().topics().iter().filter(|topic| topic.version > 0) {
             if self.namespace.as_ref().is_none_or(|name| *name == topic.namespace) {
                 versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.version);
@@ -200,8 +219,8 @@ impl Query for VersionsQuery {
                 versions.namespaces.insert(name.clone(), stored.version);
             }
             None => {
-                let all = replica.read_local(read::namespaces)?;
-                versions.namespaces = all.into_iter().map(|stored| (stored.namespace, stored.version)).collect();
+                let namespaces = replica.read_local(read::namespaces)?;
+                versions.namespaces = namespaces.into_iter().map(|stored| (stored.namespace, stored.version)).collect();
             }
         }
         Ok(versions)
@@ -214,31 +233,33 @@ fn topic_key(namespace: &str, topic: &str) -> String {
 
 /// Updates partitions that have outdated settings, whenever this node leads partition 0.
 pub(crate) async fn reconcile(node: Node) {
-    let mut turn = tokio::time::interval(RECONCILE_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut interval = tokio::time::interval(RECONCILE_EVERY);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // A hash of all versions when each partition was last found to be up to date.
-    let mut settled = vec![0; node.partitions().len()];
+    let mut synced_hash = vec![0; node.partitions().len()];
     loop {
-        turn.tick().await;
-        let Some(meta) = node.partitions().first().and_then(Partition::led_here) else { continue };
-        let topics = meta.feed().topics();
-        let mut changes: Vec<_> = topics.iter().filter(|topic| topic.version > 0).cloned().map(Change::from).collect();
-        changes.extend(meta.read_local(read::namespaces).into_iter().flatten().map(Change::from));
+        interval.tick().await;
+        let Some(settings_replica) = node.partitions().first().and_then(Partition::led_replica) else { continue };
+        let topics = settings_replica.feed().topics();
+        let mut changes: Vec<_> =
+            topics.iter().filter(|topic| topic.version > 0).cloned().map(SettingsChange::from).collect();
+        changes.extend(settings_replica.read_local(read::namespaces).into_iter().flatten().map(SettingsChange::from));
         let mut hasher = DefaultHasher::new();
         changes.iter().for_each(|change| change.version().hash(&mut hasher));
         let hash = hasher.finish();
         // Pauses first: a partition that missed a pause and a resume must not run in between.
         changes.sort_by_key(|change| match change {
-            Change::Topic(command) => !command.settings.as_ref().is_some_and(|settings| settings.paused),
-            Change::Namespace(command) => command.pause.is_none(),
-            Change::Deletion(_) => true,
+            SettingsChange::Topic(command) => !command.settings.as_ref().is_some_and(|settings| settings.paused),
+            SettingsChange::Namespace(command) => command.pause.is_none(),
+            SettingsChange::Deletion(_) => true,
         });
         let mut updates = Vec::new();
-        for (partition, settled) in node.partitions().iter().zip(&mut settled).skip(1) {
-            let (node, changes) = (&node, &changes);
+        for (partition, synced_hash) in node.partitions().iter().zip(&mut synced_hash).skip(1) {
+            let node = &node;
+            let changes = &changes;
             updates.push(async move {
-                if *settled != hash && update(node, partition, changes).await {
-                    *settled = hash;
+                if *synced_hash != hash && offer_missing_changes(node, partition, changes).await {
+                    *synced_hash = hash;
                 }
             });
         }
@@ -247,9 +268,11 @@ pub(crate) async fn reconcile(node: Node) {
 }
 
 /// Offers a partition the changes that it lacks, in order. Returns whether it had all of them.
-async fn update(node: &Node, partition: &Partition, changes: &[Change]) -> bool {
+async fn offer_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
     let query = VersionsQuery { namespace: None };
-    let Ok(versions) = node.at(partition, &query, Call::within(ANSWER_WITHIN)).await else { return false };
+    let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(ANSWER_WITHIN)).await else {
+        return false;
+    };
     let mut had_all = true;
     for change in changes {
         if !change.is_in(&versions) {

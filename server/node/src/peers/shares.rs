@@ -1,17 +1,19 @@
 //! Carries the messages with which partitions lend each other their shares of a topic's limits: reports from the
 //! dispatchers to the leader of partition 0, and assignments back. [`scheduler::shares`] makes all decisions.
+//!
+//! The leader of partition 0 is the **coordinator**.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use scheduler::record::Topic;
 use scheduler::shares::{Assignment, Report};
 use scheduler::time::{Timestamp, Uptime};
 use tokio::time::Instant;
 
-use crate::cluster::protocol::{self, AssignmentBatch, ReportBatch};
-use crate::leadership::dispatch::{Event, Handle, ShareReports};
+use crate::cluster::protocol::{self, AssignmentBatch, ShareReportBatch};
+use crate::cluster::shares::has_limit;
+use crate::leadership::dispatch::{DispatchEvent, DispatcherHandle, ShareReports};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
 use crate::time::clock::{delay, sleep_until_some};
@@ -32,11 +34,11 @@ pub(crate) async fn run(node: Node) {
 }
 
 async fn report_each_term(node: &Node, partition: &Partition) {
-    let mut dispatchers = partition.dispatchers();
+    let mut dispatchers = partition.watch_dispatcher();
     loop {
         let dispatcher = dispatchers.borrow_and_update().clone();
         if let Some(dispatcher) = dispatcher {
-            report(node, partition, &dispatcher).await;
+            report_during_term(node, partition, &dispatcher).await;
         }
         if dispatchers.changed().await.is_err() {
             return;
@@ -45,35 +47,35 @@ async fn report_each_term(node: &Node, partition: &Partition) {
 }
 
 /// Sends the reports of a dispatcher until its term ends.
-async fn report(node: &Node, partition: &Partition, dispatcher: &Handle) {
-    let mut coordinator = node.partitions()[0].group().leadership();
-    let mut all = true;
+async fn report_during_term(node: &Node, partition: &Partition, dispatcher: &DispatcherHandle) {
+    let mut coordinator_leadership = node.partitions()[0].group().leadership();
+    let mut needs_all = true;
     loop {
-        // A new coordinator knows nothing.
-        let found = tokio::select! {
+        // A new coordinator starts without reports, so it needs all of them again.
+        let response = tokio::select! {
             biased;
-            Ok(()) = coordinator.changed(), if !all => {
-                all = true;
+            Ok(()) = coordinator_leadership.changed(), if !needs_all => {
+                needs_all = true;
                 continue;
             }
-            found = reports_of(partition, dispatcher, all) => found,
+            response = fetch_reports(partition, dispatcher, needs_all) => response,
         };
-        let Some(ShareReports { reports, .. }) = found else { return };
-        let raft::Leadership { term, leader, .. } = coordinator.borrow().clone();
-        all = match leader {
+        let Some(ShareReports { reports, .. }) = response else { return };
+        let raft::Leadership { term, leader, .. } = coordinator_leadership.borrow().clone();
+        needs_all = match leader {
             _ if reports.is_empty() => false,
             Some(leader) => !send_reports(node, leader.node, term, reports).await,
             None => true,
         };
-        if all {
-            let _ = tokio::time::timeout(REPEAT_AFTER, coordinator.changed()).await;
+        if needs_all {
+            let _ = tokio::time::timeout(REPEAT_AFTER, coordinator_leadership.changed()).await;
         }
     }
 }
 
 /// Returns `all` reports of a dispatcher, or else waits for changed ones. Returns `None` if its term has ended.
-async fn reports_of(partition: &Partition, dispatcher: &Handle, all: bool) -> Option<ShareReports> {
-    dispatcher.ask(partition.number(), |reply| Event::ShareReports { all, reply }).await
+async fn fetch_reports(partition: &Partition, dispatcher: &DispatcherHandle, all: bool) -> Option<ShareReports> {
+    dispatcher.ask(partition.number(), |reply| DispatchEvent::ShareReports { all, reply }).await
 }
 
 /// Returns whether the coordinator has received all the reports.
@@ -82,7 +84,7 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>)
         return accept_reports(node, reports).is_ok();
     }
     for reports in reports.chunks(MESSAGES_MAX) {
-        let batch = ReportBatch { reports: reports.to_vec(), term };
+        let batch = ShareReportBatch { reports: reports.to_vec(), term };
         if let Err(error) = protocol::SHARE_REPORTS.ask(node.raft(), leader, &batch, ANSWER_WITHIN).await {
             tracing::debug!(leader, %error, "the coordinator did not accept reports on shares");
             return false;
@@ -92,7 +94,7 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>)
 }
 
 /// Accepts the reports of another node.
-pub(super) fn receive_reports(node: &Node, ReportBatch { reports, term }: ReportBatch) -> Result<(), String> {
+pub(super) fn receive_reports(node: &Node, ShareReportBatch { reports, term }: ShareReportBatch) -> Result<(), String> {
     if node.partitions()[0].group().leadership().borrow().term < term {
         return Err(format!("this node has not reached term {term} of partition 0"));
     }
@@ -101,10 +103,10 @@ pub(super) fn receive_reports(node: &Node, ReportBatch { reports, term }: Report
 
 fn accept_reports(node: &Node, reports: Vec<Report>) -> Result<(), String> {
     let now = uptime(node);
-    let received = node.coordination().with(node.partitions(), |coordinator| {
+    let received = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
         reports.into_iter().for_each(|report| coordinator.receive(now, report));
     });
-    node.coordination().wake();
+    node.cluster().shares.wake();
     received.ok_or_else(|| "this node does not lead partition 0".to_owned())
 }
 
@@ -113,37 +115,37 @@ async fn coordinate(node: &Node) {
     let mut repeat_at = None;
     loop {
         let is_repeat = repeat_at.take_if(|at| *at <= Instant::now()).is_some();
-        let Plan { is_unconfirmed, wake } = plan(node, is_repeat).unwrap_or_default();
+        let CoordinatorStatus { is_unconfirmed, wake } = send_assignments(node, is_repeat).unwrap_or_default();
         repeat_at = is_unconfirmed.then(|| repeat_at.unwrap_or_else(|| Instant::now() + REPEAT_AFTER));
-        let turn_ends = async {
+        let next_wake = async {
             match wake {
                 Some(at) => node.clock().sleep_until_mono(Duration::from_millis(at.as_millis())).await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
-            () = node.coordination().woken() => {}
+            () = node.cluster().shares.woken() => {}
             () = sleep_until_some(repeat_at) => {}
-            () = turn_ends => {}
+            () = next_wake => {}
         }
     }
 }
 
 /// The state of the coordinator after it has planned.
 #[derive(Default)]
-struct Plan {
+struct CoordinatorStatus {
     is_unconfirmed: bool,
     wake: Option<Uptime>,
 }
 
 /// Sends the new assignments, or all unconfirmed ones. Returns `None` if this node does not lead partition 0.
-fn plan(node: &Node, is_repeat: bool) -> Option<Plan> {
+fn send_assignments(node: &Node, is_repeat: bool) -> Option<CoordinatorStatus> {
     let now = uptime(node);
-    let (assignments, plan) = node.coordination().with(node.partitions(), |coordinator| {
-        let new = coordinator.plan(now);
-        let assignments = if is_repeat { coordinator.unconfirmed().collect() } else { new };
+    let (assignments, status) = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
+        let new_assignments = coordinator.plan(now);
+        let assignments = if is_repeat { coordinator.unconfirmed().collect() } else { new_assignments };
         let is_unconfirmed = coordinator.unconfirmed().next().is_some();
-        (assignments, Plan { is_unconfirmed, wake: coordinator.next_wake() })
+        (assignments, CoordinatorStatus { is_unconfirmed, wake: coordinator.next_wake() })
     })?;
     let mut by_leader: BTreeMap<u64, Vec<Assignment>> = BTreeMap::new();
     for assignment in assignments {
@@ -157,12 +159,13 @@ fn plan(node: &Node, is_repeat: bool) -> Option<Plan> {
             continue;
         }
         for assignments in assignments.chunks(MESSAGES_MAX) {
-            let (raft, batch) = (node.raft().clone(), AssignmentBatch { assignments: assignments.to_vec() });
+            let raft = node.raft().clone();
+            let batch = AssignmentBatch { assignments: assignments.to_vec() };
             // Only a report confirms an assignment, so the response does not matter.
             tokio::spawn(async move { protocol::SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, ANSWER_WITHIN).await });
         }
     }
-    Some(plan)
+    Some(status)
 }
 
 pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<Assignment>) {
@@ -170,7 +173,7 @@ pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<Assignment>) 
     for assignments in assignments.chunk_by(|one, next| one.partition == next.partition) {
         let partition = node.partitions().get(assignments[0].partition as usize);
         if let Some(dispatcher) = partition.and_then(Partition::dispatcher) {
-            dispatcher.offer(Event::ShareAssignments(assignments.to_vec()));
+            dispatcher.send_or_drop(DispatchEvent::ShareAssignments(assignments.to_vec()));
         }
     }
 }
@@ -182,7 +185,7 @@ pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> 
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
         if partition.feed().topics().iter().any(has_limit) {
-            found.push(reports_of(partition, &partition.dispatcher()?, true).await?);
+            found.push(fetch_reports(partition, &partition.dispatcher()?, true).await?);
         }
     }
     let mut wakes: Vec<Uptime> = found.iter().filter_map(|found| found.wake).collect();
@@ -190,15 +193,12 @@ pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> 
     if reports.is_empty() {
         return Some(Vec::new());
     }
-    let coordinator = node.companions().into_iter().find(|node| node.partitions()[0].leads())?;
+    let coordinator = node.process_nodes().into_iter().find(|node| node.partitions()[0].leads())?;
     accept_reports(&coordinator, reports).ok()?;
-    wakes.extend(plan(&coordinator, false).filter(|plan| !plan.is_unconfirmed)?.wake);
-    let (wall, now) = (node.clock().wall(), uptime(node));
+    wakes.extend(send_assignments(&coordinator, false).filter(|status| !status.is_unconfirmed)?.wake);
+    let wall = node.clock().wall();
+    let now = uptime(node);
     Some(wakes.into_iter().map(|at| wall.after(at.since(now))).collect())
-}
-
-fn has_limit(topic: &Topic) -> bool {
-    topic.settings.concurrency_total > 0 || topic.settings.rate_per_second_total > 0
 }
 
 fn uptime(node: &Node) -> Uptime {

@@ -6,6 +6,8 @@
 //!
 //! Scheduling must not depend on other partitions. Without that leader each node grants names itself, and a partition
 //! that does not respond counts with its last response.
+//!
+//! A **survey** asks every partition for the topics that a key's patterns match.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,11 +20,11 @@ use scheduler::record::{Topic, is_built_in};
 use tokio::time::Instant;
 
 use crate::call::Call;
-use crate::cluster::at::{NodeQuery, Query};
+use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::{Node, WeakNode};
 use crate::partition::{Partition, Replica};
-use crate::security::api_keys::{Scope, or_default};
+use crate::security::api_keys::{KeyScope, namespace_or_default};
 use crate::validate::Violations;
 
 /// A key creates no topic while this many of its topics have triggers that have not ended.
@@ -37,32 +39,32 @@ const GRANT_WITHIN: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<Patterns>();
-    node.serve_node::<Claim>((node.downgrade(), Default::default()));
+    node.queries().serve::<TopicPatterns>();
+    node.queries().serve_node::<TopicClaim>((node.downgrade(), Default::default()));
 }
 
 /// The topics of a call that its key may not create.
 #[derive(Default)]
-pub struct Denied {
+pub struct DeniedTopics {
     key_id: &'static str,
-    verdict: Verdict,
+    result: ClaimResult,
 }
 
-impl Denied {
+impl DeniedTopics {
     /// Claims the topics of these requests for the key of the call, in order.
-    pub async fn of(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<Denied, Error> {
-        let Some(scope) = node.keys().topic_scope(call.key_id()) else {
-            return Ok(Denied::default());
+    pub async fn claim(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<DeniedTopics, Error> {
+        let Some(scope) = node.api_keys().topic_scope(call.key_id()) else {
+            return Ok(DeniedTopics::default());
         };
         // The future is large, and most keys have no list of topics.
-        let verdict = Box::pin(claim(node, call, scope.into(), distinct_names(requests))).await?;
-        Ok(Denied { key_id: call.key_id(), verdict })
+        let result = Box::pin(send_claim(node, call, scope.into(), distinct_names(requests))).await?;
+        Ok(DeniedTopics { key_id: call.key_id(), result })
     }
 
     /// Rejects a request whose topic was not granted.
     pub fn check(&self, partition: u32, request: &ScheduleRequest) -> Result<(), Error> {
-        let Verdict { denied, max } = &self.verdict;
-        if denied.is_empty() || denied.binary_search(&name(&request.namespace, &request.topic)).is_err() {
+        let ClaimResult { denied, max } = &self.result;
+        if denied.is_empty() || denied.binary_search(&qualified_name(&request.namespace, &request.topic)).is_err() {
             return Ok(());
         }
         let (kind, remedy) = match *max as usize {
@@ -80,7 +82,7 @@ impl Denied {
 }
 
 /// The topics that count against the limits of a key.
-pub struct Usage {
+pub struct TopicUsage {
     /// See [`ACTIVE_MAX`].
     pub active: usize,
     /// See [`RETAINED_MAX`].
@@ -89,100 +91,118 @@ pub struct Usage {
     pub namespace: Option<String>,
 }
 
-impl Usage {
+impl TopicUsage {
     /// Counts the topics of a key, in the partitions that respond.
-    pub async fn of(node: &Node, scope: Scope) -> Usage {
-        let mut account = Account::default();
-        account.update(Instant::now(), survey(node, &scope.into()).await);
-        let mut sizes = BTreeMap::<&str, usize>::new();
-        for (name, _) in account.states.iter().filter(|(_, state)| **state != State::Exempt) {
-            *sizes.entry(name.split('/').next().unwrap_or_default()).or_default() += 1;
+    pub async fn count(node: &Node, scope: KeyScope) -> TopicUsage {
+        let mut key_topics = KeyTopics::default();
+        key_topics.update(Instant::now(), survey(node, &scope.into()).await);
+        let mut count_by_namespace = BTreeMap::<&str, usize>::new();
+        for (name, _) in key_topics.states.iter().filter(|(_, state)| **state != TopicState::Exempt) {
+            *count_by_namespace.entry(name.split('/').next().unwrap_or_default()).or_default() += 1;
         }
-        let (active, retained) = account.counts();
-        let namespace = sizes.into_iter().find(|(_, size)| size * 2 > retained).map(|(name, _)| name.to_owned());
-        Usage { active, retained, namespace }
+        let (active, retained) = key_topics.counts();
+        let namespace =
+            count_by_namespace.into_iter().find(|(_, size)| size * 2 > retained).map(|(name, _)| name.to_owned());
+        TopicUsage { active, retained, namespace }
     }
 }
 
-fn name(namespace: &str, topic: &str) -> String {
-    format!("{}/{topic}", or_default(namespace))
+fn qualified_name(namespace: &str, topic: &str) -> String {
+    format!("{}/{topic}", namespace_or_default(namespace))
 }
 
 /// Returns the topics of the requests in order. It leaves out invalid names, which cannot be created.
 fn distinct_names(requests: &[ScheduleRequest]) -> Vec<String> {
-    let (mut seen, mut names) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut names = Vec::new();
     for ScheduleRequest { namespace, topic, .. } in requests {
         let validate = |v: &mut Violations| {
             v.namespace("namespace", namespace.clone());
             v.topic("topic", topic);
         };
-        if seen.insert((or_default(namespace), topic)) && Violations::check(validate).is_ok() {
-            names.push(name(namespace, topic));
+        if seen.insert((namespace_or_default(namespace), topic)) && Violations::check(validate).is_ok() {
+            names.push(qualified_name(namespace, topic));
         }
     }
     names
 }
 
-async fn claim(node: &Node, call: Call, patterns: Patterns, names: Vec<String>) -> Result<Verdict, Error> {
-    let (claim, first, me) = (Claim { patterns, names }, node.partition(0)?, node.raft().id());
-    let leader = first.leader();
-    if let Some(leader) = leader.filter(|leader| *leader != me) {
-        let asked = tokio::time::timeout(GRANT_WITHIN.min(call.left() / 2), node.at_node(leader, first, claim.clone()));
-        if let Ok(Ok(verdict)) = asked.await {
-            return Ok(verdict);
+async fn send_claim(
+    node: &Node,
+    call: Call,
+    patterns: TopicPatterns,
+    names: Vec<String>,
+) -> Result<ClaimResult, Error> {
+    let claim = TopicClaim { patterns, names };
+    let partition_zero = node.partition(0)?;
+    let own_id = node.raft().id();
+    let leader = partition_zero.leader();
+    if let Some(leader) = leader.filter(|leader| *leader != own_id) {
+        let requests = tokio::time::timeout(
+            GRANT_WITHIN.min(call.time_left() / 2),
+            node.queries().query_node(leader, partition_zero, claim.clone()),
+        );
+        if let Ok(Ok(result)) = requests.await {
+            return Ok(result);
         }
     }
-    node.at_node(me, first, claim).await
+    node.queries().query_node(own_id, partition_zero, claim).await
 }
 
 /// Returns the matching topics of each partition, or `None` for one that does not respond.
-async fn survey(node: &Node, patterns: &Patterns) -> Vec<Option<Matches>> {
-    let mut asked = Vec::new();
+async fn survey(node: &Node, patterns: &TopicPatterns) -> Vec<Option<MatchingTopics>> {
+    let mut requests = Vec::new();
     for partition in node.partitions() {
-        asked.push(async move {
+        requests.push(async move {
             if !partition.has_leader() {
                 return None;
             }
-            let answer = node.at(partition, patterns, Call::within(SURVEY_WITHIN));
+            let answer = node.query_partition(partition, patterns, Call::with_timeout(SURVEY_WITHIN));
             tokio::time::timeout(SURVEY_WITHIN, answer).await.ok()?.ok()
         });
     }
-    join_all(asked).await
+    join_all(requests).await
 }
 
 /// The topics of the keys that have the same patterns.
 #[derive(Default)]
-struct Account {
+struct KeyTopics {
     /// When the latest survey began.
-    surveyed: Option<Instant>,
+    surveyed_at: Option<Instant>,
     /// The latest response of each partition.
-    partitions: BTreeMap<usize, Matches>,
+    partitions: BTreeMap<usize, MatchingTopics>,
     /// The highest state of each topic in any partition.
-    states: BTreeMap<String, State>,
+    states: BTreeMap<String, TopicState>,
     /// The new names that no partition has reported, each with the time at which its call has ended.
     granted: BTreeMap<String, Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum State {
+enum TopicState {
+    /// All its triggers have ended.
     Retained,
+    /// It has triggers that have not ended.
     Active,
+    /// It is configured or built in, and counts against no limit.
     Exempt,
 }
 
-impl Account {
+impl KeyTopics {
     /// Returns whether the latest survey is recent enough for a claim that arrived at this time.
     fn can_decide(&self, names: &[String], arrived: Instant) -> bool {
         let is_known = |name: &String| self.states.contains_key(name) || self.granted.contains_key(name);
-        self.surveyed.is_some_and(|at| at > arrived || at + SURVEY_LASTS > arrived && names.iter().all(is_known))
+        self.surveyed_at.is_some_and(|at| at > arrived || at + SURVEY_LASTS > arrived && names.iter().all(is_known))
     }
 
-    fn update(&mut self, began: Instant, responses: Vec<Option<Matches>>) {
-        self.surveyed = Some(began);
-        self.partitions.extend(responses.into_iter().enumerate().filter_map(|(number, part)| Some((number, part?))));
+    fn update(&mut self, began: Instant, responses: Vec<Option<MatchingTopics>>) {
+        self.surveyed_at = Some(began);
+        self.partitions
+            .extend(responses.into_iter().enumerate().filter_map(|(number, response)| Some((number, response?))));
         self.states.clear();
-        for Matches { retained, active, exempt } in self.partitions.values() {
-            for (names, state) in [(retained, State::Retained), (active, State::Active), (exempt, State::Exempt)] {
+        for MatchingTopics { retained, active, exempt } in self.partitions.values() {
+            for (names, state) in
+                [(retained, TopicState::Retained), (active, TopicState::Active), (exempt, TopicState::Exempt)]
+            {
                 for name in names {
                     let highest = self.states.entry(name.clone()).or_insert(state);
                     *highest = state.max(*highest);
@@ -195,35 +215,36 @@ impl Account {
     /// Returns the counts for [`ACTIVE_MAX`] and [`RETAINED_MAX`].
     fn counts(&self) -> (usize, usize) {
         let count = |wanted| self.states.values().filter(|state| **state == wanted).count();
-        let active = count(State::Active) + self.granted.len();
-        (active, active + count(State::Retained))
+        let active = count(TopicState::Active) + self.granted.len();
+        (active, active + count(TopicState::Retained))
     }
 
     /// Grants new names in order, until a limit is reached.
-    fn grant(&mut self, names: Vec<String>, until: Instant) -> Verdict {
+    fn grant(&mut self, names: Vec<String>, until: Instant) -> ClaimResult {
         let (active, retained) = self.counts();
-        let [active_left, retained_left] = [ACTIVE_MAX.saturating_sub(active), RETAINED_MAX.saturating_sub(retained)];
-        let (mut left, max) =
+        let active_left = ACTIVE_MAX.saturating_sub(active);
+        let retained_left = RETAINED_MAX.saturating_sub(retained);
+        let (mut grants_left, max) =
             if active_left < retained_left { (active_left, ACTIVE_MAX) } else { (retained_left, RETAINED_MAX) };
         let mut denied = Vec::new();
         for name in names.into_iter().filter(|name| !self.states.contains_key(name)) {
             if !self.granted.contains_key(&name) {
-                if left == 0 {
+                if grants_left == 0 {
                     denied.push(name);
                     continue;
                 }
-                left -= 1;
+                grants_left -= 1;
             }
             self.granted.insert(name, until);
         }
         denied.sort();
-        Verdict { denied, max: max as u32 }
+        ClaimResult { denied, max: max as u32 }
     }
 }
 
 /// Asks a partition for the topics that the scope of a key matches.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-struct Patterns {
+struct TopicPatterns {
     #[prost(string, repeated, tag = "1")]
     namespaces: Vec<String>,
     #[prost(string, repeated, tag = "2")]
@@ -232,7 +253,7 @@ struct Patterns {
 
 /// The names of topics. Those that are deleted, or that only wait for the sweep, are left out.
 #[derive(prost::Message)]
-struct Matches {
+struct MatchingTopics {
     /// All their triggers have ended.
     #[prost(string, repeated, tag = "1")]
     retained: Vec<String>,
@@ -243,26 +264,28 @@ struct Matches {
     exempt: Vec<String>,
 }
 
-impl From<Scope> for Patterns {
-    fn from(Scope { namespaces, topics }: Scope) -> Patterns {
-        Patterns { namespaces, topics }
+impl From<KeyScope> for TopicPatterns {
+    fn from(KeyScope { namespaces, topics }: KeyScope) -> TopicPatterns {
+        TopicPatterns { namespaces, topics }
     }
 }
 
-impl Query for Patterns {
+impl Query for TopicPatterns {
     const NAME: &'static str = "topics.matching";
     /// A follower may not have seen a cancellation that the caller has just made.
     const LEADER_ONLY: bool = true;
-    type Response = Matches;
+    type Response = MatchingTopics;
 
-    async fn run(&self, replica: &Replica) -> Result<Matches, Error> {
-        let scope = Scope { namespaces: self.namespaces.clone(), topics: self.topics.clone() };
-        let is_wanted = |it: &&Topic| !it.deleted && scope.has_namespace(&it.namespace) && scope.has_topic(&it.name);
-        let (topics, now) = (replica.feed().topics(), replica.present());
+    async fn run(&self, replica: &Replica) -> Result<MatchingTopics, Error> {
+        let scope = KeyScope { namespaces: self.namespaces.clone(), topics: self.topics.clone() };
+        let is_wanted =
+            |topic: &&Topic| !topic.deleted && scope.has_namespace(&topic.namespace) && scope.has_topic(&topic.name);
+        let topics = replica.feed().topics();
+        let now = replica.current_time();
         replica.read_local(|rows| {
-            let mut matches = Matches::default();
+            let mut matches = MatchingTopics::default();
             for topic in topics.iter().filter(is_wanted) {
-                let name = name(&topic.namespace, &topic.name);
+                let name = qualified_name(&topic.namespace, &topic.name);
                 if topic.has_settings() || is_built_in(&topic.name) {
                     matches.exempt.push(name);
                 } else if read::unfinished_count(rows, topic.id)? > 0 {
@@ -278,15 +301,15 @@ impl Query for Patterns {
 
 /// Asks a node to grant the names that are new.
 #[derive(Clone, prost::Message)]
-struct Claim {
+struct TopicClaim {
     #[prost(message, required, tag = "1")]
-    patterns: Patterns,
+    patterns: TopicPatterns,
     #[prost(string, repeated, tag = "2")]
     names: Vec<String>,
 }
 
 #[derive(prost::Message)]
-struct Verdict {
+struct ClaimResult {
     /// Sorted.
     #[prost(string, repeated, tag = "1")]
     denied: Vec<String>,
@@ -295,24 +318,26 @@ struct Verdict {
     max: u32,
 }
 
-/// The lock is held during a survey, so that the claims that wait share the next one.
+/// The topics of all keys. The lock is held during a survey, so that the claims that wait share the next one.
 #[derive(Default)]
-struct Accounts(tokio::sync::Mutex<BTreeMap<Patterns, Account>>);
+struct TopicsByPatterns(tokio::sync::Mutex<BTreeMap<TopicPatterns, KeyTopics>>);
 
-impl NodeQuery for Claim {
+impl NodeQuery for TopicClaim {
     const NAME: &'static str = "topics.claim";
-    type Response = Verdict;
-    type State = (WeakNode, Accounts);
+    type Response = ClaimResult;
+    type State = (WeakNode, TopicsByPatterns);
 
-    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<Verdict, Error> {
-        let (node, arrived) = (state.0.upgrade().ok_or(Error::ShuttingDown)?, Instant::now());
-        let mut accounts = state.1.0.lock().await;
-        let account = accounts.entry(self.patterns.clone()).or_default();
-        if !account.can_decide(&self.names, arrived) {
+    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ClaimResult, Error> {
+        let (node, TopicsByPatterns(by_patterns)) = &*state;
+        let node = node.upgrade().ok_or(Error::ShuttingDown)?;
+        let arrived = Instant::now();
+        let mut by_patterns = by_patterns.lock().await;
+        let key_topics = by_patterns.entry(self.patterns.clone()).or_default();
+        if !key_topics.can_decide(&self.names, arrived) {
             let began = Instant::now();
-            account.update(began, survey(&node, &self.patterns).await);
+            key_topics.update(began, survey(&node, &self.patterns).await);
         }
-        Ok(account.grant(self.names, Instant::now() + node.config().call_timeout))
+        Ok(key_topics.grant(self.names, Instant::now() + node.config().call_timeout))
     }
 }
 
@@ -329,13 +354,14 @@ mod tests {
         numbers.map(|number| format!("shop/t{number:03}")).collect()
     }
 
-    fn part(retained: Range<usize>, active: Range<usize>, exempt: Range<usize>) -> Option<Matches> {
-        Some(Matches { retained: names(retained), active: names(active), exempt: names(exempt) })
+    fn part(retained: Range<usize>, active: Range<usize>, exempt: Range<usize>) -> Option<MatchingTopics> {
+        Some(MatchingTopics { retained: names(retained), active: names(active), exempt: names(exempt) })
     }
 
     #[test]
     fn a_granted_name_counts_until_a_partition_has_it_or_its_call_has_ended() {
-        let (mut account, now) = (Account::default(), Instant::now());
+        let mut account = KeyTopics::default();
+        let now = Instant::now();
         assert!(account.grant(names(0..100), now + CALL).denied.is_empty());
         assert_eq!(account.grant(names(50..200), now + CALL).denied, names(128..200));
         account.update(now, vec![part(0..10, 10..20, 0..0)]);
@@ -346,7 +372,8 @@ mod tests {
 
     #[test]
     fn existing_topics_stay_usable_at_either_limit() {
-        let (mut account, now) = (Account::default(), Instant::now());
+        let mut account = KeyTopics::default();
+        let now = Instant::now();
         account.update(now, vec![part(0..10, 10..300, 0..0), part(0..0, 0..5, 128..300)]);
         assert_eq!(account.counts(), (123, 128));
         assert_eq!(account.grant(names(0..310), now).denied, names(305..310));

@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::meter::BodyBudget;
-use super::{Limit, Trust};
+use super::{CallerTrust, PortLimit};
 use crate::config::PortLimits;
 
 /// The estimated memory of a request in flight, without its headers and body.
@@ -31,18 +31,19 @@ pub struct Port {
     slots: Arc<Semaphore>,
     /// The number of slots, free or taken. It is above `connections_max` only while that is being lowered.
     slot_count: AtomicUsize,
-    table: Mutex<Table>,
-    /// The sum of all [`Held`].
+    table: Mutex<ConnectionTable>,
+    /// The sum of all [`MemoryCharge`].
     held_bytes: AtomicUsize,
-    hits: [AtomicU64; Limit::ALL.len()],
+    hits: [AtomicU64; PortLimit::ALL.len()],
 }
 
 #[derive(Default)]
-struct Table {
+struct ConnectionTable {
     /// The connections that may be closed, by the order of their latest request.
     anonymous: BTreeMap<u64, Arc<Connection>>,
     next_position: u64,
-    /// The other connections, by the order in which they would lose their protection.
+    /// The other connections, by the order in which they would lose their protection. The key is whether the caller is
+    /// essential, and the connection's position.
     protected: BTreeMap<(bool, u64), Arc<Connection>>,
 }
 
@@ -51,7 +52,7 @@ pub struct Connection {
     pub port: Arc<Port>,
     /// Cancelled when the port needs the connection's slot or memory.
     pub evicted: CancellationToken,
-    /// The key in [`Table`]. This and `is_protected` change only under the table's lock.
+    /// The key in [`ConnectionTable`]. This and `is_protected` change only under the table's lock.
     position: AtomicU64,
     is_protected: AtomicBool,
     held_bytes: AtomicUsize,
@@ -60,29 +61,34 @@ pub struct Connection {
 }
 
 /// Counts a connection as open until it is dropped. It must live as long as the socket.
-pub struct Slot {
+pub struct ConnectionSlot {
     pub connection: Arc<Connection>,
     _permit: OwnedSemaphorePermit,
 }
 
 /// Memory that counts against `limits.anonymous_budget` until this is dropped.
-pub struct Held {
+pub struct MemoryCharge {
     connection: Arc<Connection>,
     bytes: usize,
 }
 
 /// A request in flight on an anonymous connection.
-pub struct InFlight(Held);
+pub struct InFlightRequest(MemoryCharge);
 
 impl Port {
-    pub(super) fn new(most: usize, anonymous_max: usize, limits: PortLimits, bodies: Arc<BodyBudget>) -> Arc<Port> {
+    pub(super) fn new(
+        connections_max: usize,
+        anonymous_max: usize,
+        limits: PortLimits,
+        bodies: Arc<BodyBudget>,
+    ) -> Arc<Port> {
         Arc::new(Port {
             limits,
-            connections_max: AtomicUsize::new(most),
+            connections_max: AtomicUsize::new(connections_max),
             bodies,
             anonymous_max,
-            slots: Arc::new(Semaphore::new(most)),
-            slot_count: AtomicUsize::new(most),
+            slots: Arc::new(Semaphore::new(connections_max)),
+            slot_count: AtomicUsize::new(connections_max),
             table: Mutex::default(),
             held_bytes: AtomicUsize::new(0),
             hits: Default::default(),
@@ -90,7 +96,7 @@ impl Port {
     }
 
     /// Returns a slot for a new connection. At the limit, it closes an anonymous connection and waits for its slot.
-    pub async fn admit(self: &Arc<Self>) -> Slot {
+    pub async fn admit(self: &Arc<Self>) -> ConnectionSlot {
         let permit = self.take_slot().await;
         let connection = Arc::new(Connection {
             port: self.clone(),
@@ -103,29 +109,29 @@ impl Port {
         });
         let mut table = self.table.lock();
         if table.anonymous.len() >= self.anonymous_max {
-            self.evict_oldest(&mut table, Limit::AnonymousConnections);
+            self.evict_oldest(&mut table, PortLimit::AnonymousConnections);
         }
         table.append(connection.clone());
-        Slot { connection, _permit: permit }
+        ConnectionSlot { connection, _permit: permit }
     }
 
     /// Changes the limit, and waits until the connections above it have closed. Calls must not overlap.
-    pub(super) async fn resize(&self, most: usize) {
-        self.connections_max.store(most, Relaxed);
+    pub(super) async fn resize(&self, connections_max: usize) {
+        self.connections_max.store(connections_max, Relaxed);
         {
             let mut table = self.table.lock();
-            while table.protected.len() > most * 7 / 8
+            while table.protected.len() > connections_max * 7 / 8
                 && let Some((_, connection)) = table.protected.pop_first()
             {
                 connection.is_protected.store(false, Relaxed);
                 table.append(connection);
             }
         }
-        while self.slot_count.load(Relaxed) > most {
+        while self.slot_count.load(Relaxed) > connections_max {
             self.take_slot().await.forget();
             self.slot_count.fetch_sub(1, Relaxed);
         }
-        self.slots.add_permits(most - self.slot_count.swap(most, Relaxed));
+        self.slots.add_permits(connections_max - self.slot_count.swap(connections_max, Relaxed));
     }
 
     async fn take_slot(&self) -> OwnedSemaphorePermit {
@@ -134,7 +140,7 @@ impl Port {
             if let Some(permit) = permit {
                 return permit;
             }
-            self.evict_oldest(&mut self.table.lock(), Limit::Connections);
+            self.evict_oldest(&mut self.table.lock(), PortLimit::Connections);
             permit =
                 tokio::time::timeout(CLOSING_TIME, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
         }
@@ -145,19 +151,19 @@ impl Port {
     }
 
     /// Counts a connection that was closed, or a request that was rejected.
-    pub fn hit(&self, limit: Limit) {
+    pub fn record_limit_hit(&self, limit: PortLimit) {
         self.hits[limit as usize].fetch_add(1, Relaxed);
     }
 
-    pub(super) fn hits(&self, limit: Limit) -> u64 {
+    pub(super) fn hits(&self, limit: PortLimit) -> u64 {
         self.hits[limit as usize].load(Relaxed)
     }
 
-    pub(super) fn open(&self) -> usize {
+    pub(super) fn open_count(&self) -> usize {
         self.slot_count.load(Relaxed).saturating_sub(self.slots.available_permits())
     }
 
-    pub(super) fn anonymous(&self) -> usize {
+    pub(super) fn anonymous_count(&self) -> usize {
         self.table.lock().anonymous.len()
     }
 
@@ -165,8 +171,9 @@ impl Port {
         self.held_bytes.load(Relaxed)
     }
 
-    /// Prefers a connection without a request in flight, but only in the older half: a new one has none either.
-    fn evict_oldest(&self, table: &mut Table, limit: Limit) {
+    /// Closes the oldest anonymous connection that has no request in flight, or else the oldest of all. It searches
+    /// only the older half, because a new connection has not sent its request yet.
+    fn evict_oldest(&self, table: &mut ConnectionTable, limit: PortLimit) {
         let mut older = table.anonymous.iter().take(table.anonymous.len() / 2);
         let chosen = older.find(|(_, connection)| !connection.is_busy()).or(table.anonymous.first_key_value());
         if let Some(position) = chosen.map(|(position, _)| *position) {
@@ -176,24 +183,25 @@ impl Port {
 
     fn evict_largest(&self) {
         let mut table = self.table.lock();
-        let held = table.anonymous.iter().map(|(position, one)| (one.held_bytes.load(Relaxed), *position));
+        let held =
+            table.anonymous.iter().map(|(position, connection)| (connection.held_bytes.load(Relaxed), *position));
         // Connections that are already closing are not in the table, so their memory closes no others.
         let is_over = held.clone().map(|(bytes, _)| bytes).sum::<usize>() > self.limits.anonymous_budget_bytes;
         let largest = held.min_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         if let Some((_, position)) = largest.filter(|_| is_over) {
-            self.evict(&mut table, position, Limit::AnonymousBudget);
+            self.evict(&mut table, position, PortLimit::AnonymousBudget);
         }
     }
 
-    fn evict(&self, table: &mut Table, position: u64, limit: Limit) {
+    fn evict(&self, table: &mut ConnectionTable, position: u64, limit: PortLimit) {
         if let Some(connection) = table.anonymous.remove(&position) {
-            self.hit(limit);
+            self.record_limit_hit(limit);
             connection.evicted.cancel();
         }
     }
 }
 
-impl Table {
+impl ConnectionTable {
     fn append(&mut self, connection: Arc<Connection>) {
         self.next_position += 1;
         connection.position.store(self.next_position, Relaxed);
@@ -212,37 +220,40 @@ impl Connection {
 
     /// Exempts the connection from eviction, if the share of such callers has room. The last eighth of the port is
     /// never protected, so a new caller can always get in.
-    pub(super) fn protect(&self, trust: Trust) {
+    pub(super) fn protect(&self, trust: CallerTrust) {
         let eighths = match trust {
             _ if self.is_protected() => return,
-            Trust::Anonymous => return,
-            Trust::Key => 6,
-            Trust::Essential => 7,
+            CallerTrust::Anonymous => return,
+            CallerTrust::Key => 6,
+            CallerTrust::Essential => 7,
         };
         let mut table = self.port.table.lock();
         if table.protected.len() < self.port.connections_max() * eighths / 8
-            && let Some(this) = table.remove(self)
+            && let Some(connection) = table.remove(self)
         {
-            table.protected.insert((trust == Trust::Essential, self.position.load(Relaxed)), this);
+            table.protected.insert((trust == CallerTrust::Essential, self.position.load(Relaxed)), connection);
             self.is_protected.store(true, Relaxed);
         }
     }
 
     /// Registers a request, unless the connection is protected.
-    pub fn begin_request<B>(self: &Arc<Self>, request: &http::Request<B>) -> Option<InFlight> {
+    pub fn begin_request<B>(self: &Arc<Self>, request: &http::Request<B>) -> Option<InFlightRequest> {
         if self.is_protected() {
             return None;
         }
         self.requests_begun.fetch_add(1, Relaxed);
         {
             let mut table = self.port.table.lock();
-            if let Some(this) = table.remove(self) {
-                table.append(this);
+            if let Some(connection) = table.remove(self) {
+                table.append(connection);
             }
         }
         let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
-        let header = |(name, value): (&http::HeaderName, &http::HeaderValue)| name.as_str().len() + value.len() + 128;
-        Some(InFlight(self.hold(REQUEST_BYTES + target + request.headers().iter().map(header).sum::<usize>())))
+        let header_bytes =
+            |(name, value): (&http::HeaderName, &http::HeaderValue)| name.as_str().len() + value.len() + 128;
+        Some(InFlightRequest(
+            self.charge_memory(REQUEST_BYTES + target + request.headers().iter().map(header_bytes).sum::<usize>()),
+        ))
     }
 
     /// Marks the connection as busy for the rest of its life. A WebSocket has no further requests.
@@ -251,7 +262,7 @@ impl Connection {
     }
 
     /// Resolves when the connection is anonymous and has had no request in flight for a whole `limits.idle_timeout`.
-    pub async fn idle(&self) {
+    pub async fn wait_until_idle(&self) {
         while !self.is_protected() {
             let ended = self.requests_ended.load(Relaxed);
             tokio::time::sleep(self.port.limits.idle_timeout).await;
@@ -263,10 +274,10 @@ impl Connection {
     }
 
     /// Counts memory. Over the budget, the port closes the anonymous connection that holds the most.
-    pub fn hold(self: &Arc<Self>, bytes: usize) -> Held {
-        let mut held = Held { connection: self.clone(), bytes: 0 };
-        held.grow(bytes);
-        held
+    pub fn charge_memory(self: &Arc<Self>, bytes: usize) -> MemoryCharge {
+        let mut charge = MemoryCharge { connection: self.clone(), bytes: 0 };
+        charge.grow(bytes);
+        charge
     }
 
     fn is_busy(&self) -> bool {
@@ -274,7 +285,7 @@ impl Connection {
     }
 }
 
-impl Held {
+impl MemoryCharge {
     pub(super) fn grow(&mut self, bytes: usize) {
         let port = &self.connection.port;
         self.bytes += bytes;
@@ -285,26 +296,26 @@ impl Held {
     }
 }
 
-impl InFlight {
+impl InFlightRequest {
     pub fn connection(&self) -> &Arc<Connection> {
         &self.0.connection
     }
 }
 
-impl Drop for Held {
+impl Drop for MemoryCharge {
     fn drop(&mut self) {
         self.connection.held_bytes.fetch_sub(self.bytes, Relaxed);
         self.connection.port.held_bytes.fetch_sub(self.bytes, Relaxed);
     }
 }
 
-impl Drop for InFlight {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         self.0.connection.requests_ended.fetch_add(1, Relaxed);
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut table = self.connection.port.table.lock();
         for is_essential in [false, true] {
@@ -325,11 +336,11 @@ pub(super) mod tests {
         Port::new(most, anonymous_max, limits, Arc::new(BodyBudget::new(1 << 20)))
     }
 
-    async fn admit(port: &Arc<Port>, count: usize) -> Vec<Slot> {
+    async fn admit(port: &Arc<Port>, count: usize) -> Vec<ConnectionSlot> {
         futures::future::join_all((0..count).map(|_| port.admit())).await
     }
 
-    fn evicted(slots: &[Slot]) -> Vec<usize> {
+    fn evicted(slots: &[ConnectionSlot]) -> Vec<usize> {
         (0..slots.len()).filter(|n| slots[*n].connection.evicted.is_cancelled()).collect()
     }
 
@@ -337,22 +348,22 @@ pub(super) mod tests {
     async fn keys_cannot_take_the_share_of_operators_or_the_way_in() {
         let port = port(16, 16);
         let slots = admit(&port, 16).await;
-        for (trust, expected) in [(Trust::Anonymous, 0), (Trust::Key, 12), (Trust::Essential, 14)] {
+        for (trust, expected) in [(CallerTrust::Anonymous, 0), (CallerTrust::Key, 12), (CallerTrust::Essential, 14)] {
             slots.iter().for_each(|slot| slot.connection.protect(trust));
             assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected()).count(), expected);
         }
         assert!(futures::poll!(std::pin::pin!(port.admit())).is_pending());
         assert_eq!(evicted(&slots), [14]);
         drop(slots);
-        assert_eq!((port.open(), port.anonymous(), port.table.lock().protected.len()), (0, 0, 0));
+        assert_eq!((port.open_count(), port.anonymous_count(), port.table.lock().protected.len()), (0, 0, 0));
     }
 
     #[tokio::test]
     async fn a_lower_limit_closes_anonymous_connections_first_and_those_of_operators_last() {
         let port = port(32, 32);
         let slots = admit(&port, 24).await;
-        slots[..4].iter().for_each(|slot| slot.connection.protect(Trust::Essential));
-        slots[4..20].iter().for_each(|slot| slot.connection.protect(Trust::Key));
+        slots[..4].iter().for_each(|slot| slot.connection.protect(CallerTrust::Essential));
+        slots[4..20].iter().for_each(|slot| slot.connection.protect(CallerTrust::Key));
         let evicted: Vec<_> = slots.iter().map(|slot| slot.connection.evicted.clone()).collect();
         for slot in slots {
             tokio::spawn(async move {
@@ -362,11 +373,11 @@ pub(super) mod tests {
         }
         port.resize(16).await;
         let closed: Vec<usize> = (0..24).filter(|n| evicted[*n].is_cancelled()).collect();
-        assert_eq!((closed, port.open()), (vec![4, 5, 6, 7, 20, 21, 22, 23], 16));
+        assert_eq!((closed, port.open_count()), (vec![4, 5, 6, 7, 20, 21, 22, 23], 16));
 
         port.resize(32).await;
         let _more = admit(&port, 16).await;
-        assert_eq!((port.open(), port.hits(Limit::Connections)), (32, 8));
+        assert_eq!((port.open_count(), port.hits(PortLimit::Connections)), (32, 8));
     }
 
     #[tokio::test]
@@ -376,14 +387,15 @@ pub(super) mod tests {
         let _watch = slots[0].connection.begin_request(&http::Request::new(()));
         slots.extend(admit(&port, 7).await);
         assert_eq!(evicted(&slots), [1, 2]);
-        assert_eq!(port.hits(Limit::AnonymousConnections), 2);
+        assert_eq!(port.hits(PortLimit::AnonymousConnections), 2);
     }
 
     #[tokio::test]
     async fn over_the_budget_only_the_largest_holder_is_closed() {
         let port = port(16, 16);
         let slots = admit(&port, 3).await;
-        let held = [(0, 100), (1, 900), (2, 100), (0, 100)].map(|(n, kib)| slots[n].connection.hold(kib << 10));
+        let held =
+            [(0, 100), (1, 900), (2, 100), (0, 100)].map(|(n, kib)| slots[n].connection.charge_memory(kib << 10));
         assert_eq!(evicted(&slots), [1]);
         drop(held);
         assert_eq!(port.held_bytes(), 0);
@@ -392,10 +404,10 @@ pub(super) mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_an_anonymous_connection_without_requests_is_idle() {
         let slots = admit(&port(16, 16), 3).await;
-        slots[0].connection.protect(Trust::Key);
+        slots[0].connection.protect(CallerTrust::Key);
         let _watch = slots[1].connection.begin_request(&http::Request::new(()));
         for (slot, expected) in slots.iter().zip([false, false, true]) {
-            let idle = tokio::time::timeout(Duration::from_secs(3_600), slot.connection.idle()).await;
+            let idle = tokio::time::timeout(Duration::from_secs(3_600), slot.connection.wait_until_idle()).await;
             assert_eq!(idle.is_ok(), expected);
         }
     }

@@ -9,55 +9,64 @@ use bytes::Bytes;
 use proto::limits::{self, Exceeded, Method};
 use tonic::Status;
 
-use super::Meter;
+use super::BodyMeter;
 use crate::error::Error;
 
 /// The method of the stream on which a node forwards calls. It is not a part of the public API.
 pub const FORWARD_PATH: &str = "/bosingak.internal.ForwardService/Forward";
 /// A gRPC message begins with a compression flag and its length.
 pub const PREFIX_BYTES: usize = 5;
-/// A message up to this size is not counted, because it takes little memory. Its handler checks the lists.
+/// A message up to this size takes little memory when it is decoded, so only its handler checks its lists.
 const UNCOUNTED_BYTES_MAX: usize = 128;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Rejects an encoded request whose lists exceed their limits. Returns the estimated memory that decoding adds.
-pub fn count(message: &str, bytes: &[u8]) -> Result<usize, Error> {
-    if bytes.len() <= UNCOUNTED_BYTES_MAX { Ok(0) } else { limits::check(message, bytes).map_err(exceeded) }
+pub fn check_list_limits(message: &str, bytes: &[u8]) -> Result<usize, Error> {
+    if bytes.len() <= UNCOUNTED_BYTES_MAX { Ok(0) } else { limits::check(message, bytes).map_err(list_limit_error) }
 }
 
 /// Converts an exceeded limit to the error of an invalid field.
-pub fn exceeded(limit: Exceeded) -> Error {
+pub fn list_limit_error(limit: Exceeded) -> Error {
     Error::invalid(limit.field, limit.expected)
 }
 
 /// The messages of one request.
-pub(super) struct Messages {
+pub(super) struct MessageSplitter {
     /// `None` for health checks, reflection and the methods between nodes. Their requests have no lists.
     method: Option<&'static Method>,
     /// `limits.message_bytes_max`.
     bytes_max: usize,
     is_stream: bool,
-    has_passed_one: bool,
+    has_returned_message: bool,
     /// Received bytes that have not been looked at.
     unread: Bytes,
     /// The start of a message that did not arrive in one piece.
     partial: Vec<u8>,
     /// The size of the current message with its prefix, once it has been admitted.
-    announced: Option<usize>,
+    announced_size: Option<usize>,
 }
 
-impl Messages {
+impl MessageSplitter {
     /// Returns `None` if the path is not that of a gRPC method. The path decides, because tonic decodes a request
     /// whatever its content type.
-    pub fn of(path: &str, bytes_max: usize) -> Option<Messages> {
+    pub fn for_path(path: &str, bytes_max: usize) -> Option<MessageSplitter> {
         if !path.starts_with("/bosingak.") && !path.starts_with("/grpc.") {
             return None;
         }
         let method = limits::method(path);
         let is_other_stream = || path == FORWARD_PATH || path.starts_with("/grpc.reflection.");
         let is_stream = method.map_or_else(is_other_stream, |method| method.is_stream);
-        let (unread, partial) = (Bytes::new(), Vec::new());
-        Some(Messages { method, bytes_max, is_stream, has_passed_one: false, unread, partial, announced: None })
+        let unread = Bytes::new();
+        let partial = Vec::new();
+        Some(MessageSplitter {
+            method,
+            bytes_max,
+            is_stream,
+            has_returned_message: false,
+            unread,
+            partial,
+            announced_size: None,
+        })
     }
 
     /// Returns whether the caller sends a stream. Its limits apply to each message, and it may pause between them.
@@ -66,7 +75,7 @@ impl Messages {
     }
 
     /// Returns whether a message has begun and is not complete.
-    pub fn is_within_one(&self) -> bool {
+    pub fn has_partial_message(&self) -> bool {
         !self.partial.is_empty()
     }
 
@@ -81,19 +90,19 @@ impl Messages {
     }
 
     /// Returns the next message, uncompressed and with its prefix, or `None` if more bytes are needed.
-    pub fn next(&mut self, meter: &Meter) -> Result<Option<Bytes>, Status> {
-        let size = match self.announced {
+    pub fn next(&mut self, meter: &BodyMeter) -> Result<Option<Bytes>, Status> {
+        let size = match self.announced_size {
             Some(size) => size,
             None => {
                 let Some(length) = self.read_prefix()? else { return Ok(None) };
-                if self.has_passed_one && !self.is_stream {
+                if self.has_returned_message && !self.is_stream {
                     return Err(Status::internal("expected only one message in a request of this method"));
                 }
                 self.check_size(length, meter, |max| {
                     Status::out_of_range(format!("expected a message of at most {max} bytes, got {length}"))
                 })?;
                 meter.add(PREFIX_BYTES + length)?;
-                *self.announced.insert(PREFIX_BYTES + length)
+                *self.announced_size.insert(PREFIX_BYTES + length)
             }
         };
         let mut message = if self.partial.is_empty() && self.unread.len() >= size {
@@ -103,12 +112,13 @@ impl Messages {
         } else {
             return Ok(None);
         };
-        (self.announced, self.has_passed_one) = (None, true);
+        self.announced_size = None;
+        self.has_returned_message = true;
         if message[0] == 1 {
             message = self.decompress(&message[PREFIX_BYTES..], meter)?;
         }
         if let Some(method) = self.method {
-            meter.add_decoded(count(method.request, &message[PREFIX_BYTES..])?)?;
+            meter.add_decoded(check_list_limits(method.request, &message[PREFIX_BYTES..])?)?;
         }
         Ok(Some(message))
     }
@@ -137,7 +147,12 @@ impl Messages {
     }
 
     /// Rejects a message that is too large for the node or for its method. `too_large` is the error for the former.
-    fn check_size(&self, size: usize, meter: &Meter, too_large: impl FnOnce(usize) -> Status) -> Result<(), Status> {
+    fn check_size(
+        &self,
+        size: usize,
+        meter: &BodyMeter,
+        too_large: impl FnOnce(usize) -> Status,
+    ) -> Result<(), Status> {
         // The meter rejects it, with an error that names the caller's own limit.
         if meter.anonymous_bytes_max().is_some_and(|max| size > max) {
             return Ok(());
@@ -154,7 +169,7 @@ impl Messages {
 
     /// Returns a decompressed message with its prefix. gzip data ends with its original size, so a message that is too
     /// large is rejected before it costs memory or time.
-    fn decompress(&self, compressed: &[u8], meter: &Meter) -> Result<Bytes, Status> {
+    fn decompress(&self, compressed: &[u8], meter: &BodyMeter) -> Result<Bytes, Status> {
         let Some(trailer) = compressed.last_chunk().filter(|_| compressed.starts_with(&GZIP_MAGIC)) else {
             return Err(Status::internal("expected gzip data in a message with the compression flag"));
         };
@@ -187,7 +202,7 @@ pub(super) mod tests {
     use tonic::Code;
 
     use super::*;
-    use crate::ports::Trust;
+    use crate::ports::CallerTrust;
     use crate::ports::connections::tests::port;
 
     const BATCH: &str = "/bosingak.v1.SchedulerService/BatchSchedule";
@@ -223,11 +238,17 @@ pub(super) mod tests {
     }
 
     /// Reads a body in parts, with a budget of 1 MiB. Returns its messages, and the used part of the budget.
-    async fn read(path: &str, trust: Trust, body: &[u8], part_bytes: usize) -> Result<(Vec<Bytes>, usize), Status> {
+    async fn read(
+        path: &str,
+        trust: CallerTrust,
+        body: &[u8],
+        part_bytes: usize,
+    ) -> Result<(Vec<Bytes>, usize), Status> {
         let slot = port(16, 16).admit().await;
-        let meter = Meter::new(slot.connection.clone());
+        let meter = BodyMeter::new(slot.connection.clone());
         meter.set_trust(trust);
-        let (mut messages, mut found) = (Messages::of(path, 8 * MIB).expect("gRPC"), Vec::new());
+        let mut messages = MessageSplitter::for_path(path, 8 * MIB).expect("gRPC");
+        let mut found = Vec::new();
         for part in body.chunks(part_bytes) {
             messages.receive(Bytes::copy_from_slice(part));
             while let Some(message) = messages.next(&meter)? {
@@ -244,14 +265,15 @@ pub(super) mod tests {
         let compressed: Vec<u8> = contents.iter().flat_map(|content| framed(1, &gzip(content))).collect();
         for body in [expected.concat(), compressed] {
             for part_bytes in (1..20).chain([body.len()]) {
-                assert_eq!(read(STREAM, Trust::Key, &body, part_bytes).await.expect("valid").0, expected);
+                assert_eq!(read(STREAM, CallerTrust::Key, &body, part_bytes).await.expect("valid").0, expected);
             }
         }
     }
 
     #[tokio::test]
     async fn a_message_is_rejected_before_it_is_passed_on() {
-        let (key, items) = (Trust::Key, b"\x0a\0".repeat(1_001));
+        let key = CallerTrust::Key;
+        let items = b"\x0a\0".repeat(1_001);
         for (path, trust, body, code, text) in [
             (BATCH, key, prefix(8 * MIB + 1), Code::OutOfRange, "at most 8388608 bytes"),
             (BATCH, key, claiming(8 * MIB + 1), Code::ResourceExhausted, "8388608 bytes after decompression"),
@@ -259,8 +281,8 @@ pub(super) mod tests {
             (SINGLE, key, claiming(4 * MIB + 1), Code::InvalidArgument, "at most 4194304 bytes"),
             (BATCH, key, prefix(4 * MIB + 1), Code::ResourceExhausted, "memory for request bodies"),
             (BATCH, key, claiming(MIB), Code::ResourceExhausted, "memory for request bodies"),
-            (BATCH, Trust::Anonymous, prefix(9 * MIB), Code::ResourceExhausted, "without an API key"),
-            (BATCH, Trust::Anonymous, claiming(MIB), Code::ResourceExhausted, "without an API key"),
+            (BATCH, CallerTrust::Anonymous, prefix(9 * MIB), Code::ResourceExhausted, "without an API key"),
+            (BATCH, CallerTrust::Anonymous, claiming(MIB), Code::ResourceExhausted, "without an API key"),
             (BATCH, key, claiming(10), Code::Internal, "expected gzip data"),
             (BATCH, key, claiming(2_000), Code::Internal, "expected gzip data"),
             (BATCH, key, framed(1, b"plain text"), Code::Internal, "expected gzip data"),
@@ -280,10 +302,10 @@ pub(super) mod tests {
         let item = proto::v1::ScheduleRequest { labels, ..Default::default() };
         for (count, expected) in [(100, 200_000..400_000), (1_000, MIB / 2..MIB * 3 / 4)] {
             let batch = proto::v1::BatchScheduleRequest { items: vec![item.clone(); count] }.encode_to_vec();
-            let (_, used) = read(BATCH, Trust::Key, &framed(0, &batch), MIB).await.expect("admitted");
+            let (_, used) = read(BATCH, CallerTrust::Key, &framed(0, &batch), MIB).await.expect("admitted");
             assert!(expected.contains(&used), "{count} items: {used} bytes");
         }
         let small = framed(0, &b"\x0a\0".repeat(1_000));
-        read(BATCH, Trust::Anonymous, &small, MIB).await.expect("anonymous_body_max limits only the bytes");
+        read(BATCH, CallerTrust::Anonymous, &small, MIB).await.expect("anonymous_body_max limits only the bytes");
     }
 }

@@ -13,6 +13,18 @@
 //! | anonymous, on a connection that a proxy shares with keys | 8/16 | 8/16 |
 //! | with a key | 15/16 | 12/16 |
 //! | node, executor, operator | 16/16 | 13/16 |
+//!
+//! Large bodies must not lock out the reports of executors. So each kind of request may fill the budget only up to a
+//! ceiling:
+//!
+//! ```text
+//! caller        large body   small body
+//! anonymous        8/16         8/16
+//! with a key      12/16        15/16
+//! essential       13/16        16/16
+//! ```
+//!
+//! An anonymous caller on an anonymous connection uses `limits.anonymous_budget` instead.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -23,8 +35,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use super::connections::{Connection, Held};
-use super::{Limit, Trust};
+use super::connections::{Connection, MemoryCharge};
+use super::{CallerTrust, PortLimit};
 use crate::error::Error;
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
@@ -47,8 +59,8 @@ impl BodyBudget {
         self.used.load(Relaxed)
     }
 
-    /// Returns the most that a decoded form brings one request to. Such a request still fits into its share beside
-    /// small ones, but two of them do not.
+    /// Returns the cap on the memory that decoding charges to one request, including its body. One such request fits
+    /// into the budget beside small ones, but two do not.
     fn request_bytes_max(&self) -> usize {
         self.bytes / 16 * 10
     }
@@ -60,13 +72,13 @@ impl BodyBudget {
     }
 
     /// Takes `bytes` for a body. Returns false if this caller's share is used up.
-    fn take(&self, bytes: usize, is_small: bool, trust: Trust) -> bool {
+    fn take(&self, bytes: usize, is_small: bool, trust: CallerTrust) -> bool {
         let sixteenths = match (trust, is_small) {
-            (Trust::Anonymous, _) => 8,
-            (Trust::Key, false) => 12,
-            (Trust::Essential, false) => 13,
-            (Trust::Key, true) => 15,
-            (Trust::Essential, true) => 16,
+            (CallerTrust::Anonymous, _) => 8,
+            (CallerTrust::Key, false) => 12,
+            (CallerTrust::Essential, false) => 13,
+            (CallerTrust::Key, true) => 15,
+            (CallerTrust::Essential, true) => 16,
         };
         let ceiling = self.bytes / 16 * sixteenths;
         self.used.fetch_update(Relaxed, Relaxed, |used| Some(used + bytes).filter(|used| *used <= ceiling)).is_ok()
@@ -75,7 +87,7 @@ impl BodyBudget {
 
 /// Why the node stopped reading a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rejection {
+pub enum BodyRejection {
     TooLarge { bytes_max: usize },
     TooSlow,
     BudgetFull,
@@ -83,62 +95,62 @@ pub enum Rejection {
 
 /// Counts the body of one request until its last clone is dropped. Every request has one in its extensions.
 #[derive(Clone)]
-pub struct Meter(Arc<Shared>);
+pub struct BodyMeter(Arc<Shared>);
 
 struct Shared {
     connection: Arc<Connection>,
-    state: Mutex<State>,
+    state: Mutex<MeterState>,
 }
 
-struct State {
-    trust: Trust,
+struct MeterState {
+    trust: CallerTrust,
     /// The size of the body, or of the current message of a stream.
     body_bytes: usize,
     /// The bytes of the [`BodyBudget`] that the body and its decoded form hold.
     budgeted_bytes: usize,
     /// The same for an anonymous caller on an anonymous connection.
-    held: Option<Held>,
-    /// The memory of the earlier messages of a stream that are [`Retained`].
+    anonymous_charge: Option<MemoryCharge>,
+    /// The memory of the earlier messages of a stream that are [`RetainedMessage`].
     retained_bytes: usize,
     /// The task that waits for `retained_bytes` to fall.
     reader: Option<Waker>,
-    rejection: Option<Rejection>,
+    rejection: Option<BodyRejection>,
 }
 
 /// A message of a stream that counts against the budget until this is dropped.
-pub struct Retained {
-    meter: Meter,
+pub struct RetainedMessage {
+    meter: BodyMeter,
     bytes: usize,
 }
 
-impl Meter {
-    pub fn new(connection: Arc<Connection>) -> Meter {
-        let state = State {
-            trust: Trust::Anonymous,
+impl BodyMeter {
+    pub fn new(connection: Arc<Connection>) -> BodyMeter {
+        let state = MeterState {
+            trust: CallerTrust::Anonymous,
             body_bytes: 0,
             budgeted_bytes: 0,
-            held: None,
+            anonymous_charge: None,
             retained_bytes: 0,
             reader: None,
             rejection: None,
         };
-        Meter(Arc::new(Shared { connection, state: Mutex::new(state) }))
+        BodyMeter(Arc::new(Shared { connection, state: Mutex::new(state) }))
     }
 
     /// Records the result of authentication, for the request and its connection. Until then the caller is anonymous.
-    pub fn set_trust(&self, trust: Trust) {
+    pub fn set_trust(&self, trust: CallerTrust) {
         self.0.state.lock().trust = trust;
         self.0.connection.protect(trust);
     }
 
     /// Counts more bytes of the body: received, announced or decompressed.
-    pub fn add(&self, bytes: usize) -> Result<(), Rejection> {
+    pub fn add(&self, bytes: usize) -> Result<(), BodyRejection> {
         let taken = self.0.take(&mut self.0.state.lock(), bytes, bytes);
         taken.map_err(|rejection| self.reject(rejection))
     }
 
     /// Counts the memory that decoding adds to the body. It never makes a request too large for an idle node.
-    pub(super) fn add_decoded(&self, bytes: usize) -> Result<(), Rejection> {
+    pub(super) fn add_decoded(&self, bytes: usize) -> Result<(), BodyRejection> {
         if bytes == 0 {
             return Ok(());
         }
@@ -150,31 +162,31 @@ impl Meter {
     }
 
     /// Keeps the newest message of a stream counted while its handler reads further ones.
-    pub fn retain(&self) -> Retained {
+    pub fn retain(&self) -> RetainedMessage {
         let mut state = self.0.state.lock();
         let bytes = std::mem::take(&mut state.budgeted_bytes);
         state.retained_bytes += bytes;
-        Retained { meter: self.clone(), bytes }
+        RetainedMessage { meter: self.clone(), bytes }
     }
 
     /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
     /// [retained](Self::retain) message, it does not hold up the stream.
-    pub fn detach(&self, decoded_bytes: usize) -> Result<Meter, Rejection> {
+    pub fn detach(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
         self.add_decoded(decoded_bytes)?;
         let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
-        let detached: Meter = Meter::new(self.0.connection.clone());
+        let detached: BodyMeter = BodyMeter::new(self.0.connection.clone());
         detached.0.state.lock().budgeted_bytes = bytes;
         Ok(detached)
     }
 
     /// Returns the reason if a limit ended the body.
-    pub fn rejection(&self) -> Option<Rejection> {
+    pub fn rejection(&self) -> Option<BodyRejection> {
         self.0.state.lock().rejection
     }
 
     /// Returns the size limit of the body if the caller is anonymous.
     pub(super) fn anonymous_bytes_max(&self) -> Option<usize> {
-        let is_anonymous = self.0.state.lock().trust == Trust::Anonymous;
+        let is_anonymous = self.0.state.lock().trust == CallerTrust::Anonymous;
         is_anonymous.then_some(self.0.connection.port.limits.anonymous_body_bytes_max)
     }
 
@@ -185,8 +197,9 @@ impl Meter {
     /// Releases the previous message of a stream, and resolves when few enough are retained to read the next one.
     /// Nothing is released for anonymous callers, whose limit applies to the whole body.
     pub(super) fn poll_next_message(&self, cx: &Context<'_>) -> Poll<()> {
-        let (bodies, mut state) = (self.0.bodies(), self.0.state.lock());
-        if state.trust != Trust::Anonymous {
+        let bodies = self.0.bodies();
+        let mut state = self.0.state.lock();
+        if state.trust != CallerTrust::Anonymous {
             bodies.used.fetch_sub(std::mem::take(&mut state.budgeted_bytes), Relaxed);
             state.body_bytes = 0;
         }
@@ -197,12 +210,12 @@ impl Meter {
         Poll::Pending
     }
 
-    pub(super) fn reject(&self, rejection: Rejection) -> Rejection {
+    pub(super) fn reject(&self, rejection: BodyRejection) -> BodyRejection {
         self.0.state.lock().rejection = Some(rejection);
-        self.0.connection.port.hit(match rejection {
-            Rejection::TooLarge { .. } => Limit::AnonymousBody,
-            Rejection::TooSlow => Limit::BodyTimeout,
-            Rejection::BudgetFull => Limit::BodyBudget,
+        self.0.connection.port.record_limit_hit(match rejection {
+            BodyRejection::TooLarge { .. } => PortLimit::AnonymousBody,
+            BodyRejection::TooSlow => PortLimit::BodyTimeout,
+            BodyRejection::BudgetFull => PortLimit::BodyBudget,
         });
         rejection
     }
@@ -214,29 +227,31 @@ impl Shared {
     }
 
     /// Takes `bytes` of memory, of which `more_body_bytes` belong to the body itself.
-    fn take(&self, state: &mut State, bytes: usize, more_body_bytes: usize) -> Result<(), Rejection> {
-        let (connection, body_bytes) = (&self.connection, state.body_bytes + more_body_bytes);
-        let (is_anonymous, bytes_max) =
-            (state.trust == Trust::Anonymous, connection.port.limits.anonymous_body_bytes_max);
+    fn take(&self, state: &mut MeterState, bytes: usize, more_body_bytes: usize) -> Result<(), BodyRejection> {
+        let connection = &self.connection;
+        let body_bytes = state.body_bytes + more_body_bytes;
+        let is_anonymous = state.trust == CallerTrust::Anonymous;
+        let bytes_max = connection.port.limits.anonymous_body_bytes_max;
         if is_anonymous && body_bytes > bytes_max {
-            return Err(Rejection::TooLarge { bytes_max });
+            return Err(BodyRejection::TooLarge { bytes_max });
         }
         let is_small = body_bytes <= SMALL_BYTES_MAX && state.budgeted_bytes + bytes <= SMALL_DECODED_BYTES_MAX;
         if is_anonymous && !connection.is_protected() {
-            state.held.get_or_insert_with(|| connection.hold(0)).grow(bytes);
+            state.anonymous_charge.get_or_insert_with(|| connection.charge_memory(0)).grow(bytes);
         } else if self.bodies().take(bytes, is_small, state.trust) {
             state.budgeted_bytes += bytes;
         } else {
-            return Err(Rejection::BudgetFull);
+            return Err(BodyRejection::BudgetFull);
         }
         state.body_bytes = body_bytes;
         Ok(())
     }
 }
 
-impl Drop for Retained {
+impl Drop for RetainedMessage {
     fn drop(&mut self) {
-        let (bodies, mut state) = (self.meter.0.bodies(), self.meter.0.state.lock());
+        let bodies = self.meter.0.bodies();
+        let mut state = self.meter.0.state.lock();
         bodies.used.fetch_sub(self.bytes, Relaxed);
         state.retained_bytes -= self.bytes;
         if let Some(reader) = state.reader.take() {
@@ -252,9 +267,9 @@ impl Drop for Shared {
     }
 }
 
-pub const TOO_SLOW: &str = "expected the whole request within limits.body_timeout";
+pub const TOO_SLOW_MESSAGE: &str = "expected the whole request within limits.body_timeout";
 
-pub fn too_large(bytes_max: usize) -> String {
+pub fn too_large_message(bytes_max: usize) -> String {
     format!("expected at most {bytes_max} bytes from a caller without an API key")
 }
 
@@ -262,12 +277,12 @@ pub fn budget_full() -> Error {
     Error::Overloaded { what: "the memory for request bodies", retry_after: Duration::from_secs(1) }
 }
 
-impl From<Rejection> for Status {
-    fn from(rejection: Rejection) -> Status {
+impl From<BodyRejection> for Status {
+    fn from(rejection: BodyRejection) -> Status {
         match rejection {
-            Rejection::TooLarge { bytes_max } => Status::resource_exhausted(too_large(bytes_max)),
-            Rejection::TooSlow => Status::deadline_exceeded(TOO_SLOW),
-            Rejection::BudgetFull => budget_full().into(),
+            BodyRejection::TooLarge { bytes_max } => Status::resource_exhausted(too_large_message(bytes_max)),
+            BodyRejection::TooSlow => Status::deadline_exceeded(TOO_SLOW_MESSAGE),
+            BodyRejection::BudgetFull => budget_full().into(),
         }
     }
 }
@@ -283,21 +298,21 @@ mod tests {
         let slot = port.admit().await;
         let mut meters = Vec::new();
         for (trust, kib, is_taken) in [
-            (Trust::Key, 768, true),
-            (Trust::Key, 129, false),
-            (Trust::Anonymous, 1, false),
-            (Trust::Key, 128, true),
-            (Trust::Key, 64, true),
-            (Trust::Key, 1, false),
-            (Trust::Essential, 64, true),
-            (Trust::Essential, 1, false),
+            (CallerTrust::Key, 768, true),
+            (CallerTrust::Key, 129, false),
+            (CallerTrust::Anonymous, 1, false),
+            (CallerTrust::Key, 128, true),
+            (CallerTrust::Key, 64, true),
+            (CallerTrust::Key, 1, false),
+            (CallerTrust::Essential, 64, true),
+            (CallerTrust::Essential, 1, false),
         ] {
-            let meter = Meter::new(slot.connection.clone());
+            let meter = BodyMeter::new(slot.connection.clone());
             meter.set_trust(trust);
             assert_eq!(meter.add(kib << 10).is_ok(), is_taken, "{trust:?} {kib}");
             meters.push(meter);
         }
         drop(meters);
-        assert_eq!((port.bodies.used(), port.hits(Limit::BodyBudget)), (0, 4));
+        assert_eq!((port.bodies.used(), port.hits(PortLimit::BodyBudget)), (0, 4));
     }
 }

@@ -23,17 +23,17 @@ mod stream;
 
 use std::sync::Arc;
 
+pub use connections::ConnectionSlot;
 pub(crate) use connections::Port;
-pub use connections::Slot;
-pub use messages::{FORWARD_PATH, PREFIX_BYTES, count, exceeded};
-pub use meter::{Meter, Retained};
+pub use messages::{FORWARD_PATH, PREFIX_BYTES, check_list_limits, list_limit_error};
+pub use meter::{BodyMeter, RetainedMessage};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;
 pub use stream::GuardedStream;
 
 use crate::config::{self, Config};
-use crate::metrics as m;
-use crate::metrics::gauges::Page;
+use crate::metrics;
+use crate::metrics::gauges::MetricsPage;
 use meter::BodyBudget;
 
 /// The automatic limit of the client port, if the limit of open files allows it.
@@ -43,7 +43,7 @@ const PEER_HANDSHAKES_MAX: usize = 128;
 
 /// How far the node trusts the caller of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trust {
+pub enum CallerTrust {
     /// The caller has no API key. This includes signed-in users, since anyone can sign up.
     Anonymous,
     /// The caller has an API key, or the node requires none.
@@ -54,7 +54,7 @@ pub enum Trust {
 
 /// A limit that a caller can hit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
+pub enum PortLimit {
     Connections,
     AnonymousConnections,
     AnonymousBudget,
@@ -66,18 +66,18 @@ pub enum Limit {
     BodyBudget,
 }
 
-impl Limit {
+impl PortLimit {
     /// Every limit, with its label in metrics.
-    const ALL: [(Limit, &str); 9] = [
-        (Limit::Connections, "connections_max"),
-        (Limit::AnonymousConnections, "anonymous_connections_max"),
-        (Limit::AnonymousBudget, "anonymous_budget"),
-        (Limit::FirstByte, "first_byte_timeout"),
-        (Limit::Idle, "idle_timeout"),
-        (Limit::HeadSize, "head_size"),
-        (Limit::BodyTimeout, "body_timeout"),
-        (Limit::AnonymousBody, "anonymous_body_max"),
-        (Limit::BodyBudget, "body_budget"),
+    const ALL: [(PortLimit, &str); 9] = [
+        (PortLimit::Connections, "connections_max"),
+        (PortLimit::AnonymousConnections, "anonymous_connections_max"),
+        (PortLimit::AnonymousBudget, "anonymous_budget"),
+        (PortLimit::FirstByte, "first_byte_timeout"),
+        (PortLimit::Idle, "idle_timeout"),
+        (PortLimit::HeadSize, "head_size"),
+        (PortLimit::BodyTimeout, "body_timeout"),
+        (PortLimit::AnonymousBody, "anonymous_body_max"),
+        (PortLimit::BodyBudget, "body_budget"),
     ];
 }
 
@@ -88,44 +88,47 @@ pub struct Ports {
     pub admin: Arc<Port>,
     bodies: Arc<BodyBudget>,
     /// The process's limit of open files.
-    files: usize,
+    open_files: usize,
     /// The limit of the client port while the stores need no more than their quarter of the files.
-    client_wanted: usize,
+    client_connections_wanted: usize,
 }
 
 impl Ports {
     /// Divides the process's open files among the ports. Fails if `limits.connections_max` does not fit.
     pub fn new(config: &Config) -> Result<Ports, config::Error> {
-        let (limits, files) = (config.port_limits, open_files_max());
-        let shares = FileShares::of(files, 0);
+        let limits = config.port_limits;
+        let open_files = open_files_max();
+        let shares = FileShares::divide(open_files, 0);
         let client = limits.connections_max.unwrap_or(shares.client.min(CLIENT_CONNECTIONS_DEFAULT));
         if client > shares.client {
             return Err(config::Error::Unusable(format!(
-                "limits.connections_max = {client}: expected at most {}, because this process may open {files} files; \
+                "limits.connections_max = {client}: expected at most {}, because this process may open {open_files} files; \
                  raise LimitNOFILE= or `ulimit -Hn`",
                 shares.client
             )));
         }
         let bodies = Arc::new(BodyBudget::new(limits.body_budget_bytes));
-        let port = |most, anonymous_max| Port::new(most, anonymous_max, limits, bodies.clone());
+        let port = |maximum, anonymous_max| Port::new(maximum, anonymous_max, limits, bodies.clone());
         Ok(Ports {
             client: port(client, limits.anonymous_connections_max),
             peers: port(shares.peers, PEER_HANDSHAKES_MAX),
             admin: port(shares.admin, shares.admin),
             bodies,
-            files,
-            client_wanted: client,
+            open_files,
+            client_connections_wanted: client,
         })
     }
 
     /// Limits the client port so that the stores can open `store_files`, and closes the connections above the limit.
-    pub(crate) async fn make_room(&self, store_files: u64) {
+    pub(crate) async fn reserve_store_files(&self, store_files: u64) {
         let store_files = usize::try_from(store_files).unwrap_or(usize::MAX);
-        self.client.resize(self.client_wanted.min(FileShares::of(self.files, store_files).client)).await;
+        self.client
+            .resize(self.client_connections_wanted.min(FileShares::divide(self.open_files, store_files).client))
+            .await;
     }
 
     /// Writes the metrics of the limits.
-    pub fn figures(&self, page: &mut Page) {
+    pub fn write_metrics(&self, page: &mut MetricsPage) {
         let ports = [("client", &self.client), ("peers", &self.peers), ("admin", &self.admin)];
         let mut by_port = |name, help, value: fn(&Port) -> usize| {
             page.gauge(name, help);
@@ -133,28 +136,28 @@ impl Ports {
                 page.value(&[("port", label.into())], value(port) as f64);
             }
         };
-        by_port(m::CONNECTIONS_OPEN, "Open connections. Labels: port.", Port::open);
-        by_port(m::CONNECTIONS_MAX, "Limit on open connections. Labels: port.", Port::connections_max);
+        by_port(metrics::CONNECTIONS_OPEN, "Open connections. Labels: port.", Port::open_count);
+        by_port(metrics::CONNECTIONS_MAX, "Limit on open connections. Labels: port.", Port::connections_max);
         by_port(
-            m::CONNECTIONS_ANONYMOUS,
+            metrics::CONNECTIONS_ANONYMOUS,
             "Anonymous connections, which the node may close to make room. Labels: port.",
-            Port::anonymous,
+            Port::anonymous_count,
         );
         let budgets = [
             ("body_budget", self.bodies.used(), self.client.limits.body_budget_bytes),
             ("anonymous_budget", self.client.held_bytes(), self.client.limits.anonymous_budget_bytes),
         ];
-        page.gauge(m::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
+        page.gauge(metrics::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
         for (budget, used, _) in budgets {
             page.value(&[("budget", budget.into())], used as f64);
         }
-        page.gauge(m::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
-        for (budget, _, most) in budgets {
-            page.value(&[("budget", budget.into())], most as f64);
+        page.gauge(metrics::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
+        for (budget, _, maximum) in budgets {
+            page.value(&[("budget", budget.into())], maximum as f64);
         }
-        page.counter(m::LIMIT_HITS, "Connections closed and requests rejected by a limit. Labels: port, limit.");
+        page.counter(metrics::LIMIT_HITS, "Connections closed and requests rejected by a limit. Labels: port, limit.");
         for (label, port) in ports {
-            for (limit, name) in Limit::ALL {
+            for (limit, name) in PortLimit::ALL {
                 page.value(&[("port", label.into()), ("limit", name.into())], port.hits(limit) as f64);
             }
         }
@@ -171,11 +174,14 @@ struct FileShares {
 }
 
 impl FileShares {
-    fn of(files: usize, store_files: usize) -> FileShares {
+    fn divide(open_files: usize, store_files: usize) -> FileShares {
         FileShares {
-            client: (files / 2).saturating_sub(128).saturating_sub(store_files.saturating_sub(files / 4)).max(16),
-            peers: (files / 16).clamp(32, 4_096),
-            admin: (files / 32).clamp(16, 256),
+            client: (open_files / 2)
+                .saturating_sub(128)
+                .saturating_sub(store_files.saturating_sub(open_files / 4))
+                .max(16),
+            peers: (open_files / 16).clamp(32, 4_096),
+            admin: (open_files / 32).clamp(16, 256),
         }
     }
 }
@@ -194,12 +200,12 @@ mod tests {
 
     #[test]
     fn connections_leave_files_for_the_stores_and_the_log() {
-        assert_eq!(FileShares::of(1_024, 0), FileShares { client: 384, peers: 64, admin: 32 });
+        assert_eq!(FileShares::divide(1_024, 0), FileShares { client: 384, peers: 64, admin: 32 });
         for files in [256, 1_024, 20_000, 1 << 20] {
-            let FileShares { client, peers, admin } = FileShares::of(files, files / 4);
+            let FileShares { client, peers, admin } = FileShares::divide(files, files / 4);
             assert!(client + peers + admin + files / 4 + 100 <= files, "{files}");
         }
-        assert_eq!([256, 512, 2_048].map(|stores| FileShares::of(1_024, stores).client), [384, 128, 16]);
+        assert_eq!([256, 512, 2_048].map(|stores| FileShares::divide(1_024, stores).client), [384, 128, 16]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use raft::{Accepted, Transport};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::{GuardedStream, Limit, Port, Trust};
+use super::{CallerTrust, GuardedStream, Port, PortLimit};
 use crate::security::tls::Tls;
 
 /// Shorter than the handshake deadline of `raft`, so that the metrics count the silent callers.
@@ -28,10 +28,11 @@ impl PeerTransport {
         let slot = self.port.admit().await;
         let deadline = Instant::now() + self.port.limits.first_byte_timeout.min(FIRST_BYTE_TIMEOUT_MAX);
         let handshake = tokio::time::timeout_at(deadline, self.tls.accept(stream));
-        let ended = slot.connection.evicted.run_until_cancelled(handshake).await;
-        let accepted =
-            ended.ok_or(io::ErrorKind::ConnectionAborted)?.inspect_err(|_| self.port.hit(Limit::FirstByte))??;
-        let trust = if accepted.node.is_some() { Trust::Essential } else { Trust::Key };
+        let unless_evicted = slot.connection.evicted.run_until_cancelled(handshake).await;
+        let accepted = unless_evicted
+            .ok_or(io::ErrorKind::ConnectionAborted)?
+            .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByte))??;
+        let trust = if accepted.node.is_some() { CallerTrust::Essential } else { CallerTrust::Key };
         let stream = GuardedStream::expecting(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
         Ok(Accepted { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })
     }

@@ -1,4 +1,4 @@
-//! A request body with a deadline, whose bytes are counted by a [`Meter`].
+//! A request body with a deadline, whose bytes are counted by a [`BodyMeter`].
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,9 +10,9 @@ use tokio::time::Sleep;
 use tonic::Status;
 use tower::BoxError;
 
-use super::Meter;
-use super::messages::Messages;
-use super::meter::Rejection;
+use super::BodyMeter;
+use super::messages::MessageSplitter;
+use super::meter::BodyRejection;
 
 /// Each time this many bytes arrive, the deadline moves by one second, so a large batch may use a slow link.
 const BYTES_PER_EXTRA_SECOND: usize = 64 << 10;
@@ -23,9 +23,9 @@ const BYTES_PER_EXTRA_SECOND: usize = 64 << 10;
 /// within their limits.
 pub struct MeteredBody<B> {
     body: B,
-    meter: Meter,
+    meter: BodyMeter,
     /// `None`: the request is not for a gRPC method.
-    messages: Option<Messages>,
+    messages: Option<MessageSplitter>,
     /// Set when the handler first has to wait.
     deadline: Option<Pin<Box<Sleep>>>,
     /// Received bytes that have not yet extended the deadline.
@@ -33,12 +33,18 @@ pub struct MeteredBody<B> {
 }
 
 impl<B> MeteredBody<B> {
-    pub fn new(body: B, path: &str, meter: Meter, message_bytes_max: usize) -> MeteredBody<B> {
-        MeteredBody { body, meter, messages: Messages::of(path, message_bytes_max), deadline: None, credit_bytes: 0 }
+    pub fn new(body: B, path: &str, meter: BodyMeter, message_bytes_max: usize) -> MeteredBody<B> {
+        MeteredBody {
+            body,
+            meter,
+            messages: MessageSplitter::for_path(path, message_bytes_max),
+            deadline: None,
+            credit_bytes: 0,
+        }
     }
 
     fn is_between_messages_of_stream(&self) -> bool {
-        self.messages.as_ref().is_some_and(|messages| messages.is_stream() && !messages.is_within_one())
+        self.messages.as_ref().is_some_and(|messages| messages.is_stream() && !messages.has_partial_message())
     }
 
     /// Returns the next gRPC message among the received bytes.
@@ -46,7 +52,8 @@ impl<B> MeteredBody<B> {
         let Some(messages) = &mut self.messages else { return Ok(None) };
         let message = messages.next(&self.meter)?;
         if message.is_some() && messages.is_stream() {
-            (self.deadline, self.credit_bytes) = (None, 0);
+            self.deadline = None;
+            self.credit_bytes = 0;
         }
         Ok(message)
     }
@@ -70,7 +77,8 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
     type Error = BoxError;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let (this, failed) = (self.get_mut(), |status: Status| Poll::Ready(Some(Err(status.into()))));
+        let this = self.get_mut();
+        let failed = |status: Status| Poll::Ready(Some(Err(status.into())));
         // A handler asks for the next message only when it has dealt with the previous one, or has retained it.
         if this.is_between_messages_of_stream() {
             ready!(this.meter.poll_next_message(cx));
@@ -81,11 +89,11 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
             }
             let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) else {
                 ready!(this.poll_deadline(cx));
-                return failed(this.meter.reject(Rejection::TooSlow).into());
+                return failed(this.meter.reject(BodyRejection::TooSlow).into());
             };
             let data = match frame.transpose().map_err(Into::<BoxError>::into)?.map(Frame::into_data) {
                 Some(Ok(data)) => data,
-                _ if this.messages.as_ref().is_some_and(Messages::is_within_one) => {
+                _ if this.messages.as_ref().is_some_and(MessageSplitter::has_partial_message) => {
                     return failed(Status::internal("expected a complete message before the end of the request"));
                 }
                 Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
@@ -101,7 +109,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream() && self.messages.as_ref().is_none_or(Messages::is_empty)
+        self.body.is_end_stream() && self.messages.as_ref().is_none_or(MessageSplitter::is_empty)
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -121,7 +129,7 @@ mod tests {
     use super::*;
     use crate::ports::connections::tests::port;
     use crate::ports::messages::tests::{framed, padding};
-    use crate::ports::{Slot, Trust};
+    use crate::ports::{CallerTrust, ConnectionSlot};
 
     type Part = Result<Frame<Bytes>, Infallible>;
 
@@ -131,13 +139,14 @@ mod tests {
     struct Upload {
         sender: mpsc::UnboundedSender<Part>,
         body: MeteredBody<StreamBody<mpsc::UnboundedReceiver<Part>>>,
-        slot: Slot,
+        slot: ConnectionSlot,
     }
 
     impl Upload {
-        async fn new(path: &str, trust: Trust) -> Upload {
-            let (slot, (sender, receiver)) = (port(16, 16).admit().await, mpsc::unbounded());
-            let meter = Meter::new(slot.connection.clone());
+        async fn new(path: &str, trust: CallerTrust) -> Upload {
+            let slot = port(16, 16).admit().await;
+            let (sender, receiver) = mpsc::unbounded();
+            let meter = BodyMeter::new(slot.connection.clone());
             meter.set_trust(trust);
             Upload { sender, body: MeteredBody::new(StreamBody::new(receiver), path, meter, 4 << 20), slot }
         }
@@ -152,7 +161,7 @@ mod tests {
             frame.expect("open").expect("admitted").into_data().ok()
         }
 
-        async fn wait(&mut self, time: Duration) -> Option<Rejection> {
+        async fn wait(&mut self, time: Duration) -> Option<BodyRejection> {
             let frame = timeout(time, self.body.frame()).await;
             assert_eq!(matches!(frame, Ok(Some(Err(_)))), self.body.meter.rejection().is_some());
             self.body.meter.rejection()
@@ -165,7 +174,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_may_pause_between_messages_but_not_within_one() {
-        let mut upload = Upload::new(STREAM, Trust::Essential).await;
+        let mut upload = Upload::new(STREAM, CallerTrust::Essential).await;
         let message = framed(0, &padding(100_000));
         // Together they exceed the budget.
         for _ in 0..20 {
@@ -176,12 +185,12 @@ mod tests {
             assert_eq!((upload.wait(HOUR).await, upload.budgeted_bytes()), (None, 0));
         }
         upload.send(&framed(0, &[0; 95])[..10]);
-        assert_eq!((upload.wait(HOUR).await, upload.budgeted_bytes()), (Some(Rejection::TooSlow), 100));
+        assert_eq!((upload.wait(HOUR).await, upload.budgeted_bytes()), (Some(BodyRejection::TooSlow), 100));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_waits_while_its_handler_retains_too_much() {
-        let mut upload = Upload::new(STREAM, Trust::Key).await;
+        let mut upload = Upload::new(STREAM, CallerTrust::Key).await;
         upload.send(&framed(0, &padding(30_000)).repeat(3));
         let mut retained = Vec::new();
         while upload.next().await.is_some() {
@@ -195,7 +204,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_must_not_end_within_a_message() {
-        let mut upload = Upload::new(STREAM, Trust::Key).await;
+        let mut upload = Upload::new(STREAM, CallerTrust::Key).await;
         upload.send(&framed(0, &[0; 95])[..10]);
         upload.sender.close_channel();
         assert!(matches!(upload.body.frame().await, Some(Err(_))));
@@ -203,8 +212,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_upload_gets_more_time_but_a_trickle_does_not() {
-        for (part_bytes, expected) in [(BYTES_PER_EXTRA_SECOND, None), (1, Some(Rejection::TooSlow))] {
-            let mut upload = Upload::new("/v1/upload", Trust::Key).await;
+        for (part_bytes, expected) in [(BYTES_PER_EXTRA_SECOND, None), (1, Some(BodyRejection::TooSlow))] {
+            let mut upload = Upload::new("/v1/upload", CallerTrust::Key).await;
             let mut rejection = upload.wait(Duration::from_secs(25)).await;
             for _ in 0..10 {
                 if rejection.is_none() {

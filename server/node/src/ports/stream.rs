@@ -8,8 +8,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
-use super::connections::Held;
-use super::{Limit, Slot, Trust};
+use super::connections::MemoryCharge;
+use super::{CallerTrust, ConnectionSlot, PortLimit};
 
 /// The estimated size of the write buffers of a connection whose caller does not read.
 const BLOCKED_BYTES: usize = 768 << 10;
@@ -17,41 +17,41 @@ const BLOCKED_BYTES: usize = 768 << 10;
 /// A stream that fails when its caller stays silent, or when the port evicts it.
 pub struct GuardedStream {
     stream: Box<dyn raft::Connection>,
-    slot: Slot,
-    greeting: Option<Greeting>,
+    slot: ConnectionSlot,
+    first_bytes: Option<FirstBytes>,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     /// Set while an anonymous caller does not read. The node then reads no further requests from it.
-    blocked: Option<Held>,
+    blocked: Option<MemoryCharge>,
     reader: Option<Waker>,
 }
 
 /// The first bytes, which must arrive in time.
-struct Greeting {
+struct FirstBytes {
     missing_bytes: usize,
     deadline: Pin<Box<Sleep>>,
-    earns: Trust,
+    earned_trust: CallerTrust,
 }
 
 impl GuardedStream {
     /// Expects one byte before `deadline`.
-    pub fn new(stream: Box<dyn raft::Connection>, slot: Slot, deadline: Instant) -> GuardedStream {
-        GuardedStream::expecting(stream, slot, deadline, 1, Trust::Anonymous)
+    pub fn new(stream: Box<dyn raft::Connection>, slot: ConnectionSlot, deadline: Instant) -> GuardedStream {
+        GuardedStream::expecting(stream, slot, deadline, 1, CallerTrust::Anonymous)
     }
 
-    /// Expects `bytes` before `deadline`, and then gives the connection the trust `earns`.
+    /// Expects `bytes` before `deadline`, and then gives the connection the trust `earned_trust`.
     pub(super) fn expecting(
         stream: Box<dyn raft::Connection>,
-        slot: Slot,
+        slot: ConnectionSlot,
         deadline: Instant,
         bytes: usize,
-        earns: Trust,
+        earned_trust: CallerTrust,
     ) -> GuardedStream {
         GuardedStream {
             stream,
-            greeting: Some(Greeting {
+            first_bytes: Some(FirstBytes {
                 missing_bytes: bytes,
                 deadline: Box::pin(tokio::time::sleep_until(deadline)),
-                earns,
+                earned_trust,
             }),
             evicted: Box::pin(slot.connection.evicted.clone().cancelled_owned()),
             slot,
@@ -61,11 +61,11 @@ impl GuardedStream {
     }
 
     fn note_read(&mut self, bytes: usize) {
-        let Some(greeting) = &mut self.greeting else { return };
-        greeting.missing_bytes = greeting.missing_bytes.saturating_sub(bytes);
-        if greeting.missing_bytes == 0 {
-            self.slot.connection.protect(greeting.earns);
-            self.greeting = None;
+        let Some(first_bytes) = &mut self.first_bytes else { return };
+        first_bytes.missing_bytes = first_bytes.missing_bytes.saturating_sub(bytes);
+        if first_bytes.missing_bytes == 0 {
+            self.slot.connection.protect(first_bytes.earned_trust);
+            self.first_bytes = None;
         }
     }
 
@@ -77,16 +77,16 @@ impl GuardedStream {
                 reader.wake();
             }
         } else if self.blocked.is_none() && !connection.is_protected() {
-            self.blocked = Some(connection.hold(BLOCKED_BYTES));
+            self.blocked = Some(connection.charge_memory(BLOCKED_BYTES));
         }
         written
     }
 
     /// Resolves when a read should wait no longer.
     fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
-        if self.greeting.as_mut().is_some_and(|greeting| greeting.deadline.as_mut().poll(cx).is_ready()) {
-            self.greeting = None;
-            self.slot.connection.port.hit(Limit::FirstByte);
+        if self.first_bytes.as_mut().is_some_and(|first_bytes| first_bytes.deadline.as_mut().poll(cx).is_ready()) {
+            self.first_bytes = None;
+            self.slot.connection.port.record_limit_hit(PortLimit::FirstByte);
             return Poll::Ready(io::ErrorKind::TimedOut.into());
         }
         self.evicted.as_mut().poll(cx).map(|()| io::ErrorKind::ConnectionAborted.into())
@@ -145,7 +145,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_anonymous_caller_that_does_not_read_is_not_read_from() {
-        let (port, (ours, mut theirs)) = (port(16, 16), tokio::io::duplex(4));
+        let port = port(16, 16);
+        let (ours, mut theirs) = tokio::io::duplex(4);
         let mut ours =
             GuardedStream::new(Box::new(ours), port.admit().await, Instant::now() + port.limits.idle_timeout);
         theirs.write_u8(7).await.expect("written");

@@ -7,6 +7,6 @@ pub const NAMESPACE: &str = crate::validate::RESERVED_NAMESPACE;
 pub const TOPIC: &str = "bosingak.canary";
 
 /// Returns whether this is the canary topic.
-pub fn is_own(topic: &Topic) -> bool {
+pub fn is_canary_topic(topic: &Topic) -> bool {
     topic.namespace == NAMESPACE && topic.name == TOPIC
 }

@@ -13,14 +13,14 @@ const KEPT_MAX: usize = 262_144;
 
 /// A change that a watch cannot find by scanning the triggers that became due.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub struct BufferedChange {
     /// The index of the entry that made the change, or of a slightly later one.
     pub index: u64,
-    pub what: Changed,
+    pub kind: ChangeKind,
 }
 
 #[derive(Clone, Debug)]
-pub enum Changed {
+pub enum ChangeKind {
     /// A command changed the state of a trigger.
     Trigger { namespace: Arc<str>, id: String },
     /// Overdue triggers fired because their topic was resumed or its rate limit let them pass.
@@ -33,9 +33,9 @@ pub enum Changed {
 
 /// Keeps the changes after an index in the buffer, up to a limit, until dropped.
 #[derive(Debug)]
-pub struct Hold(Arc<AtomicU64>);
+pub struct ChangeHold(Arc<AtomicU64>);
 
-impl Hold {
+impl ChangeHold {
     /// Releases the changes up to this index.
     pub fn advance(&self, index: u64) {
         self.0.store(index, Ordering::Relaxed);
@@ -44,26 +44,27 @@ impl Hold {
 
 /// The changes, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
-    kept: VecDeque<Change>,
+pub(crate) struct ChangeBuffer {
+    changes: VecDeque<BufferedChange>,
     /// Some changes up to this index have been dropped.
-    lost: u64,
+    dropped_up_to: u64,
     holds: Vec<Weak<AtomicU64>>,
 }
 
-impl Changes {
-    pub fn push(&mut self, change: Change) {
-        self.kept.push_back(change);
+impl ChangeBuffer {
+    pub fn push(&mut self, change: BufferedChange) {
+        self.changes.push_back(change);
     }
 
     /// Empties the buffer, and marks all changes up to `index` as dropped.
     pub fn restart(&mut self, index: u64) {
-        (self.kept, self.lost) = (VecDeque::new(), index);
+        self.changes = VecDeque::new();
+        self.dropped_up_to = index;
     }
 
     /// Keeps the changes after `index` until the result is dropped.
-    pub fn hold(&mut self, index: u64) -> Hold {
-        let hold = Hold(Arc::new(index.into()));
+    pub fn hold(&mut self, index: u64) -> ChangeHold {
+        let hold = ChangeHold(Arc::new(index.into()));
         self.holds.retain(|hold| hold.strong_count() > 0);
         self.holds.push(Arc::downgrade(&hold.0));
         hold
@@ -72,18 +73,19 @@ impl Changes {
     /// Drops the oldest changes that no watch needs. A watch that has already missed a change keeps none.
     pub fn trim(&mut self) {
         let holds = self.holds.iter().filter_map(Weak::upgrade).map(|hold| hold.load(Ordering::Relaxed));
-        let held = holds.filter(|index| *index >= self.lost).min().unwrap_or(u64::MAX);
-        while let Some(oldest) = self.kept.front()
-            && self.kept.len() > if oldest.index > held { KEPT_MAX } else { KEPT_MIN }
+        let held_after = holds.filter(|index| *index >= self.dropped_up_to).min().unwrap_or(u64::MAX);
+        while let Some(oldest) = self.changes.front()
+            && self.changes.len() > if oldest.index > held_after { KEPT_MAX } else { KEPT_MIN }
         {
-            self.lost = oldest.index;
-            self.kept.pop_front();
+            self.dropped_up_to = oldest.index;
+            self.changes.pop_front();
         }
     }
 
     /// Returns the changes after `index`, or `None` if some of them were dropped.
-    pub fn after(&self, index: u64) -> Option<impl Iterator<Item = &Change>> {
-        (index >= self.lost).then(|| self.kept.range(self.kept.partition_point(|change| change.index <= index)..))
+    pub fn after(&self, index: u64) -> Option<impl Iterator<Item = &BufferedChange>> {
+        (index >= self.dropped_up_to)
+            .then(|| self.changes.range(self.changes.partition_point(|change| change.index <= index)..))
     }
 }
 
@@ -93,13 +95,16 @@ mod tests {
 
     #[test]
     fn a_watch_that_stands_still_holds_memory_only_until_it_is_lost() {
-        let mut changes = Changes::default();
+        let mut changes = ChangeBuffer::default();
         let _hold = changes.hold(0);
         for index in 1..=KEPT_MAX as u64 + 2 {
-            changes.push(Change { index, what: Changed::Released { lane: LaneId::default(), after: Position::MIN } });
+            changes.push(BufferedChange {
+                index,
+                kind: ChangeKind::Released { lane: LaneId::default(), after: Position::MIN },
+            });
             changes.trim();
             assert_eq!(changes.after(0).is_some(), index <= KEPT_MAX as u64);
         }
-        assert_eq!(changes.kept.len(), KEPT_MIN);
+        assert_eq!(changes.changes.len(), KEPT_MIN);
     }
 }

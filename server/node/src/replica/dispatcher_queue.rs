@@ -21,17 +21,18 @@ pub(crate) struct Receiver {
 }
 
 pub(crate) fn channel() -> (Sender, Receiver) {
-    let ((sender, receiver), (wake, woken)) = (mpsc::unbounded_channel(), watch::channel(()));
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let (wake, woken) = watch::channel(());
     (Sender { entries: sender, wake, waiting: 0 }, Receiver { entries: receiver, wake: woken })
 }
 
 impl Sender {
     /// Queues entries, and wakes the dispatcher if they need it or `is_urgent`. Returns false if it has ended.
     pub fn send(&mut self, entries: Vec<AppliedEntry>, is_urgent: bool) -> bool {
-        self.waiting += entries.iter().map(|fed| 1 + fed.effects.len()).sum::<usize>();
-        let wakes = is_urgent || self.waiting > WAITING_MAX || !entries.iter().all(AppliedEntry::can_wait);
+        self.waiting += entries.iter().map(|entry| 1 + entry.effects.len()).sum::<usize>();
+        let must_wake = is_urgent || self.waiting > WAITING_MAX || !entries.iter().all(AppliedEntry::can_wait);
         let is_open = self.entries.send(entries).is_ok();
-        if wakes {
+        if must_wake {
             self.waiting = 0;
             self.wake.send_replace(());
         }

@@ -1,10 +1,13 @@
 //! Publishes a replica's applied entries to the rest of the node: the wheel, the leader's dispatcher and watches.
+//!
+//! The wheel counts distant triggers in coarse slots. When such a slot comes near, it is **split** into finer ones.
+//! That needs a count of its rows, which `recount` makes on another thread.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use leader::dues::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
 use scheduler::Topics;
-use scheduler::lane::{Class, LaneId, Position};
+use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::{Applied, Machine};
 use scheduler::record::Topic;
 use scheduler::reply::Effect;
@@ -14,16 +17,16 @@ use scheduler::wheel::Wheel;
 use tokio::sync::watch;
 
 use super::canary_topic;
-use super::change_buffer::{Change, Changed, Changes, Hold};
+use super::change_buffer::{BufferedChange, ChangeBuffer, ChangeHold, ChangeKind};
 use super::dispatcher_queue;
-use super::machine::Rows;
-use super::namespaces::Namespaces;
-use super::record_watchers::Records;
-use super::recount::{Recount, Recounter};
+use super::machine::RaftRows;
+use super::namespaces::NamespaceView;
+use super::record_watchers::RecordWatchers;
+use super::recount::{RecountRequest, Recounter};
 
 /// The position of a replica in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct ApplyProgress {
     /// The index of the last entry that is applied and readable.
     pub index: u64,
     /// The timestamp of that entry.
@@ -33,48 +36,48 @@ pub struct Progress {
 }
 
 /// The published state of one replica.
-pub struct Feed {
+pub struct ReplicaFeed {
     partition: u32,
-    inner: Mutex<Inner>,
-    progress: watch::Sender<Progress>,
+    state: Mutex<FeedState>,
+    progress: watch::Sender<ApplyProgress>,
     /// Notified when the list of topics is replaced.
     topics_changed: watch::Sender<()>,
-    records: Records,
-    triggers: Records,
-    namespaces: Namespaces,
+    record_watchers: RecordWatchers,
+    trigger_watchers: RecordWatchers,
+    namespaces: NamespaceView,
     recounter: Recounter,
     /// The number of state machines that publish here. While a replica is rebuilt there may be two.
-    machines: watch::Sender<usize>,
+    machine_count: watch::Sender<usize>,
 }
 
-struct Inner {
+struct FeedState {
     dues: DueTracker,
     /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
-    applying: bool,
+    is_applying: bool,
     dispatcher: Option<dispatcher_queue::Sender>,
     topics: Arc<Vec<Topic>>,
-    changes: Changes,
+    changes: ChangeBuffer,
 }
 
-impl Feed {
+impl ReplicaFeed {
     /// Creates the feed of a partition. `recounter` counts the rows for splits of the wheel.
-    pub fn new(partition: u32, recounter: Recounter) -> Arc<Feed> {
-        Arc::new(Feed {
+    pub fn new(partition: u32, recounter: Recounter) -> Arc<ReplicaFeed> {
+        Arc::new(ReplicaFeed {
             partition,
-            inner: Mutex::new(Inner {
+            state: Mutex::new(FeedState {
                 dues: DueTracker::default(),
-                applying: false,
+                is_applying: false,
                 dispatcher: None,
                 topics: Arc::default(),
-                changes: Changes::default(),
+                changes: ChangeBuffer::default(),
             }),
             progress: watch::Sender::default(),
             topics_changed: watch::Sender::default(),
-            records: Records::default(),
-            triggers: Records::default(),
-            namespaces: Namespaces::default(),
+            record_watchers: RecordWatchers::default(),
+            trigger_watchers: RecordWatchers::default(),
+            namespaces: NamespaceView::default(),
             recounter,
-            machines: watch::Sender::default(),
+            machine_count: watch::Sender::default(),
         })
     }
 
@@ -83,8 +86,8 @@ impl Feed {
     }
 
     /// Subscribes to the replica's progress. Subscribers are also notified, with an unchanged value, when the result of
-    /// [`Feed::next_entry`] may have changed.
-    pub fn progress(&self) -> watch::Receiver<Progress> {
+    /// [`ReplicaFeed::next_entry`] may have changed.
+    pub fn progress(&self) -> watch::Receiver<ApplyProgress> {
         self.progress.subscribe()
     }
 
@@ -94,33 +97,33 @@ impl Feed {
     }
 
     /// Returns the watchers of business records.
-    pub fn records(&self) -> &Records {
-        &self.records
+    pub fn record_watchers(&self) -> &RecordWatchers {
+        &self.record_watchers
     }
 
     /// Returns the watchers of triggers. They learn of every change by a command, but not of firing.
-    pub fn triggers(&self) -> &Records {
-        &self.triggers
+    pub fn trigger_watchers(&self) -> &RecordWatchers {
+        &self.trigger_watchers
     }
 
     /// Returns the settings and trigger counts of namespaces.
-    pub fn namespaces(&self) -> &Namespaces {
+    pub fn namespaces(&self) -> &NamespaceView {
         &self.namespaces
     }
 
     /// Marks the start of apply. Until `publish`, the store may be ahead of the feed.
-    pub(crate) fn applying(&self) {
-        self.lock().applying = true;
+    pub(crate) fn begin_apply(&self) {
+        self.lock().is_applying = true;
     }
 
     /// Publishes entries that are now readable in `store`, and empties `applied`.
     pub(crate) fn publish(self: &Arc<Self>, store: &raft::Store, applied: &mut Vec<Applied>, topics: &Topics) {
         let Some(last) = applied.last() else {
-            self.lock().applying = false;
+            self.lock().is_applying = false;
             return;
         };
-        let progress = Progress { index: last.index, watermark: last.watermark, level: last.level };
-        let Progress { watermark: before, level, .. } = *self.progress.borrow();
+        let progress = ApplyProgress { index: last.index, watermark: last.watermark, level: last.level };
+        let ApplyProgress { watermark: previous_watermark, level, .. } = *self.progress.borrow();
         if level != 0 && last.level > level {
             tracing::info!(
                 partition = self.partition,
@@ -129,103 +132,113 @@ impl Feed {
                 "switched to a higher feature level"
             );
         }
-        let mut inner = self.lock();
-        inner.applying = false;
+        let mut state = self.lock();
+        state.is_applying = false;
         let mut released = Vec::new();
-        let changes_topics = topics.len() != inner.topics.len()
-            || applied.iter().any(|one| one.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })));
+        let changes_topics = topics.len() != state.topics.len()
+            || applied
+                .iter()
+                .any(|entry| entry.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })));
         if changes_topics {
             let topics: Vec<Topic> = topics.iter().cloned().collect();
-            released = released_since(&inner.topics, &topics, before);
-            inner.topics = Arc::new(topics);
+            released = released_since(&state.topics, &topics, previous_watermark);
+            state.topics = Arc::new(topics);
             self.topics_changed.send_replace(());
         }
-        self.namespaces.follow(applied, &inner.topics);
-        // A watcher that starts after this check reads rows that already include these entries.
-        let has_trigger_watchers = !self.triggers.is_empty();
-        for one in applied.iter() {
-            for effect in &one.effects {
-                let Effect::Changed { namespace, id } = effect else { continue };
-                if id.contains(' ') {
-                    self.records.changed(namespace, id, one.index);
-                } else if has_trigger_watchers {
-                    self.triggers.changed(namespace, id, one.index);
-                }
-            }
-        }
-        let fed: Vec<AppliedEntry> = applied.drain(..).map(|one| inner.take_in(one)).collect();
+        self.namespaces.apply_entries(applied, &state.topics);
+        self.notify_watchers(applied);
+        let entries: Vec<AppliedEntry> = applied.drain(..).map(|entry| state.record_entry(entry)).collect();
         for (lane, after) in released {
-            inner.changes.push(Change { index: progress.index, what: Changed::Released { lane, after } });
+            state.changes.push(BufferedChange { index: progress.index, kind: ChangeKind::Released { lane, after } });
         }
-        inner.changes.trim();
-        self.begin_splits(&mut inner, store);
-        if let Some(dispatcher) = &mut inner.dispatcher
-            && !dispatcher.send(fed, changes_topics || progress.level != level)
+        state.changes.trim();
+        self.begin_splits(&mut state, store);
+        if let Some(dispatcher) = &mut state.dispatcher
+            && !dispatcher.send(entries, changes_topics || progress.level != level)
         {
-            inner.dispatcher = None;
+            state.dispatcher = None;
         }
-        // Send under the lock, so that `follow` returns the exact position at which its entries start.
+        // Send under the lock, so that `subscribe_dispatcher` returns the exact position at which its entries start.
         self.progress.send_replace(progress);
     }
 
+    /// Wakes the watchers of the changed records and triggers. Only the id of a business record contains a space.
+    fn notify_watchers(&self, applied: &[Applied]) {
+        // A watcher that starts after this check reads rows that already include these entries.
+        let has_trigger_watchers = !self.trigger_watchers.is_empty();
+        for entry in applied.iter() {
+            for effect in &entry.effects {
+                let Effect::Changed { namespace, id } = effect else { continue };
+                if id.contains(' ') {
+                    self.record_watchers.notify(namespace, id, entry.index);
+                } else if has_trigger_watchers {
+                    self.trigger_watchers.notify(namespace, id, entry.index);
+                }
+            }
+        }
+    }
+
     /// Reloads the feed after the store was replaced.
-    pub fn restored<D>(self: &Arc<Self>, store: &raft::Store, machine: &Machine<D>) -> Result<(), StoreError>
+    pub fn reload<D>(self: &Arc<Self>, store: &raft::Store, machine: &Machine<D>) -> Result<(), StoreError>
     where
         D: scheduler::domain::Domain,
     {
-        let progress = Progress { index: machine.applied(), watermark: machine.watermark(), level: machine.level() };
+        let progress =
+            ApplyProgress { index: machine.applied(), watermark: machine.watermark(), level: machine.level() };
         let topics = Arc::new(machine.topics().iter().cloned().collect());
-        self.namespaces.load(&Rows(store), &topics)?;
-        let mut inner = self.lock();
-        inner.dues.restore(&Rows(store))?;
-        inner.applying = false;
+        self.namespaces.load(&RaftRows(store), &topics)?;
+        let mut state = self.lock();
+        state.dues.restore(&RaftRows(store))?;
+        state.is_applying = false;
         // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
-        inner.dispatcher = None;
-        inner.changes.restart(progress.index);
-        inner.topics = topics;
+        state.dispatcher = None;
+        state.changes.restart(progress.index);
+        state.topics = topics;
         self.topics_changed.send_replace(());
-        self.begin_splits(&mut inner, store);
+        self.begin_splits(&mut state, store);
         self.progress.send_replace(progress);
         Ok(())
     }
 
     /// Counts a state machine that publishes here, until [`detach`](Self::detach).
     pub(super) fn attach(&self) {
-        self.machines.send_modify(|count| *count += 1);
+        self.machine_count.send_modify(|count| *count += 1);
     }
 
     pub(super) fn detach(&self) {
-        self.machines.send_modify(|count| *count -= 1);
+        self.machine_count.send_modify(|count| *count -= 1);
     }
 
     /// Watches the number of state machines that publish here.
-    pub(crate) fn machines(&self) -> watch::Receiver<usize> {
-        self.machines.subscribe()
+    pub(crate) fn watch_machine_count(&self) -> watch::Receiver<usize> {
+        self.machine_count.subscribe()
     }
 
     /// Forgets a replica that was removed, and wakes all watchers so that they notice. Does nothing while a state
     /// machine is attached, which may already be that of the next replica.
     pub(crate) fn clear(&self) {
-        // The closure runs under the lock of `machines`, so none can attach meanwhile.
-        self.machines.send_if_modified(|count| {
+        // The closure runs under the lock of `machine_count`, so none can attach meanwhile.
+        self.machine_count.send_if_modified(|count| {
             if *count == 0 {
                 self.namespaces.clear();
-                let mut inner = self.lock();
-                inner.dues.clear();
-                inner.changes.restart(u64::MAX);
-                (inner.applying, inner.dispatcher, inner.topics) = (false, None, Arc::default());
-                self.progress.send_replace(Progress::default());
-                self.records.wake_all();
+                let mut state = self.lock();
+                state.dues.clear();
+                state.changes.restart(u64::MAX);
+                state.is_applying = false;
+                state.dispatcher = None;
+                state.topics = Arc::default();
+                self.progress.send_replace(ApplyProgress::default());
+                self.record_watchers.wake_all();
             }
             false
         });
     }
 
     /// Subscribes the leader's dispatcher to every entry that is published after the returned position.
-    pub(crate) fn follow(&self) -> (Progress, dispatcher_queue::Receiver) {
+    pub(crate) fn subscribe_dispatcher(&self) -> (ApplyProgress, dispatcher_queue::Receiver) {
         let (sender, receiver) = dispatcher_queue::channel();
-        let mut inner = self.lock();
-        inner.dispatcher = Some(sender);
+        let mut state = self.lock();
+        state.dispatcher = Some(sender);
         let progress = *self.progress.borrow();
         (progress, receiver)
     }
@@ -237,19 +250,20 @@ impl Feed {
 
     /// Returns the number of triggers that are due after the watermark, in all lanes, without canaries.
     pub fn pending(&self) -> u64 {
-        let inner = self.lock();
-        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
-        let lanes = inner.dues.wheel().pending_by_lane();
-        let own: u64 = lanes.iter().filter(|(lane, _)| Some(lane.topic()) == own).map(|(_, count)| count).sum();
-        inner.dues.wheel().pending().saturating_sub(own)
+        let state = self.lock();
+        let canary_topic = state.canary_topic();
+        let lanes = state.dues.wheel().pending_by_lane();
+        let canaries: u64 =
+            lanes.iter().filter(|(lane, _)| Some(lane.topic()) == canary_topic).map(|(_, count)| count).sum();
+        state.dues.wheel().pending().saturating_sub(canaries)
     }
 
     /// Returns the number of triggers due in each of the 24 hours from `now`, without canaries. It is cheap, because it
     /// uses the wheel's counts.
     pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
-        let inner = self.lock();
-        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
-        inner.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != own)
+        let state = self.lock();
+        let canary_topic = state.canary_topic();
+        state.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != canary_topic)
     }
 
     /// Calls `read` on the wheel. Returns its result, the topics indexed by their local ids, and the matching snapshot
@@ -259,86 +273,90 @@ impl Feed {
         store: &raft::Store,
         read: impl Fn(&Wheel) -> T,
     ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
-        let inner = self.lock();
-        (!inner.applying).then(|| (read(inner.dues.wheel()), inner.topics.clone(), store.snapshot()))
+        let state = self.lock();
+        (!state.is_applying).then(|| (read(state.dues.wheel()), state.topics.clone(), store.snapshot()))
     }
 
     pub fn topics(&self) -> Arc<Vec<Topic>> {
         self.lock().topics.clone()
     }
 
-    /// Subscribes to changes of [`Feed::topics`].
+    /// Subscribes to changes of [`ReplicaFeed::topics`].
     pub(crate) fn topics_changed(&self) -> watch::Receiver<()> {
         self.topics_changed.subscribe()
     }
 
     /// Returns whether all changes after `index` are still buffered.
-    pub fn is_kept(&self, index: u64) -> bool {
+    pub fn has_changes_after(&self, index: u64) -> bool {
         self.lock().changes.after(index).is_some()
     }
 
     /// Returns the wanted changes after `index` in order, or `None` if some changes were dropped.
-    pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&Changed) -> bool) -> Option<Vec<Change>> {
-        let inner = self.lock();
-        Some(inner.changes.after(index)?.filter(|change| is_wanted(&change.what)).cloned().collect())
+    pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&ChangeKind) -> bool) -> Option<Vec<BufferedChange>> {
+        let state = self.lock();
+        Some(state.changes.after(index)?.filter(|change| is_wanted(&change.kind)).cloned().collect())
     }
 
     /// Keeps the changes after `index` for a watch.
-    pub fn hold(&self, index: u64) -> Hold {
+    pub fn hold_changes_after(&self, index: u64) -> ChangeHold {
         self.lock().changes.hold(index)
     }
 
     /// Finishes a split of the wheel whose rows have been counted.
     pub(crate) fn finish_split(self: &Arc<Self>, counting: SplitTask, counts: DueCounts, store: &raft::Store) {
-        let mut inner = self.lock();
-        let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
+        let mut state = self.lock();
+        let Some(drift) = state.dues.finish_split(counting, counts) else { return };
         if !drift.0.is_empty() {
             tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel's counts did not match the rows");
-            crate::metrics::count(crate::metrics::WHEEL_DRIFT);
+            crate::metrics::increment(crate::metrics::WHEEL_DRIFT);
         }
         // During apply the store may be ahead of the wheel. `publish` then begins the splits.
-        if !inner.applying {
-            self.begin_splits(&mut inner, store);
+        if !state.is_applying {
+            self.begin_splits(&mut state, store);
         }
-        drop(inner);
+        drop(state);
         // Nothing was applied, but the next entry may now be needed at a different time.
         self.progress.send_modify(|_| {});
     }
 
-    fn begin_splits(self: &Arc<Self>, inner: &mut Inner, store: &raft::Store) {
+    fn begin_splits(self: &Arc<Self>, state: &mut FeedState, store: &raft::Store) {
         let mut snapshot = None;
-        for counting in inner.dues.begin_splits() {
+        for counting in state.dues.begin_splits() {
             let snapshot = snapshot.get_or_insert_with(|| store.snapshot()).clone();
-            self.recounter.count(Recount { feed: self.clone(), counting, snapshot, store: store.clone() });
+            self.recounter.count(RecountRequest { feed: self.clone(), counting, snapshot, store: store.clone() });
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("a panic while feeding has been reported, and the state is lost")
+    fn lock(&self) -> MutexGuard<'_, FeedState> {
+        self.state.lock().expect("a panic while feeding has been reported, and the state is lost")
     }
 }
 
-impl Inner {
-    fn take_in(&mut self, applied: Applied) -> AppliedEntry {
+impl FeedState {
+    fn canary_topic(&self) -> Option<TopicId> {
+        self.topics.iter().find(|topic| canary_topic::is_canary_topic(topic)).map(|topic| topic.id)
+    }
+
+    fn record_entry(&mut self, applied: Applied) -> AppliedEntry {
         let index = applied.index;
         self.dues.handle_entry(applied, |namespace, id| {
             // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {
-                self.changes.push(Change { index, what: Changed::Trigger { namespace, id } });
+                self.changes.push(BufferedChange { index, kind: ChangeKind::Trigger { namespace, id } });
             }
         })
     }
 }
 
 /// Returns the lanes that have now fired further at `watermark` than before, each with its previous position.
-fn released_since(before: &[Topic], now: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
+fn released_since(old_topics: &[Topic], new_topics: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
     let mut released = Vec::new();
     // If a topic's id was reused, the new topic has no triggers that were held back.
-    for (old, new) in before.iter().zip(now) {
+    for (old, new) in old_topics.iter().zip(new_topics) {
         for class in [Class::High, Class::Normal, Class::Low] {
-            let passed = old.lanes[class as usize].fired_up_to(watermark);
-            if new.lanes[class as usize].fired_up_to(watermark) > passed {
-                released.push((new.lane(class), passed));
+            let fired_before = old.lanes[class as usize].fired_up_to(watermark);
+            if new.lanes[class as usize].fired_up_to(watermark) > fired_before {
+                released.push((new.lane(class), fired_before));
             }
         }
     }

@@ -15,14 +15,14 @@ use scheduler::reply::Reply;
 use scheduler::store::{Change, Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::feed::Feed;
+use super::feed::ReplicaFeed;
 
 /// The test build `bosingakd-next` cannot apply an entry that contains this text.
 const POISON: &[u8] = b"POISON-ENTRY-DRILL";
 
 /// The result of an entry, for its proposer.
 #[derive(Debug)]
-pub struct Answers {
+pub struct EntryReplies {
     /// The timestamp of the entry.
     pub time: Timestamp,
     /// One per command, in order.
@@ -30,19 +30,19 @@ pub struct Answers {
 }
 
 /// One partition's state machine.
-pub struct Adapter {
+pub struct PartitionMachine {
     machine: Machine<Domains>,
-    feed: Arc<Feed>,
+    feed: Arc<ReplicaFeed>,
     marks: Arc<RwLock<Marks>>,
     /// Entries that are applied but not yet readable.
     unpublished: Vec<Applied>,
 }
 
-impl Adapter {
+impl PartitionMachine {
     /// Creates a state machine that publishes its applied entries to `feed`.
-    pub fn new(feed: Arc<Feed>) -> Adapter {
+    pub fn new(feed: Arc<ReplicaFeed>) -> PartitionMachine {
         feed.attach();
-        Adapter {
+        PartitionMachine {
             machine: Machine::new(Domains),
             feed,
             marks: Arc::new(RwLock::new(Marks::default())),
@@ -51,21 +51,26 @@ impl Adapter {
     }
 }
 
-impl Drop for Adapter {
+impl Drop for PartitionMachine {
     fn drop(&mut self) {
         self.feed.detach();
     }
 }
 
-impl raft::StateMachine for Adapter {
-    type Reply = Answers;
+impl raft::StateMachine for PartitionMachine {
+    type Reply = EntryReplies;
 
-    fn apply(&mut self, store: &raft::Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Answers>, Halt> {
-        self.feed.applying();
+    fn apply(
+        &mut self,
+        store: &raft::Store,
+        entries: &[Committed],
+        batch: &mut Batch,
+    ) -> Result<Vec<EntryReplies>, Halt> {
+        self.feed.begin_apply();
         let started = std::time::Instant::now();
-        let rows = Rows(store);
+        let rows = RaftRows(store);
         let mut overlay = Overlay::new(&rows);
-        let mut answers = Vec::with_capacity(entries.len());
+        let mut entry_replies = Vec::with_capacity(entries.len());
         for entry in entries {
             if scheduler::upgrade::is_next_release() && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON)
             {
@@ -84,12 +89,12 @@ impl raft::StateMachine for Adapter {
                 }
             };
             let replies = std::mem::take(&mut applied.replies);
-            answers.push(Answers { time: applied.watermark, replies });
+            entry_replies.push(EntryReplies { time: applied.watermark, replies });
             self.unpublished.push(applied);
         }
-        write(&overlay, batch);
-        crate::metrics::applied(started.elapsed());
-        Ok(answers)
+        write_overlay(&overlay, batch);
+        crate::metrics::record_apply(started.elapsed());
+        Ok(entry_replies)
     }
 
     fn applied(&mut self, store: &raft::Store) {
@@ -99,12 +104,12 @@ impl raft::StateMachine for Adapter {
     fn restored(&mut self, store: &raft::Store) -> Result<(), Halt> {
         self.unpublished.clear();
         let halt = |error: StoreError| Halt { index: 0, reason: error.to_string() };
-        self.machine.restored(&Rows(store)).map_err(halt)?;
-        self.feed.restored(store, &self.machine).map_err(halt)
+        self.machine.restored(&RaftRows(store)).map_err(halt)?;
+        self.feed.reload(store, &self.machine).map_err(halt)
     }
 
     fn flushed(&mut self, durable: &raft::Snapshot) {
-        match retention::marks(&Rows(durable)) {
+        match retention::marks(&RaftRows(durable)) {
             Ok(marks) => *self.marks.write() = marks,
             // Keeping the older marks is safe: compaction only drops fewer rows.
             Err(error) => tracing::warn!(%error, "cannot read the retention marks for compaction"),
@@ -118,7 +123,7 @@ impl raft::StateMachine for Adapter {
 }
 
 /// Puts the changes of an overlay into a batch.
-pub fn write(overlay: &Overlay<'_>, batch: &mut Batch) {
+pub fn write_overlay(overlay: &Overlay<'_>, batch: &mut Batch) {
     batch.reserve(overlay.bytes());
     overlay.each_change(|change| write_change(change, batch));
 }
@@ -134,16 +139,16 @@ pub fn write_change(change: Change<'_>, batch: &mut Batch) {
 }
 
 /// Adapts a store or a snapshot to the scheduler's `Read` trait.
-pub struct Rows<'a, R = raft::Store>(pub &'a R);
+pub struct RaftRows<'a, R = raft::Store>(pub &'a R);
 
-impl<R: raft::ReadRows> Read for Rows<'_, R> {
+impl<R: raft::ReadRows> Read for RaftRows<'_, R> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.0.get(key).map_err(failed)
+        self.0.get(key).map_err(store_error)
     }
 
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
-        self.0.multi_get(&keys).map(Some).map_err(failed)
+        self.0.multi_get(&keys).map(Some).map_err(store_error)
     }
 
     fn scan(
@@ -154,12 +159,12 @@ impl<R: raft::ReadRows> Read for Rows<'_, R> {
     ) -> Result<(), StoreError> {
         // The id filter is built by a pass over all id rows, which would push the useful blocks out of the cache.
         if from.first() == Some(&scheduler::keys::ID) {
-            return self.0.scan_uncached(from, to, visit).map_err(failed);
+            return self.0.scan_uncached(from, to, visit).map_err(store_error);
         }
-        self.0.scan(from, to, visit).map_err(failed)
+        self.0.scan(from, to, visit).map_err(store_error)
     }
 }
 
-fn failed(error: raft::StoreError) -> StoreError {
+fn store_error(error: raft::StoreError) -> StoreError {
     StoreError(error.0)
 }

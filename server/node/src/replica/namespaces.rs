@@ -16,16 +16,16 @@ use scheduler::store::{Read, StoreError};
 
 /// The namespaces of one replica, as of the last entry that it applied.
 #[derive(Default)]
-pub struct Namespaces {
+pub struct NamespaceView {
     /// Most namespaces have no settings.
     settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
     /// The latest pause or resume of each namespace that has one with a stamp.
     pauses: Mutex<BTreeMap<String, SetPause>>,
-    counts: Mutex<Counts>,
+    counts: Mutex<TriggerCounts>,
 }
 
 #[derive(Default)]
-struct Counts {
+struct TriggerCounts {
     /// False before a replica has been opened, and after it has been removed.
     is_loaded: bool,
     topics: Arc<Vec<Topic>>,
@@ -35,7 +35,7 @@ struct Counts {
     by_namespace: BTreeMap<String, u64>,
 }
 
-impl Namespaces {
+impl NamespaceView {
     /// Returns the settings of a namespace, or `None` if it has no quota and is not sealed.
     pub fn settings(&self, namespace: &str) -> Option<Arc<NamespaceSettings>> {
         self.settings.lock().get(namespace).cloned()
@@ -61,8 +61,8 @@ impl Namespaces {
         if let Some(sum) = counts.by_namespace.get(namespace) {
             return Some(*sum);
         }
-        let own = counts.topics.iter().zip(&counts.by_topic).filter(|(topic, _)| topic.namespace == namespace);
-        let sum = own.map(|(_, count)| count).sum();
+        let in_namespace = counts.topics.iter().zip(&counts.by_topic).filter(|(topic, _)| topic.namespace == namespace);
+        let sum = in_namespace.map(|(_, count)| count).sum();
         counts.by_namespace.insert(namespace.to_owned(), sum);
         Some(sum)
     }
@@ -70,7 +70,7 @@ impl Namespaces {
     pub(super) fn clear(&self) {
         self.settings.lock().clear();
         self.pauses.lock().clear();
-        *self.counts.lock() = Counts::default();
+        *self.counts.lock() = TriggerCounts::default();
     }
 
     /// Reloads the settings and counts from the rows.
@@ -87,12 +87,12 @@ impl Namespaces {
         let stored = stored.into_iter();
         *self.settings.lock() = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
         *self.counts.lock() =
-            Counts { is_loaded: true, topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
+            TriggerCounts { is_loaded: true, topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
         Ok(())
     }
 
     /// Updates the view with applied entries. `topics` is the list after the last of them.
-    pub fn follow(&self, applied: &[Applied], topics: &Arc<Vec<Topic>>) {
+    pub fn apply_entries(&self, applied: &[Applied], topics: &Arc<Vec<Topic>>) {
         let mut counts = self.counts.lock();
         counts.topics = topics.clone();
         counts.by_topic.resize(topics.len(), 0);
@@ -111,15 +111,15 @@ impl Namespaces {
         if row.pause_stamp > 0 {
             self.pauses.lock().insert(row.namespace.clone(), row.stamped_pause());
         }
-        let mut all = self.settings.lock();
+        let mut by_namespace = self.settings.lock();
         match &row.settings {
-            Some(settings) => all.insert(row.namespace.clone(), Arc::new(settings.clone())),
-            None => all.remove(&row.namespace),
+            Some(settings) => by_namespace.insert(row.namespace.clone(), Arc::new(settings.clone())),
+            None => by_namespace.remove(&row.namespace),
         };
     }
 }
 
-impl Counts {
+impl TriggerCounts {
     fn add(&mut self, lane: LaneId, delta: i64) {
         if lane.class() != Class::Dead
             && let Some(count) = self.by_topic.get_mut(lane.topic().0 as usize)

@@ -6,34 +6,34 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-type Key = (String, String);
+type RecordKey = (String, String);
 
 /// The watchers of each record.
 #[derive(Clone, Debug, Default)]
-pub struct Records(Arc<Mutex<HashMap<Key, watch::Sender<u64>>>>);
+pub struct RecordWatchers(Arc<Mutex<HashMap<RecordKey, watch::Sender<u64>>>>);
 
 /// A watcher of one record. Dropping it unregisters it.
 #[derive(Debug)]
-pub struct Waiting {
-    records: Records,
-    key: Key,
+pub struct RecordWatcher {
+    records: RecordWatchers,
+    key: RecordKey,
     changes: watch::Receiver<u64>,
 }
 
-impl Records {
+impl RecordWatchers {
     /// Starts watching a record. `id` is the id in its change effects.
-    pub fn wait_for(&self, namespace: &str, id: &str) -> Waiting {
+    pub fn watch(&self, namespace: &str, id: &str) -> RecordWatcher {
         let key = (namespace.to_owned(), id.to_owned());
         let changes = self.0.lock().entry(key.clone()).or_default().subscribe();
-        Waiting { records: self.clone(), key, changes }
+        RecordWatcher { records: self.clone(), key, changes }
     }
 
     /// Notifies the watchers of a record. The entry at `index` changed it, and must be readable.
-    pub fn changed(&self, namespace: &str, id: &str, index: u64) {
+    pub fn notify(&self, namespace: &str, id: &str, index: u64) {
         // Most records change without a watcher, so avoid building the key.
-        let mut waiting = self.0.lock();
-        if !waiting.is_empty()
-            && let Some(watchers) = waiting.get_mut(&(namespace.to_owned(), id.to_owned()))
+        let mut by_record = self.0.lock();
+        if !by_record.is_empty()
+            && let Some(watchers) = by_record.get_mut(&(namespace.to_owned(), id.to_owned()))
         {
             watchers.send_replace(index);
         }
@@ -49,9 +49,9 @@ impl Records {
     }
 }
 
-impl Waiting {
+impl RecordWatcher {
     /// Returns the number of other watchers of the same record.
-    pub fn others(&self) -> usize {
+    pub fn other_watchers(&self) -> usize {
         self.records.0.lock().get(&self.key).map_or(0, |watchers| watchers.receiver_count() - 1)
     }
 
@@ -62,12 +62,12 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for RecordWatcher {
     fn drop(&mut self) {
-        let mut waiting = self.records.0.lock();
+        let mut by_record = self.records.0.lock();
         // The count still includes this watcher.
-        if waiting.get(&self.key).is_some_and(|watchers| watchers.receiver_count() <= 1) {
-            waiting.remove(&self.key);
+        if by_record.get(&self.key).is_some_and(|watchers| watchers.receiver_count() <= 1) {
+            by_record.remove(&self.key);
         }
     }
 }
@@ -80,13 +80,13 @@ mod tests {
 
     #[test]
     fn only_the_watchers_of_a_record_are_notified_and_none_leaks() {
-        let records = Records::default();
-        let mut one = records.wait_for("shop", "gift a");
-        let mut other = records.wait_for("shop", "gift b");
-        records.changed("shop", "gift a", 7);
+        let records = RecordWatchers::default();
+        let mut one = records.watch("shop", "gift a");
+        let mut other = records.watch("shop", "gift b");
+        records.notify("shop", "gift a", 7);
         assert!(one.changed().now_or_never().is_some());
         assert!(one.changed().now_or_never().is_none() && other.changed().now_or_never().is_none());
-        let twin = records.wait_for("shop", "gift a");
+        let twin = records.watch("shop", "gift a");
         drop(one);
         assert_eq!(records.0.lock().len(), 2, "the twin still waits");
         drop((twin, other));

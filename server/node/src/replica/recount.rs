@@ -4,13 +4,13 @@ use std::sync::{Arc, mpsc};
 
 use leader::dues::SplitTask;
 
-use super::feed::Feed;
-use super::machine::Rows;
+use super::feed::ReplicaFeed;
+use super::machine::RaftRows;
 
 /// A request to count the rows of one slot.
-pub struct Recount {
+pub struct RecountRequest {
     /// The feed that receives the result.
-    pub feed: Arc<Feed>,
+    pub feed: Arc<ReplicaFeed>,
     pub counting: SplitTask,
     /// The rows as they were when the split began.
     pub snapshot: raft::Snapshot,
@@ -20,18 +20,19 @@ pub struct Recount {
 
 /// Sends requests to the counting thread. The thread ends when the last clone is dropped.
 #[derive(Clone)]
-pub struct Recounter(mpsc::Sender<Recount>);
+pub struct Recounter(mpsc::Sender<RecountRequest>);
 
 impl Recounter {
     /// Starts the thread.
     pub fn start() -> std::io::Result<Recounter> {
-        let (sender, receiver) = mpsc::channel::<Recount>();
+        let (sender, receiver) = mpsc::channel::<RecountRequest>();
         std::thread::Builder::new().name("recount".into()).spawn(move || {
-            for Recount { feed, counting, snapshot, store } in receiver {
-                let (started, split) = (std::time::Instant::now(), counting.split);
-                match counting.count(&Rows(&snapshot)) {
+            for RecountRequest { feed, counting, snapshot, store } in receiver {
+let started = std::time::Instant::now();
+let split = counting.split;
+                match counting.count(&RaftRows(&snapshot)) {
                     Ok(counts) => {
-                        crate::metrics::recounted(started.elapsed());
+                        crate::metrics::record_recount(started.elapsed());
                         drop(snapshot);
                         feed.finish_split(counting, counts, &store);
                     }
@@ -46,8 +47,8 @@ impl Recounter {
         Ok(Recounter(sender))
     }
 
-    pub fn count(&self, work: Recount) {
+    pub fn count(&self, request: RecountRequest) {
         // The thread only ends when every sender is gone.
-        let _ = self.0.send(work);
+        let _ = self.0.send(request);
     }
 }

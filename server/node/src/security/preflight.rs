@@ -1,17 +1,17 @@
 //! The checks before a node opens a port or its data directory.
 
-use super::api_keys::Keys;
+use super::api_keys::ApiKeys;
 use super::payload_keys::Keyring;
 use super::tls::Tls;
 use super::vault::Vault;
 use crate::config::{Config, Error};
 
 /// Checks that the key and certificate files are usable, without changing anything.
-pub fn files(config: &Config) -> Result<(), Error> {
+pub fn check_files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
     Tls::open(config)?;
-    Keys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
-    Keyring::of(config.payload_key_directory.as_deref()).map_err(unusable)?;
+    ApiKeys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
+    Keyring::from_directory(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
         let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
         if !will_be_created {
@@ -28,7 +28,7 @@ pub(crate) fn may_create_gift_key(config: &Config) -> bool {
 
 /// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
 /// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
-pub fn founding(config: &Config) -> Result<(), Error> {
+pub fn check_bootstrap(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
     if is_exposed(config) && !config.tls_mode_is_set {
         missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";

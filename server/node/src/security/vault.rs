@@ -27,13 +27,13 @@ const HASH_BYTES: usize = 16;
 
 /// The derived keys; cheap to clone. `Debug` does not print them.
 #[derive(Clone)]
-pub struct Vault(Arc<Keys>);
+pub struct Vault(Arc<DerivedKeys>);
 
-struct Keys {
+struct DerivedKeys {
     seal: XChaCha20Poly1305,
-    find: Hmac<Sha256>,
+    lookup: Hmac<Sha256>,
     nonce: Hmac<Sha256>,
-    draw: Hmac<Sha256>,
+    secret: Hmac<Sha256>,
 }
 
 impl std::fmt::Debug for Vault {
@@ -45,7 +45,7 @@ impl std::fmt::Debug for Vault {
 /// The error for sealed data that belongs to another cluster or record, or is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decrypt the data: it was encrypted with another key, or it is damaged")]
-pub struct Unreadable;
+pub struct DecryptError;
 
 impl Vault {
     /// Reads the key from a file of 64 hexadecimal digits. With `create`, a missing file is created, readable only by
@@ -63,13 +63,13 @@ impl Vault {
     }
 
     pub fn new(key: [u8; KEY_BYTES]) -> Vault {
-        let key = keyed(&key);
+        let key = new_hmac(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
-        Vault(Arc::new(Keys {
+        Vault(Arc::new(DerivedKeys {
             seal: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
-            find: keyed(&derived("find")),
-            nonce: keyed(&derived("nonce")),
-            draw: keyed(&derived("draw")),
+            lookup: new_hmac(&derived("find")),
+            nonce: new_hmac(&derived("nonce")),
+            secret: new_hmac(&derived("draw")),
         }))
     }
 
@@ -81,12 +81,12 @@ impl Vault {
     /// Encrypts deterministically: the nonce is a keyed hash of the names, the id and the bytes. Decryption does not
     /// need the id, which only hides that two records have the same content.
     pub(crate) fn seal_repeatably(&self, names: &[&str], id: &str, bytes: &[u8]) -> Bytes {
-        let hash = mac(&self.0.draw, &[b"repeatable nonce", &joined(names), id.as_bytes(), bytes]);
+        let hash = mac(&self.0.secret, &[b"repeatable nonce", &join_names(names), id.as_bytes(), bytes]);
         self.seal_with(*hash.first_chunk().expect("24 of 32 bytes"), names, bytes)
     }
 
     fn seal_with(&self, nonce: [u8; NONCE_BYTES], names: &[&str], bytes: &[u8]) -> Bytes {
-        let aad = joined(names);
+        let aad = join_names(names);
         let payload = Payload { msg: bytes, aad: &aad };
         // This fails only for 256 GiB or more.
         let sealed = self.0.seal.encrypt(&XNonce::from(nonce), payload).unwrap_or_default();
@@ -94,35 +94,35 @@ impl Vault {
     }
 
     /// Decrypts a text that was sealed with this key and these names.
-    pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, Unreadable> {
-        String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| Unreadable)
+    pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, DecryptError> {
+        String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| DecryptError)
     }
 
     /// Decrypts bytes that were sealed with this key and these names.
-    pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, Unreadable> {
-        let (format, rest) = sealed.split_first().ok_or(Unreadable)?;
-        let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(Unreadable)?;
+    pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        let (format, rest) = sealed.split_first().ok_or(DecryptError)?;
+        let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(DecryptError)?;
         if *format != FORMAT {
-            return Err(Unreadable);
+            return Err(DecryptError);
         }
-        let aad = joined(names);
-        self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| Unreadable)
+        let aad = join_names(names);
+        self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| DecryptError)
     }
 
     /// Derives secret bytes from the key and these names.
-    pub fn draw(&self, names: &[&str]) -> [u8; KEY_BYTES] {
-        mac(&self.0.draw, &[&joined(names)])
+    pub fn derive_secret(&self, names: &[&str]) -> [u8; KEY_BYTES] {
+        mac(&self.0.secret, &[&join_names(names)])
     }
 
     /// Returns the keyed hash by which a secret is looked up.
     pub fn hash(&self, names: &[&str], text: &str) -> Bytes {
-        let mac = mac(&self.0.find, &[&joined(names), text.as_bytes()]);
+        let mac = mac(&self.0.lookup, &[&join_names(names), text.as_bytes()]);
         Bytes::copy_from_slice(&mac[..HASH_BYTES])
     }
 
     /// Returns a token for these names that only this cluster can generate.
     pub fn nonce(&self, names: &[&str]) -> String {
-        hex::encode(&mac(&self.0.nonce, &[&joined(names)])[..HASH_BYTES])
+        hex::encode(&mac(&self.0.nonce, &[&join_names(names)])[..HASH_BYTES])
     }
 
     /// Returns whether `given` is the [`nonce`](Self::nonce) of these names. The comparison takes constant time.
@@ -133,12 +133,12 @@ impl Vault {
 }
 
 /// Joins the names with zero bytes, which no name contains.
-fn joined(names: &[&str]) -> Vec<u8> {
+fn join_names(names: &[&str]) -> Vec<u8> {
     names.join("\0").into_bytes()
 }
 
 /// Prepares an HMAC state once, so that each hash only has to clone it.
-fn keyed(key: &[u8; KEY_BYTES]) -> Hmac<Sha256> {
+fn new_hmac(key: &[u8; KEY_BYTES]) -> Hmac<Sha256> {
     <Hmac<Sha256> as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length")
 }
 
@@ -153,15 +153,15 @@ fn mac(key: &Hmac<Sha256>, parts: &[&[u8]]) -> [u8; KEY_BYTES] {
 
 /// Writes a new key under another name first, so that an interrupted start leaves no empty key file.
 fn create_key(path: &Path) -> io::Result<()> {
-    let draft = path.with_extension(format!("{:016x}.part", rand::random::<u64>()));
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    let temporary = path.with_extension(format!("{:016x}.part", rand::random::<u64>()));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
     let written = file.write_all(hex::encode(rand::random::<[u8; KEY_BYTES]>()).as_bytes());
-    let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&draft, path) {
+    let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&temporary, path) {
         // Unlike a rename, a link does not replace the key of a node that was faster. Some file systems have no links.
-        Err(_) if !path.exists() => fs::rename(&draft, path),
+        Err(_) if !path.exists() => fs::rename(&temporary, path),
         _ => Ok(()),
     });
-    let _ = fs::remove_file(&draft);
+    let _ = fs::remove_file(&temporary);
     placed?;
     File::open(path.with_file_name("."))?.sync_all()
 }
@@ -175,13 +175,13 @@ mod tests {
         let vault = Vault::new([7; 32]);
         let sealed = vault.seal(&["shop", "g-1", "code"], "가나다");
         assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &sealed).as_deref(), Ok("가나다"));
-        assert_eq!(vault.open_sealed(&["shop", "g-2", "code"], &sealed), Err(Unreadable));
-        assert_eq!(Vault::new([8; 32]).open_sealed(&["shop", "g-1", "code"], &sealed), Err(Unreadable));
+        assert_eq!(vault.open_sealed(&["shop", "g-2", "code"], &sealed), Err(DecryptError));
+        assert_eq!(Vault::new([8; 32]).open_sealed(&["shop", "g-1", "code"], &sealed), Err(DecryptError));
         for at in 0..sealed.len() {
             let mut damaged = sealed.to_vec();
             damaged[at] ^= 1;
-            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &damaged), Err(Unreadable), "byte {at}");
-            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &sealed[..at]), Err(Unreadable));
+            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &damaged), Err(DecryptError), "byte {at}");
+            assert_eq!(vault.open_sealed(&["shop", "g-1", "code"], &sealed[..at]), Err(DecryptError));
         }
         assert_ne!(sealed, vault.seal(&["shop", "g-1", "code"], "가나다"), "nonces differ");
     }

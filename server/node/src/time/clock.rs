@@ -14,26 +14,26 @@ use crate::config::Config;
 /// A wall clock and a monotonic clock. They are either real, possibly with the wall clock running behind, or virtual
 /// and standing still until they are advanced. Clones share the same clock.
 #[derive(Clone, Debug)]
-pub struct Clock(Source);
+pub struct Clock(ClockSource);
 
 #[derive(Clone, Debug)]
-enum Source {
-    Real(Arc<Real>),
-    Virtual(Arc<Virtual>),
+enum ClockSource {
+    Real(Arc<RealClock>),
+    Virtual(Arc<VirtualClock>),
 }
 
 #[derive(Debug)]
-struct Real {
+struct RealClock {
     started: Instant,
     /// The initial lag of the wall clock behind the system clock.
-    behind_at_first: Delay,
+    initial_lag: Delay,
     /// The current lag. It never grows.
     behind_ms: AtomicU64,
     moved: watch::Sender<()>,
 }
 
 #[derive(Debug)]
-struct Virtual {
+struct VirtualClock {
     now: Mutex<ClockReading>,
     /// The real time of the last advance.
     moved_at: Mutex<Instant>,
@@ -41,7 +41,7 @@ struct Virtual {
 }
 
 /// Returns the system time, whichever clock the node uses. Certificates are checked against it.
-pub fn machine_time() -> std::time::SystemTime {
+pub fn system_time() -> std::time::SystemTime {
     std::time::UNIX_EPOCH + Duration::from_millis(Clock::real().wall().as_millis())
 }
 
@@ -55,44 +55,44 @@ impl Clock {
     pub fn behind(behind: Delay) -> Clock {
         let behind_ms = AtomicU64::new(behind.as_millis());
         let moved = watch::Sender::new(());
-        Clock(Source::Real(Arc::new(Real { started: Instant::now(), behind_at_first: behind, behind_ms, moved })))
+        Clock(ClockSource::Real(Arc::new(RealClock { started: Instant::now(), initial_lag: behind, behind_ms, moved })))
     }
 
     /// Returns a virtual clock that shows `start` until it is advanced. Its monotonic time advances with its wall time.
-    pub fn standing_at(start: Timestamp) -> Clock {
+    pub fn virtual_at(start: Timestamp) -> Clock {
         let now = Mutex::new(ClockReading { wall: start, mono: Duration::ZERO });
         let moved_at = Mutex::new(Instant::now());
-        Clock(Source::Virtual(Arc::new(Virtual { now, moved_at, moved: watch::Sender::new(()) })))
+        Clock(ClockSource::Virtual(Arc::new(VirtualClock { now, moved_at, moved: watch::Sender::new(()) })))
     }
 
     /// Returns the clock that the configuration selects.
-    pub fn of(config: &Config) -> Clock {
-        if config.virtual_clock { Clock::standing_now() } else { Clock::behind(delay(config.clock_behind)) }
+    pub fn from_config(config: &Config) -> Clock {
+        if config.virtual_clock { Clock::virtual_now() } else { Clock::behind(delay(config.clock_behind)) }
     }
 
     /// Returns a virtual clock that starts at the current time.
-    pub fn standing_now() -> Clock {
-        Clock::standing_at(wall())
+    pub fn virtual_now() -> Clock {
+        Clock::virtual_at(wall())
     }
 
     pub fn is_virtual(&self) -> bool {
-        matches!(self.0, Source::Virtual(_))
+        matches!(self.0, ClockSource::Virtual(_))
     }
 
     /// Returns the current lag behind the system clock, or `None` if this clock did not start with a lag.
-    pub fn behind_machine(&self) -> Option<Delay> {
+    pub fn lag(&self) -> Option<Delay> {
         match &self.0 {
-            Source::Real(clock) if clock.behind_at_first > Delay::ZERO => Some(clock.behind_now()),
+            ClockSource::Real(clock) if clock.initial_lag > Delay::ZERO => Some(clock.current_lag()),
             _ => None,
         }
     }
 
-    /// Reduces the lag behind the system clock by `by`, and wakes sleepers. Returns false, and changes nothing, if the
-    /// lag is smaller than that.
-    pub fn catch_up(&self, by: Delay) -> bool {
-        let Source::Real(clock) = &self.0 else { return false };
-        let less = |behind: u64| behind.checked_sub(by.as_millis());
-        let caught_up = clock.behind_ms.fetch_update(Ordering::AcqRel, Ordering::Acquire, less).is_ok();
+    /// Reduces the lag behind the system clock by `amount`, and wakes sleepers. Returns false, and changes nothing, if
+    /// the lag is smaller than that.
+    pub fn catch_up(&self, amount: Delay) -> bool {
+        let ClockSource::Real(clock) = &self.0 else { return false };
+        let reduce_lag = |behind: u64| behind.checked_sub(amount.as_millis());
+        let caught_up = clock.behind_ms.fetch_update(Ordering::AcqRel, Ordering::Acquire, reduce_lag).is_ok();
         if caught_up {
             clock.moved.send_replace(());
         }
@@ -102,8 +102,8 @@ impl Clock {
     /// Reads the wall time and the monotonic time.
     pub fn read(&self) -> ClockReading {
         match &self.0 {
-            Source::Real(clock) => ClockReading { wall: clock.wall(), mono: clock.started.elapsed() },
-            Source::Virtual(clock) => *clock.now.lock(),
+            ClockSource::Real(clock) => ClockReading { wall: clock.wall(), mono: clock.started.elapsed() },
+            ClockSource::Virtual(clock) => *clock.now.lock(),
         }
     }
 
@@ -116,20 +116,23 @@ impl Clock {
     }
 
     /// Returns the real time since a virtual clock was last advanced, or `None` for a real clock.
-    pub fn standing_for(&self) -> Option<Duration> {
-        let Source::Virtual(clock) = &self.0 else { return None };
+    pub fn time_since_advance(&self) -> Option<Duration> {
+        let ClockSource::Virtual(clock) = &self.0 else { return None };
         Some(clock.moved_at.lock().elapsed())
     }
 
     /// Advances a virtual clock to `to`, and wakes sleepers. A time in the past changes nothing. Returns false for a
     /// real clock.
     pub fn advance_to(&self, to: Timestamp) -> bool {
-        let Source::Virtual(clock) = &self.0 else { return false };
+        let ClockSource::Virtual(clock) = &self.0 else { return false };
         {
             let mut now = clock.now.lock();
-            let by = to.since(now.wall);
-            *now = ClockReading { wall: now.wall.after(by), mono: now.mono + Duration::from_millis(by.as_millis()) };
-            if by > Delay::ZERO {
+            let amount = to.since(now.wall);
+            *now = ClockReading {
+                wall: now.wall.after(amount),
+                mono: now.mono + Duration::from_millis(amount.as_millis()),
+            };
+            if amount > Delay::ZERO {
                 *clock.moved_at.lock() = Instant::now();
             }
         }
@@ -140,40 +143,40 @@ impl Clock {
     /// Waits until the wall time is at least `at`.
     pub async fn sleep_until(&self, at: Timestamp) {
         match &self.0 {
-            Source::Real(clock) => {
+            ClockSource::Real(clock) => {
                 let mut moved = clock.moved.subscribe();
                 loop {
-                    let left = at.since(clock.wall());
-                    if left == Delay::ZERO {
+                    let time_left = at.since(clock.wall());
+                    if time_left == Delay::ZERO {
                         return;
                     }
                     // Check again at least once a minute, because the system clock may be set. Tokio's timers have a
                     // resolution of one millisecond, and are never early by the monotonic clock. The sender lives as
                     // long as the clock.
-                    let left = Duration::from_millis(left.as_millis().min(60_000));
-                    drop(tokio::time::timeout(left, moved.changed()).await);
+                    let time_left = Duration::from_millis(time_left.as_millis().min(60_000));
+                    drop(tokio::time::timeout(time_left, moved.changed()).await);
                 }
             }
-            Source::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.wall() >= at).await),
+            ClockSource::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.wall() >= at).await),
         }
     }
 
     /// Waits until the monotonic time is at least `at`.
     pub async fn sleep_until_mono(&self, at: Duration) {
         match &self.0 {
-            Source::Real(clock) => tokio::time::sleep_until((clock.started + at).into()).await,
-            Source::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.mono() >= at).await),
+            ClockSource::Real(clock) => tokio::time::sleep_until((clock.started + at).into()).await,
+            ClockSource::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.mono() >= at).await),
         }
     }
 }
 
-impl Real {
-    fn behind_now(&self) -> Delay {
+impl RealClock {
+    fn current_lag(&self) -> Delay {
         Delay::from_millis(self.behind_ms.load(Ordering::Acquire))
     }
 
     fn wall(&self) -> Timestamp {
-        Timestamp::from_millis(wall().as_millis().saturating_sub(self.behind_now().as_millis()))
+        Timestamp::from_millis(wall().as_millis().saturating_sub(self.current_lag().as_millis()))
     }
 }
 
@@ -186,8 +189,8 @@ pub async fn sleep_until_some(at: Option<tokio::time::Instant>) {
 }
 
 /// Converts a duration to whole milliseconds, rounded down.
-pub(crate) fn delay(length: Duration) -> Delay {
-    Delay::from_millis(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
+pub(crate) fn delay(duration: Duration) -> Delay {
+    Delay::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Reads the system clock.
@@ -212,7 +215,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_virtual_clock_moves_both_sides_and_only_forward() {
-        let clock = Clock::standing_at(Timestamp::from_millis(1_000));
+        let clock = Clock::virtual_at(Timestamp::from_millis(1_000));
         assert!(clock.advance_to(Timestamp::from_millis(5_000)));
         assert_eq!(clock.read(), ClockReading { wall: Timestamp::from_millis(5_000), mono: Duration::from_secs(4) });
         clock.advance_to(Timestamp::from_millis(2_000));
@@ -227,21 +230,22 @@ mod tests {
         let before = clock.read();
         assert!(Clock::real().wall().since(before.wall) >= hour && !clock.is_virtual());
         let sleeper = tokio::spawn({
-            let (clock, at) = (clock.clone(), before.wall.after(hour));
+            let clock = clock.clone();
+            let at = before.wall.after(hour);
             async move { clock.sleep_until(at).await }
         });
         assert!(!clock.catch_up(Delay::from_secs(3_601)), "past the machine");
         assert!(clock.catch_up(hour));
         sleeper.await.expect("no panic");
-        assert_eq!(clock.behind_machine(), Some(Delay::ZERO));
+        assert_eq!(clock.lag(), Some(Delay::ZERO));
         assert!(clock.mono() < Duration::from_secs(3_600), "the monotonic side is the machine's");
         assert!(!clock.catch_up(Delay::from_millis(1)));
-        assert_eq!(Clock::real().behind_machine(), None);
+        assert_eq!(Clock::real().lag(), None);
     }
 
     #[tokio::test]
     async fn sleepers_wake_when_it_is_moved() {
-        let clock = Clock::standing_at(Timestamp::MIN);
+        let clock = Clock::virtual_at(Timestamp::MIN);
         let sleeper = tokio::spawn({
             let clock = clock.clone();
             async move {

@@ -32,9 +32,9 @@ pub const EXECUTOR_CHARS_MAX: usize = 128;
 pub const EXECUTOR_TOPICS_MAX: usize = 64;
 
 /// The prefix of the ids, topics and executor names that are reserved for the server.
-pub const RESERVED: &str = "bosingak.";
+pub const RESERVED_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
-const GIVEN_TO_CALLERS: [&str; 2] = [domain::series::WORK_PREFIX, "bosingak.debounce."];
+const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
 pub const RESERVED_NAMESPACE: &str = "bosingak";
 
@@ -44,7 +44,7 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 /// The invalid fields of a request. They are collected, so that one error reports them all.
 #[derive(Debug, Default)]
 pub struct Violations {
-    found: Vec<Violation>,
+    violations: Vec<Violation>,
     prefix: String,
 }
 
@@ -54,8 +54,8 @@ impl Violations {
     }
 
     /// Returns an empty collection whose field paths get this prefix, such as `items[3].`.
-    pub fn under(prefix: impl Into<String>) -> Violations {
-        Violations { found: Vec::new(), prefix: prefix.into() }
+    pub fn with_prefix(prefix: impl Into<String>) -> Violations {
+        Violations { violations: Vec::new(), prefix: prefix.into() }
     }
 
     /// Runs `checks`, and returns their value, or [`Error::Invalid`] with all invalid fields.
@@ -68,12 +68,12 @@ impl Violations {
     /// Records an invalid field.
     pub fn push(&mut self, field: &str, description: impl Into<String>) {
         let field = format!("{}{field}", self.prefix);
-        self.found.push(Violation { field, description: description.into() });
+        self.violations.push(Violation { field, description: description.into() });
     }
 
     /// Records an invalid field unless the condition holds.
-    pub fn require(&mut self, holds: bool, field: &str, description: impl FnOnce() -> String) {
-        if !holds {
+    pub fn require(&mut self, is_valid: bool, field: &str, description: impl FnOnce() -> String) {
+        if !is_valid {
             self.push(field, description());
         }
     }
@@ -87,8 +87,8 @@ impl Violations {
     /// returned.
     pub fn include<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
         match checked {
-            Err(Error::Invalid(found)) => {
-                found.into_iter().for_each(|one| self.push(&one.field, one.description));
+            Err(Error::Invalid(violations)) => {
+                violations.into_iter().for_each(|violation| self.push(&violation.field, violation.description));
                 Ok(None)
             }
             checked => checked.map(Some),
@@ -97,7 +97,7 @@ impl Violations {
 
     /// Returns `value`, or [`Error::Invalid`] with all invalid fields.
     pub fn finish<T>(self, value: T) -> Result<T, Error> {
-        if self.found.is_empty() { Ok(value) } else { Err(Error::Invalid(self.found)) }
+        if self.violations.is_empty() { Ok(value) } else { Err(Error::Invalid(self.violations)) }
     }
 
     /// Checks and returns a namespace. Empty means [`DEFAULT_NAMESPACE`].
@@ -105,9 +105,9 @@ impl Violations {
         if namespace.is_empty() {
             return DEFAULT_NAMESPACE.into();
         }
-        let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+        let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         self.require(namespace.len() <= NAME_CHARS_MAX && namespace.bytes().all(allowed), field, || {
-            RangeUnit::NamespaceChars.violation(1..=NAME_CHARS_MAX, shown(&namespace))
+            RangeUnit::NamespaceChars.violation(1..=NAME_CHARS_MAX, quote_value(&namespace))
         });
         namespace
     }
@@ -115,17 +115,17 @@ impl Violations {
     /// Checks the id of a trigger.
     pub fn id(&mut self, field: &str, id: &str) {
         let fits = (1..=ID_CHARS_MAX).contains(&id.len());
-        self.require(fits && id.bytes().all(|b| b.is_ascii_graphic()), field, || {
-            RangeUnit::AsciiChars.violation(1..=ID_CHARS_MAX, shown(id))
+        self.require(fits && id.bytes().all(|byte| byte.is_ascii_graphic()), field, || {
+            RangeUnit::AsciiChars.violation(1..=ID_CHARS_MAX, quote_value(id))
         });
     }
 
     /// Checks the name of a topic.
     pub fn topic(&mut self, field: &str, topic: &str) {
         let fits = (1..=NAME_CHARS_MAX).contains(&topic.len());
-        let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
+        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
         self.require(fits && topic.bytes().all(allowed), field, || {
-            RangeUnit::TopicChars.violation(1..=NAME_CHARS_MAX, shown(topic))
+            RangeUnit::TopicChars.violation(1..=NAME_CHARS_MAX, quote_value(topic))
         });
     }
 
@@ -138,15 +138,18 @@ impl Violations {
 
     /// Rejects a name that is reserved for the server.
     pub fn not_reserved(&mut self, field: &str, name: &str) {
-        self.require(!name.starts_with(RESERVED), field, || {
-            format!("expected a name that does not begin with {RESERVED}, which is reserved, got {}", shown(name))
+        self.require(!name.starts_with(RESERVED_PREFIX), field, || {
+            format!(
+                "expected a name that does not begin with {RESERVED_PREFIX}, which is reserved, got {}",
+                quote_value(name)
+            )
         });
     }
 
     /// Checks the id of an existing trigger like [`not_reserved`](Self::not_reserved), but allows the ids that the
     /// server generates for callers' work.
-    pub fn callers_id(&mut self, field: &str, id: &str) {
-        if !GIVEN_TO_CALLERS.iter().any(|prefix| id.starts_with(prefix)) {
+    pub fn not_internal_id(&mut self, field: &str, id: &str) {
+        if !GENERATED_ID_PREFIXES.iter().any(|prefix| id.starts_with(prefix)) {
             self.not_reserved(field, id);
         }
     }
@@ -167,20 +170,30 @@ impl Violations {
         self.text(field, given, 0..=chars_max, input::text::normalize_lines)
     }
 
-    fn text(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>, read: fn(&str) -> String) -> String {
+    fn text(
+        &mut self,
+        field: &str,
+        given: &str,
+        chars: RangeInclusive<usize>,
+        normalize: fn(&str) -> String,
+    ) -> String {
         let (min, max) = chars.into_inner();
         if given.len() > PAYLOAD_BYTES_MAX {
             self.push(field, RangeUnit::Chars.violation(min..=max, format!("{} bytes", given.len())));
             return String::new();
         }
-        let text = read(given);
-        let (count, points, points_max) = (input::text::count(&text), text.chars().count(), max * CODE_POINTS_PER_CHAR);
+        let text = normalize(given);
+        let count = input::text::count(&text);
+        let code_points = text.chars().count();
+        let code_points_max = max * CODE_POINTS_PER_CHAR;
         if !(min..=max).contains(&count) {
             self.push(field, RangeUnit::Chars.violation(min..=max, count));
-        } else if points > points_max {
+        } else if code_points > code_points_max {
             self.push(
                 field,
-                format!("expected fewer combined emoji or accents: at most {points_max} code points, got {points}"),
+                format!(
+                    "expected fewer combined emoji or accents: at most {code_points_max} code points, got {code_points}"
+                ),
             );
         } else {
             return text;
@@ -204,10 +217,10 @@ impl Violations {
         self.count(field, labels.len(), 0..=LABELS_MAX, RangeUnit::Labels);
         for (key, value) in labels.iter().take(LABELS_MAX) {
             self.require((1..=LABEL_KEY_CHARS_MAX).contains(&key.chars().count()), field, || {
-                format!("expected keys of 1 to {LABEL_KEY_CHARS_MAX} characters, got {}", shown(key))
+                format!("expected keys of 1 to {LABEL_KEY_CHARS_MAX} characters, got {}", quote_value(key))
             });
             self.count(
-                &format!("{field}[{}]", shown(key)),
+                &format!("{field}[{}]", quote_value(key)),
                 value.chars().count(),
                 0..=LABEL_VALUE_CHARS_MAX,
                 RangeUnit::Chars,
@@ -219,7 +232,7 @@ impl Violations {
     pub fn executor(&mut self, field: &str, executor: &str) {
         let fits = (1..=EXECUTOR_CHARS_MAX).contains(&executor.chars().count());
         self.require(fits && !executor.chars().any(char::is_control), field, || {
-            RangeUnit::Chars.violation(1..=EXECUTOR_CHARS_MAX, shown(executor))
+            RangeUnit::Chars.violation(1..=EXECUTOR_CHARS_MAX, quote_value(executor))
         });
         self.not_reserved(field, executor);
     }
@@ -254,7 +267,7 @@ impl Violations {
         }
         if text.len() > ID_CHARS_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = format!("a UUID or 1 to {ID_CHARS_MAX} printable ASCII characters without spaces");
-            self.push(field, format!("expected {expected}, got {}", shown(text)));
+            self.push(field, format!("expected {expected}, got {}", quote_value(text)));
             return bytes::Bytes::new();
         }
         let id = uuid::Uuid::try_parse(text).unwrap_or_else(|_| {
@@ -268,7 +281,7 @@ impl Violations {
 }
 
 /// Truncates an error text to [`ERROR_CHARS_MAX`] characters.
-pub fn kept(mut error: String) -> String {
+pub fn truncate_error(mut error: String) -> String {
     if let Some((end, _)) = error.char_indices().nth(ERROR_CHARS_MAX) {
         error.truncate(end);
     }
@@ -276,25 +289,25 @@ pub fn kept(mut error: String) -> String {
 }
 
 /// Quotes a value for an error message: shortened, and with unprintable characters escaped.
-pub fn shown(text: &str) -> String {
+pub fn quote_value(text: &str) -> String {
     let start: String = text.chars().take(40).collect();
     let more = if start.len() < text.len() { "…" } else { "" };
     format!("{start:?}{more} ({} bytes)", text.len())
 }
 
 /// Formats milliseconds for an error message, in the units that callers type.
-pub fn shown_millis(ms: u64) -> String {
+pub fn format_millis(ms: u64) -> String {
     input::duration::format(Duration::from_millis(ms))
 }
 
 /// Formats the inclusive bounds of a duration. `u64::MAX` is no upper bound.
-pub fn shown_range(min_ms: u64, max_ms: u64) -> String {
-    let min = shown_millis(min_ms);
-    if max_ms == u64::MAX { format!("at least {min}") } else { format!("{min} to {}", shown_millis(max_ms)) }
+pub fn format_range(min_ms: u64, max_ms: u64) -> String {
+    let min = format_millis(min_ms);
+    if max_ms == u64::MAX { format!("at least {min}") } else { format!("{min} to {}", format_millis(max_ms)) }
 }
 
 /// Formats a duration of a request, which may be negative or malformed.
-pub fn shown_duration(given: &prost_types::Duration) -> String {
+pub fn format_duration(given: &prost_types::Duration) -> String {
     match (u64::try_from(given.seconds), u32::try_from(given.nanos)) {
         (Ok(seconds), Ok(nanos @ ..1_000_000_000)) => input::duration::format(Duration::new(seconds, nanos)),
         _ => format!("{} s {} ns", given.seconds, given.nanos),
@@ -308,7 +321,7 @@ mod tests {
     use super::*;
 
     fn fields(check: impl FnOnce(&mut Violations)) -> Vec<String> {
-        let mut violations = Violations::under("items[3].");
+        let mut violations = Violations::with_prefix("items[3].");
         check(&mut violations);
         match violations.finish(()) {
             Ok(()) => Vec::new(),
@@ -362,9 +375,9 @@ mod tests {
 
     #[test]
     fn durations_are_shown_in_the_units_that_callers_type() {
-        let given = |seconds, nanos| shown_duration(&prost_types::Duration { seconds, nanos });
+        let given = |seconds, nanos| format_duration(&prost_types::Duration { seconds, nanos });
         assert_eq!([given(401 * 86_400, 0), given(0, 5_000_000), given(-1, 0)], ["401d", "5ms", "-1 s 0 ns"]);
-        assert_eq!([shown_range(1_000, 43_200_000), shown_range(1, u64::MAX)], ["1s to 12h", "at least 1ms"]);
+        assert_eq!([format_range(1_000, 43_200_000), format_range(1, u64::MAX)], ["1s to 12h", "at least 1ms"]);
     }
 
     #[test]
@@ -378,7 +391,8 @@ mod tests {
         for text in ["019a9d3c-5b4e-7c3a-9d2f-0a1b2c3d4e5f", "550e8400-e29b-41d4-a716-446655440000"] {
             assert_eq!(taken(text), uuid::Uuid::try_parse(text).expect("a UUID").as_bytes()[..]);
         }
-        let (one, other) = (taken("order-1/cancel"), taken("order-2/cancel"));
+        let one = taken("order-1/cancel");
+        let other = taken("order-2/cancel");
         assert_eq!((one.len(), one.clone()), (16, taken("order-1/cancel")));
         assert_ne!(one, other);
         assert_eq!(one[6] >> 4, 8, "it says no time");
@@ -399,7 +413,7 @@ mod tests {
                 drop(v.namespace("namespace", text.clone()));
                 v.labels("labels", &[(text.clone(), text.clone())].into());
             });
-            prop_assert!(kept(text).chars().count() <= ERROR_CHARS_MAX);
+            prop_assert!(truncate_error(text).chars().count() <= ERROR_CHARS_MAX);
         }
     }
 }

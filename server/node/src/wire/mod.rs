@@ -7,8 +7,11 @@ pub mod status;
 pub mod trace;
 mod views;
 
-pub use retry::Retry;
-pub use scalars::{Range, delay, delay_of, local_time_of, moment, moment_of, token, token_of};
+pub use retry::RetryHorizon;
+pub use scalars::{
+    MillisRange, delay_from_proto, delay_to_proto, local_time_from_proto, timestamp_from_proto, timestamp_to_proto,
+    token_from_proto, token_to_proto,
+};
 pub use views::{
-    channel_of, child_counts, dependency, late_trigger, local_time, progress, receipt, schedule_response, state,
+    channel_from_proto, child_counts, dependency, late_trigger, local_time, progress, receipt, schedule_response, state,
 };

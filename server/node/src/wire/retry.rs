@@ -5,11 +5,11 @@ use std::time::Duration;
 use tonic::Code;
 
 use super::status::{Reason, reason_of};
-use crate::error::{Error, Exceeded};
+use crate::error::{Error, ExceededQuota};
 
 /// How long a caller is prepared to retry. Each variant includes the errors of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Retry {
+pub enum RetryHorizon {
     /// Until the partition has a reachable leader.
     OnNewLeader,
     /// For some seconds, while a person waits.
@@ -20,30 +20,32 @@ pub enum Retry {
 
 impl Error {
     /// Returns whether the same request, with the same ids, may succeed if it is retried for that long.
-    pub fn may_retry(&self, when: Retry) -> bool {
-        self.retry().is_some_and(|(needed, _)| needed <= when)
+    pub fn may_retry(&self, horizon: RetryHorizon) -> bool {
+        self.retry().is_some_and(|(needed, _)| needed <= horizon)
     }
 
     /// Returns how long retries may be needed, and the delay before the first one.
-    pub(super) fn retry(&self) -> Option<(Retry, Duration)> {
+    pub(super) fn retry(&self) -> Option<(RetryHorizon, Duration)> {
         let ms = Duration::from_millis;
         Some(match self {
-            Error::NotLeader { .. } | Error::LeaderUnreachable { .. } => (Retry::OnNewLeader, ms(50)),
-            Error::NoQuorum { .. } => (Retry::OnNewLeader, ms(200)),
-            Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (Retry::Soon, ms(50)),
-            Error::Overloaded { retry_after, .. } => (Retry::Soon, *retry_after),
+            Error::NotLeader { .. } | Error::LeaderUnreachable { .. } => (RetryHorizon::OnNewLeader, ms(50)),
+            Error::NoQuorum { .. } => (RetryHorizon::OnNewLeader, ms(200)),
+            Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (RetryHorizon::Soon, ms(50)),
+            Error::Overloaded { retry_after, .. } => (RetryHorizon::Soon, *retry_after),
             Error::TooManyTries { retry_after }
-            | Error::QuotaExceeded { exceeded: Exceeded::Rate { retry_after, .. }, .. } => (Retry::Later, *retry_after),
-            Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => (Retry::Later, ms(1_000)),
-            Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (Retry::Later, ms(1_000)),
-            Error::DiskLow { .. } => (Retry::Later, ms(5_000)),
+            | Error::QuotaExceeded { exceeded: ExceededQuota::Rate { retry_after, .. }, .. } => {
+                (RetryHorizon::Later, *retry_after)
+            }
+            Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => (RetryHorizon::Later, ms(1_000)),
+            Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Later, ms(1_000)),
+            Error::DiskLow { .. } => (RetryHorizon::Later, ms(5_000)),
             Error::Domain { refusal, .. } => match refusal.reason() {
-                domain::Reason::NoRoom => (Retry::Soon, ms(50)),
-                domain::Reason::Locked => (Retry::Later, ms(refusal.left_ms)),
+                domain::Reason::NoRoom => (RetryHorizon::Soon, ms(50)),
+                domain::Reason::Locked => (RetryHorizon::Later, ms(refusal.left_ms)),
                 _ => return None,
             },
             // The status has its own delay, and reaches the client unchanged.
-            Error::Passed(status) => (retry_of_passed(status)?, Duration::ZERO),
+            Error::Remote(status) => (retry_of_remote(status)?, Duration::ZERO),
             Error::Invalid(_) | Error::Refused { .. } | Error::WrongState { .. } => return None,
             Error::Unauthenticated { .. }
             | Error::Denied { .. }
@@ -58,14 +60,14 @@ impl Error {
     }
 }
 
-fn retry_of_passed(status: &tonic::Status) -> Option<Retry> {
-    let found = reason_of(status).unwrap_or_default();
-    let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.text() == found);
+fn retry_of_remote(status: &tonic::Status) -> Option<RetryHorizon> {
+    let remote_reason = reason_of(status).unwrap_or_default();
+    let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.text() == remote_reason);
     if is_one_of(&[Reason::NotLeader, Reason::NoQuorum, Reason::ShuttingDown]) {
-        Some(Retry::OnNewLeader)
+        Some(RetryHorizon::OnNewLeader)
     } else if is_one_of(&[Reason::OutcomeUnknown, Reason::Overloaded]) {
-        Some(Retry::Soon)
+        Some(RetryHorizon::Soon)
     } else {
-        (status.code() == Code::Unavailable).then_some(Retry::Later)
+        (status.code() == Code::Unavailable).then_some(RetryHorizon::Later)
     }
 }

@@ -3,18 +3,18 @@
 use scheduler::command::{LocalTime, Token};
 use scheduler::time::{Delay, Timestamp};
 
-use crate::time::zones::Zones;
-use crate::validate::{Violations, shown_duration, shown_range};
+use crate::time::zones::TimeZones;
+use crate::validate::{Violations, format_duration, format_range};
 
 /// Converts a timestamp to its protocol type.
-pub fn moment(at: Timestamp) -> prost_types::Timestamp {
-    let prost_types::Duration { seconds, nanos } = delay(Delay::from_millis(at.as_millis()));
+pub fn timestamp_to_proto(at: Timestamp) -> prost_types::Timestamp {
+    let prost_types::Duration { seconds, nanos } = delay_to_proto(Delay::from_millis(at.as_millis()));
     prost_types::Timestamp { seconds, nanos }
 }
 
 /// Converts a timestamp of a request. It rounds up to a whole millisecond, so the result is never early. A time before
 /// 1970 becomes the start of 1970.
-pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::Timestamp) -> Timestamp {
+pub fn timestamp_from_proto(violations: &mut Violations, field: &str, given: &prost_types::Timestamp) -> Timestamp {
     if !(0..1_000_000_000).contains(&given.nanos) {
         violations.push(field, format!("expected 0 to 999999999 nanos, got {}", given.nanos));
         return Timestamp::MIN;
@@ -29,22 +29,26 @@ pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::
 }
 
 /// Resolves a local time of a request. Returns its timestamp in milliseconds, and the form in which it is stored.
-pub fn local_time_of(
+pub fn local_time_from_proto(
     violations: &mut Violations,
     field: &str,
     given: &proto::v1::LocalTime,
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> Option<(u64, LocalTime)> {
-    let found = zones.resolve(&given.date_time, &given.time_zone, given.policy);
-    let found =
-        found.map_err(|error| violations.push(&format!("{field}.{}", error.field()), error.to_string())).ok()?;
-    let local =
-        LocalTime { date_time: found.date_time, zone: found.zone, policy: found.policy as u32, tzdb: found.tzdb };
-    Some((found.moment.as_millis(), local))
+    let resolved = zones.resolve(&given.date_time, &given.time_zone, given.policy);
+    let resolved =
+        resolved.map_err(|error| violations.push(&format!("{field}.{}", error.field()), error.to_string())).ok()?;
+    let local = LocalTime {
+        date_time: resolved.date_time,
+        zone: resolved.zone,
+        policy: resolved.policy as u32,
+        tzdb: resolved.tzdb,
+    };
+    Some((resolved.timestamp.as_millis(), local))
 }
 
 /// Converts a duration to its protocol type.
-pub fn delay(delay: Delay) -> prost_types::Duration {
+pub fn delay_to_proto(delay: Delay) -> prost_types::Duration {
     let ms = delay.as_millis();
     prost_types::Duration {
         seconds: i64::try_from(ms / 1_000).unwrap_or(i64::MAX),
@@ -54,10 +58,15 @@ pub fn delay(delay: Delay) -> prost_types::Duration {
 
 /// The inclusive bounds of a duration, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub struct Range(pub u64, pub u64);
+pub struct MillisRange(pub u64, pub u64);
 
 /// Converts a duration of a request, and rounds it up to a whole millisecond.
-pub fn delay_of(violations: &mut Violations, field: &str, given: &prost_types::Duration, range: Range) -> Delay {
+pub fn delay_from_proto(
+    violations: &mut Violations,
+    field: &str,
+    given: &prost_types::Duration,
+    range: MillisRange,
+) -> Delay {
     let ms = match (u64::try_from(given.seconds), u64::try_from(given.nanos)) {
         (Ok(seconds), Ok(nanos)) if nanos < 1_000_000_000 => {
             seconds.checked_mul(1_000).and_then(|ms| ms.checked_add(nanos.div_ceil(1_000_000)))
@@ -68,19 +77,19 @@ pub fn delay_of(violations: &mut Violations, field: &str, given: &prost_types::D
         Some(ms) => Delay::from_millis(ms),
         None => {
             violations
-                .push(field, format!("expected {}, got {}", shown_range(range.0, range.1), shown_duration(given)));
+                .push(field, format!("expected {}, got {}", format_range(range.0, range.1), format_duration(given)));
             Delay::ZERO
         }
     }
 }
 
 /// Converts a fencing token to its protocol type.
-pub fn token(token: Token) -> proto::v1::FencingToken {
+pub fn token_to_proto(token: Token) -> proto::v1::FencingToken {
     proto::v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
 /// Converts a fencing token of a request.
-pub fn token_of(token: proto::v1::FencingToken) -> Token {
+pub fn token_from_proto(token: proto::v1::FencingToken) -> Token {
     Token { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
@@ -92,7 +101,7 @@ mod tests {
 
     fn at(seconds: i64, nanos: i32) -> Result<u64, ()> {
         let mut violations = Violations::new();
-        let found = moment_of(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
+        let found = timestamp_from_proto(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
         violations.finish(found.as_millis()).map_err(drop)
     }
 
@@ -109,16 +118,16 @@ mod tests {
         #[test]
         fn timestamps_survive_a_round_trip(ms in 0u64..253_402_300_799_000) {
             let mut violations = Violations::new();
-            let there = moment(Timestamp::from_millis(ms));
-            prop_assert_eq!(moment_of(&mut violations, "at", &there).as_millis(), ms);
+            let there = timestamp_to_proto(Timestamp::from_millis(ms));
+            prop_assert_eq!(timestamp_from_proto(&mut violations, "at", &there).as_millis(), ms);
             prop_assert!(violations.finish(()).is_ok());
         }
 
         #[test]
         fn no_number_makes_it_panic(seconds in any::<i64>(), nanos in any::<i32>()) {
             let mut violations = Violations::new();
-            moment_of(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
-            delay_of(&mut violations, "for", &prost_types::Duration { seconds, nanos }, Range(0, u64::MAX));
+            timestamp_from_proto(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
+            delay_from_proto(&mut violations, "for", &prost_types::Duration { seconds, nanos }, MillisRange(0, u64::MAX));
         }
     }
 }

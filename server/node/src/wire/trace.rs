@@ -27,20 +27,21 @@ impl TraceParent {
         let trace = <[u8; 16]>::from_hex(parts.next()?).ok()?;
         let span = <[u8; 8]>::from_hex(parts.next()?).ok()?;
         let [flags] = <[u8; 1]>::from_hex(parts.next()?).ok()?;
-        let is_whole = version != 0xff && (version != 0 || parts.next().is_none());
-        (is_whole && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
+        let is_well_formed = version != 0xff && (version != 0 || parts.next().is_none());
+        (is_well_formed && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
     }
 
     /// Returns the trace context of a call. A malformed header is ignored, because libraries and proxies add it without
     /// the caller's knowledge.
-    pub fn of(headers: &HeaderMap) -> Option<TraceParent> {
+    pub fn from_headers(headers: &HeaderMap) -> Option<TraceParent> {
         TraceParent::parse(headers.get(HEADER)?.to_str().ok()?)
     }
 }
 
 impl fmt::Display for TraceParent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (trace, span) = (u128::from_be_bytes(self.trace), u64::from_be_bytes(self.span));
+        let trace = u128::from_be_bytes(self.trace);
+        let span = u64::from_be_bytes(self.span);
         write!(f, "00-{trace:032x}-{span:016x}-{:02x}", self.flags)
     }
 }
@@ -51,19 +52,17 @@ impl Violations {
         if text.is_empty() {
             return String::new();
         }
-        let found = TraceParent::parse(text);
-        self.require(found.is_some(), "traceparent", || {
+        let parsed = TraceParent::parse(text);
+        self.require(parsed.is_some(), "traceparent", || {
             "expected W3C trace context: 00-TRACE-SPAN-FLAGS with 32, 16 and 2 hexadecimal digits, the ids not 0".into()
         });
-        found.map(|found| found.to_string()).unwrap_or_default()
+        parsed.map(|parsed| parsed.to_string()).unwrap_or_default()
     }
 }
 
 /// Does the same as [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
-pub fn checked(text: &str) -> Result<String, Error> {
-    let mut v = Violations::new();
-    let traceparent = v.traceparent(text);
-    v.finish(traceparent)
+pub fn check_traceparent(text: &str) -> Result<String, Error> {
+    Violations::check(|violations| violations.traceparent(text))
 }
 
 #[cfg(test)]

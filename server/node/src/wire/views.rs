@@ -9,7 +9,7 @@ use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
 use scheduler::record::links::Dependency;
 use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 
-use super::{delay, moment, token};
+use super::{delay_to_proto, timestamp_to_proto, token_to_proto};
 use crate::error::Error;
 
 pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
@@ -17,14 +17,14 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
         partition,
         log_index: receipt.log_index,
         generation: receipt.generation.number(),
-        due: Some(moment(receipt.due)),
-        fired: receipt.fired.map(|fired| moment(fired.time)),
+        due: Some(timestamp_to_proto(receipt.due)),
+        fired: receipt.fired.map(|fired| timestamp_to_proto(fired.time)),
         fired_index: receipt.fired.map_or(0, |fired| fired.index),
         outcome: outcome(receipt.outcome) as i32,
-        decided: Some(moment(receipt.decided)),
+        decided: Some(timestamp_to_proto(receipt.decided)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
-        token: receipt.token.map(token),
+        token: receipt.token.map(token_to_proto),
         execution: match (receipt.outcome, receipt.attempt) {
             (Outcome::Aborted, 0) => v1::Execution::NeverDelivered,
             (Outcome::Aborted, _) => v1::Execution::MayHaveRun,
@@ -61,9 +61,9 @@ pub fn late_trigger(node: u64, partition: u32, late: &LateTrigger) -> admin::Lat
         namespace: late.topic.namespace.to_string(),
         topic: late.topic.name.to_string(),
         id: late.id.to_string(),
-        due: Some(moment(late.due)),
-        until: Some(moment(late.until)),
-        late: Some(delay(late.until.since(late.due))),
+        due: Some(timestamp_to_proto(late.due)),
+        until: Some(timestamp_to_proto(late.until)),
+        late: Some(delay_to_proto(late.until.since(late.due))),
         cause: cause as i32,
         detail: late.detail.into(),
     }
@@ -89,21 +89,21 @@ pub fn schedule_response(
     id: String,
     reply: Reply,
 ) -> Result<v1::ScheduleResponse, Error> {
-    let (found, replayed, local, existed) = match reply {
+    let (stored, replayed, local, existed) = match reply {
         Reply::Scheduled { receipt, replayed, local } => (receipt, replayed, local, false),
         Reply::Existed { receipt, replayed, local } => (receipt, replayed, local, true),
-        other => return Err(crate::error::unexpected("Schedule", other)),
+        other => return Err(crate::error::unexpected_reply("Schedule", other)),
     };
     Ok(v1::ScheduleResponse {
         namespace,
         id,
-        due: Some(moment(found.due)),
-        generation: found.generation.number(),
-        receipt: Some(receipt(partition, &found)),
+        due: Some(timestamp_to_proto(stored.due)),
+        generation: stored.generation.number(),
+        receipt: Some(receipt(partition, &stored)),
         replayed,
         local_time: local.map(local_time),
         existed,
-        state: state(found.outcome) as i32,
+        state: state(stored.outcome) as i32,
     })
 }
 
@@ -133,7 +133,7 @@ fn outcome(outcome: Outcome) -> v1::Outcome {
 }
 
 /// Converts a channel number of the protocol. An unknown number becomes `Unspecified`.
-pub fn channel_of(number: i32) -> Channel {
+pub fn channel_from_proto(number: i32) -> Channel {
     match gift::Channel::try_from(number).unwrap_or(gift::Channel::Unspecified) {
         gift::Channel::Unspecified => Channel::Unspecified,
         gift::Channel::Kakao => Channel::Kakao,

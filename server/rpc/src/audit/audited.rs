@@ -94,7 +94,7 @@ impl StreamTotals {
     pub fn add(&mut self, item: Option<&ScheduleRequest>) {
         if let Some(item) = item.filter(|_| self.audited.0.is_some()) {
             self.items += 1;
-            self.namespaces.add(&quoted(node::security::api_keys::or_default(&item.namespace)));
+            self.namespaces.add(&quoted(node::security::api_keys::namespace_or_default(&item.namespace)));
             self.topics.add(&quoted(&item.topic));
         }
     }

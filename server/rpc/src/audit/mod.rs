@@ -99,7 +99,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 impl AuditLog {
     /// Returns the audit log of a node, and sends its pending entries until the node stops.
     pub(crate) fn new(node: Node, customers: Arc<dyn Customers>) -> AuditLog {
-        node.serve::<names::VoucherQuery>();
+        node.queries().serve::<names::VoucherQuery>();
         let pending = Mutex::new(PendingEntries::open(&node.config().data, PENDING_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, added: Notify::new(), next_time_ms: AtomicU64::new(0) });
         let log = AuditLog { node, customers, retry_queue, shop_returns: Arc::default() };
@@ -107,7 +107,7 @@ impl AuditLog {
         tokio::spawn(async move {
             tokio::select! {
                 () = sender.send_pending() => {}
-                () = sender.node.stopping() => {}
+                () = sender.node.lifecycle().wait_until_stopping() => {}
             }
         });
         log
@@ -120,10 +120,10 @@ impl AuditLog {
         call: Call,
         answer: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let entry = self.write_audit(entry, call.left() / 2).await;
+        let entry = self.write_audit(entry, call.time_left() / 2).await;
         let answer = answer.await;
         let outcome = outcome_of_call(&answer);
-        self.write_audit(AuditEntry { outcome, ..entry }, call.left() / 2).await;
+        self.write_audit(AuditEntry { outcome, ..entry }, call.time_left() / 2).await;
         answer
     }
 
@@ -166,7 +166,7 @@ impl AuditLog {
         if entry.time.is_none() {
             self.retry_queue.next_time_ms.fetch_max(began_ms, Ordering::Relaxed);
             let time_ms = self.retry_queue.next_time_ms.fetch_add(1, Ordering::Relaxed);
-            entry.time = Some(node::wire::moment(Timestamp::from_millis(time_ms)));
+            entry.time = Some(node::wire::timestamp_to_proto(Timestamp::from_millis(time_ms)));
         }
         let pending_entry = entry.clone();
         if let Some(Err(error)) = self.with_pending(move |pending| pending.put(&pending_entry)).await {
@@ -188,7 +188,7 @@ impl AuditLog {
 
     /// Returns the entry as partition 0 has stored it, or `None` if that has not confirmed it in time.
     async fn send_to_leader(&self, entry: &AuditEntry, timeout: Duration) -> Option<AuditEntry> {
-        let written = self.call_leader(WriteAuditRequest { entry: Some(entry.clone()) }, Call::within(timeout));
+        let written = self.call_leader(WriteAuditRequest { entry: Some(entry.clone()) }, Call::with_timeout(timeout));
         tokio::time::timeout(timeout, written).await.ok()?.ok()?.entry
     }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use domain::{gift, sale};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
-use node::security::api_keys::or_default;
+use node::security::api_keys::namespace_or_default;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
@@ -24,7 +24,7 @@ impl AuditLog {
         let Some((namespace, user)) = namespace_and_field(request, "bosingak.user.", &["user", "login"]) else {
             return;
         };
-        let call = Call::within(LOOKUP_TIMEOUT.min(call.left() / 4));
+        let call = Call::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4));
         if let Some(id) = self.customers.user_id(&namespace, &user, call).await {
             format!("{} user={id}", entry.subject).trim_start().clone_into(&mut entry.subject);
         }
@@ -41,7 +41,9 @@ impl AuditLog {
         let partition = self.node.partition_of_slot(parsed_code.slot);
         let Ok(gift_hash) = self.customers.gift_hash(&namespace, &code) else { return };
         let query = VoucherQuery { namespace, hash, gift_hash };
-        let find = || self.node.at(partition, &query, Call::within(LOOKUP_TIMEOUT.min(call.left() / 4)));
+        let find = || {
+            self.node.query_partition(partition, &query, Call::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4)))
+        };
         let mut found = find().await;
         if found.as_ref().is_ok_and(String::is_empty) {
             // A replica on this node may not have a new voucher yet.
@@ -93,5 +95,5 @@ fn namespace_and_field(request: &DynamicMessage, package: &str, fields: &[&str])
         return None;
     }
     let text = |name: &str| Some(request.get_field_by_name(name)?.as_str()?.to_owned());
-    Some((or_default(&text("namespace")?).to_owned(), fields.iter().find_map(|name| text(name))?))
+    Some((namespace_or_default(&text("namespace")?).to_owned(), fields.iter().find_map(|name| text(name))?))
 }

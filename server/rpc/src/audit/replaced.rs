@@ -103,8 +103,8 @@ fn with_defaults(mut series: Series) -> Series {
 /// Makes a call. Returns an empty response if the record does not exist, and `None` after any other error.
 async fn read_stored<R: Request>(calls: &[Arc<CallHandler>], request: R, call: Call) -> Option<R::Response> {
     let handler = calls.iter().find(|handler| handler.call.path == R::CALL.path)?;
-    let timeout = READ_TIMEOUT.min(call.left() / 4);
-    let answer = handler.answer(request.encode_to_vec().into(), Call::within(timeout));
+    let timeout = READ_TIMEOUT.min(call.time_left() / 4);
+    let answer = handler.answer(request.encode_to_vec().into(), Call::with_timeout(timeout));
     let is_missing = |error: Error| tonic::Status::from(error).code() == tonic::Code::NotFound;
     match tokio::time::timeout(timeout, answer).await.ok()? {
         Ok(response) => R::Response::decode(response).ok(),

@@ -65,7 +65,7 @@ impl AuditLog {
         write_to_node_log(&entry);
         let answer = answer.await;
         if has_effect(&answer) {
-            self.write_audit(AuditEntry { outcome: OK.to_owned(), ..entry }, call.left() / 2).await;
+            self.write_audit(AuditEntry { outcome: OK.to_owned(), ..entry }, call.time_left() / 2).await;
         } else {
             write_to_node_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
         }

@@ -3,7 +3,7 @@
 use domain::audit::{self, Audit, Entry};
 use node::error::Error;
 use node::validate::Violations;
-use node::wire::{moment, moment_of};
+use node::wire::{timestamp_from_proto, timestamp_to_proto};
 use proto::admin::v1;
 use scheduler::time::Timestamp;
 
@@ -20,7 +20,7 @@ impl LeaderHandler<v1::WriteAuditRequest> for AuditLog {
         let v1::AuditEntry { time, number, key_id, address, node, method, subject, reason, operator, outcome } =
             message.entry.unwrap_or_default();
         let mut violations = Violations::new();
-        let time = time.map_or(0, |time| moment_of(&mut violations, "entry.time", &time).as_millis());
+        let time = time.map_or(0, |time| timestamp_from_proto(&mut violations, "entry.time", &time).as_millis());
         let entry = violations.finish(Entry {
             time,
             number,
@@ -47,14 +47,14 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
     ) -> Result<v1::ListAuditResponse, Error> {
         let mut violations = Violations::new();
         let mut budget = PageBudget::new(violations.page_size("page_size", message.page_size));
-        let since = message.since.map_or(0, |since| moment_of(&mut violations, "since", &since).as_millis());
+        let since = message.since.map_or(0, |since| timestamp_from_proto(&mut violations, "since", &since).as_millis());
         let page_start =
             message.page_token.split_once('.').and_then(|(time, number)| time.parse().ok().zip(number.parse().ok()));
         violations.require(page_start.is_some() || message.page_token.is_empty(), "page_token", || {
             "expected the next_page_token of the previous page".into()
         });
         violations.finish(())?;
-        let retained_from = context.partition.present().as_millis().saturating_sub(self.audit_retention_ms());
+        let retained_from = context.partition.current_time().as_millis().saturating_sub(self.audit_retention_ms());
         let from = (since.max(retained_from), 0).max(page_start.unwrap_or_default());
         let entries = context.partition.read(|rows| audit::list(rows, from, budget.items + 1)).await?;
         let mut page = v1::ListAuditResponse::default();
@@ -77,6 +77,6 @@ impl AuditLog {
 
 fn entry_to_proto(entry: Entry) -> v1::AuditEntry {
     let Entry { time, number, key_id, address, node, method, subject, reason, operator, outcome } = entry;
-    let time = Some(moment(Timestamp::from_millis(time)));
+    let time = Some(timestamp_to_proto(Timestamp::from_millis(time)));
     v1::AuditEntry { time, number, key_id, address, node, method, subject, reason, operator, outcome }
 }

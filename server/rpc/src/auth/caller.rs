@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use http::Extensions;
 use http::request::Parts;
 use node::error::Error;
-use node::security::api_keys::{Key, Role, Scope, or_default};
+use node::security::api_keys::{ApiKey, KeyScope, Role, namespace_or_default};
 
 use super::session_token::SessionToken;
 
@@ -17,7 +17,7 @@ pub enum Caller {
     /// A caller that needs no key for this call.
     #[default]
     Anonymous,
-    Key(Arc<Key>),
+    Key(Arc<ApiKey>),
     /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
     /// A user whose session was checked.
@@ -68,14 +68,14 @@ impl Caller {
     }
 
     /// Returns the namespace and topic restrictions of the caller's key, if it has any.
-    pub fn scope(&self) -> Option<&Scope> {
+    pub fn scope(&self) -> Option<&KeyScope> {
         let Caller::Key(key) = self else { return None };
-        Some(&key.scope).filter(|scope| **scope != Scope::default())
+        Some(&key.scope).filter(|scope| **scope != KeyScope::default())
     }
 
     /// Rejects a namespace that the caller may not use. The error does not reveal whether the namespace exists.
     pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
-        let namespace = or_default(namespace);
+        let namespace = namespace_or_default(namespace);
         match self {
             Caller::Key(key) if !key.scope.has_namespace(namespace) => {
                 Err(Error::Forbidden { why: self.report_out_of_scope("namespaces", &key.scope.namespaces) })

@@ -42,17 +42,17 @@ pub(crate) async fn put_sale(
         let stored = match get.answer(get_request.clone(), call).await {
             Ok(response) => GetSaleResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?.sale,
             // PutSale reports an invalid id with the name of its own field.
-            Err(error) if Reason::NotFound.is_of(&error) || Reason::InvalidField.is_of(&error) => None,
+            Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => None,
             Err(error) => return Err(error),
         };
         let (conditional, changed) = compare(&request, stored.as_ref());
         changed.into_iter().try_for_each(|change| check_change(caller, change))?;
         let was_changed_meanwhile = |error: &Error| {
-            Reason::VersionMismatch.is_of(error) && request.expected_version == 0
-                || Reason::AlreadyExists.is_of(error) && !request.create_only
+            Reason::VersionMismatch.matches(error) && request.expected_version == 0
+                || Reason::AlreadyExists.matches(error) && !request.create_only
         };
         match put.answer(conditional.encode_to_vec().into(), call).await {
-            Err(error) if was_changed_meanwhile(&error) && !call.left().is_zero() => {}
+            Err(error) if was_changed_meanwhile(&error) && !call.time_left().is_zero() => {}
             answer => return answer,
         }
     }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use node::security::api_keys::{Identity, Keys};
+use node::security::api_keys::{ApiKeys, CallerIdentity};
 use prost::Message;
 use proto::call::v1::TopicRule;
 use proto::calls::{CALLS, Call};
@@ -31,8 +31,10 @@ fn caller(&(id, entry): &(&str, &str)) -> Caller {
     let hash = hex::encode(Sha256::digest("secret"));
     let text = format!("node_secrets = ['{hash}']\n[[keys]]\nid = '{id}'\nsha256 = '{hash}'\n{entry}");
     std::fs::write(&file, text).expect("written");
-    let keys = Keys::open(Some(file.path())).expect("valid keys");
-    let Ok(Identity::Key(key)) = keys.caller(Some(format!("Bearer {id}.secret").as_bytes())) else { panic!("{id}") };
+    let keys = ApiKeys::open(Some(file.path())).expect("valid keys");
+    let Ok(CallerIdentity::Key(key)) = keys.identify_caller(Some(format!("Bearer {id}.secret").as_bytes())) else {
+        panic!("{id}")
+    };
     Caller::Key(key)
 }
 

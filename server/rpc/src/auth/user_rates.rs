@@ -56,7 +56,7 @@ impl UserRateLimits {
         // The owner of a stolen token must be able to end its session.
         let Some(limit) = self.calls.as_ref().filter(|_| !method.ends_with("/LogOut")) else { return Ok(()) };
         limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
-            node::metrics::user_limited("calls");
+            node::metrics::record_user_limit("calls");
             Error::Overloaded { what: "this user's quota of calls (api.user_calls_per_second)", retry_after }
         })
     }
@@ -75,7 +75,7 @@ impl UserRateLimits {
             _ => return Ok(None),
         };
         limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
-            node::metrics::user_limited("purchases");
+            node::metrics::record_user_limit("purchases");
             Error::Overloaded { what: "this user's quota of purchases (api.user_purchases_per_minute)", retry_after }
         })?;
         Ok(Some(CountedPurchase { limit, token, kind }))
@@ -90,8 +90,8 @@ impl CountedPurchase<'_> {
             Ok(response) => self.is_replayed(response.clone()),
             Err(Error::Internal(_)) => false,
             // Buyers retry until a sale opens or a seat is free. The leader rejects those tries without a log entry.
-            Err(error) if self.kind == PurchaseKind::Order => !Reason::OutcomeUnknown.is_of(error),
-            Err(error) => NOT_TRIED.iter().any(|reason| reason.is_of(error)),
+            Err(error) if self.kind == PurchaseKind::Order => !Reason::OutcomeUnknown.matches(error),
+            Err(error) => NOT_TRIED.iter().any(|reason| reason.matches(error)),
         };
         if was_free {
             self.limit.refund(limit_key(self.token));

@@ -16,8 +16,8 @@ use axum::routing::Route;
 use futures::FutureExt;
 use node::cluster::forward;
 use node::error::Error;
-use node::ports::{Meter, Trust};
-use node::security::api_keys::{Identity, Role, intern, roles};
+use node::ports::{BodyMeter, CallerTrust};
+use node::security::api_keys::{CallerIdentity, Role, intern, roles};
 use tonic::Status;
 use tower::Service;
 
@@ -64,7 +64,7 @@ struct Authenticator {
 impl Authenticator {
     /// Returns false if the request can go straight to its route, as that of an anonymous caller.
     fn needs_checks(&self, request: &Request) -> bool {
-        self.gateway.node.keys().are_asked_for()
+        self.gateway.node.api_keys().has_file()
             || session_token(request.headers()).is_some()
             || self.is_for_another_host(request)
             || !self.gateway.node.is_member()
@@ -114,21 +114,21 @@ impl Authenticator {
     fn report_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
-        let needs_keys = node.keys().are_asked_for() && !node.config().anonymous;
+        let needs_keys = node.api_keys().has_file() && !node.config().anonymous;
         let trust = match caller {
-            Caller::Node(_) => Trust::Essential,
-            Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => Trust::Essential,
+            Caller::Node(_) => CallerTrust::Essential,
+            Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => CallerTrust::Essential,
             // A flood of schedules must not take the capacity that is reserved for work.
             Caller::Key(key) if key.role == Role::Application && is_for_executors_or_operators(path) => {
-                Trust::Essential
+                CallerTrust::Essential
             }
-            Caller::Key(_) => Trust::Key,
+            Caller::Key(_) => CallerTrust::Key,
             Caller::User(_) | Caller::Public(_) => return,
             Caller::Anonymous if needs_keys || path.starts_with(HEALTH_SERVICE) || http_routes::is_open(path) => return,
-            Caller::Anonymous if is_for_executors_or_operators(path) => Trust::Essential,
-            Caller::Anonymous => Trust::Key,
+            Caller::Anonymous if is_for_executors_or_operators(path) => CallerTrust::Essential,
+            Caller::Anonymous => CallerTrust::Key,
         };
-        if let Some(meter) = request.extensions().get::<Meter>() {
+        if let Some(meter) = request.extensions().get::<BodyMeter>() {
             meter.set_trust(trust);
         }
     }
@@ -170,7 +170,7 @@ impl Authenticator {
             None => {}
         }
         if credentials.is_none()
-            && node.keys().are_asked_for()
+            && node.api_keys().has_file()
             && !node.config().anonymous
             && !self.public_namespaces.is_empty()
             && is_public()
@@ -179,23 +179,23 @@ impl Authenticator {
         }
         // From here on a key is needed.
         if credentials.is_none() && node.config().anonymous {
-            node::metrics::count(node::metrics::CALLS_WITHOUT_KEY);
+            node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             return Ok(Caller::Anonymous);
         }
         if head.extensions.get::<node::security::tls::MissingCertificate>().is_some() {
             return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
         }
-        let caller = match node.keys().caller(credentials)? {
-            Identity::Node => {
+        let caller = match node.api_keys().identify_caller(credentials)? {
+            CallerIdentity::Node => {
                 let id = head.headers.get(forward::KEY_ID).and_then(|id| id.to_str().ok());
                 return Ok(Caller::Node(id.map_or("", intern)));
             }
-            Identity::Key(key) if !key.role.may_call(method) => {
+            CallerIdentity::Key(key) if !key.role.may_call(method) => {
                 tracing::warn!(key = key.id, role = key.role.name(), method, "a call was denied");
                 return Err(Error::Denied { role: key.role.name(), method: method.trim_start_matches('/').into() });
             }
-            Identity::Key(key) => Caller::Key(key),
-            Identity::Anonymous => Caller::Anonymous,
+            CallerIdentity::Key(key) => Caller::Key(key),
+            CallerIdentity::Anonymous => Caller::Anonymous,
         };
         if caller.scope().is_some() && !roles::checks_namespace(method) {
             caller.check_all_namespaces()?;
@@ -231,7 +231,7 @@ impl Authenticator {
 
 /// Returns whether only a member of the cluster can answer a method. Any other node would answer from outdated data.
 fn needs_a_member(method: &str) -> bool {
-    let answered_by_all = ["/bosingak.admin.v1.ClusterService/Status", node::health::forwarding::PATH];
+    let answered_by_all = ["/bosingak.admin.v1.ClusterService/Status", node::health::forwarding::IDENTIFY_PATH];
     method.starts_with("/bosingak.") && !answered_by_all.contains(&method)
 }
 

@@ -68,12 +68,12 @@ pub trait LeaderHandler<R: Request>: Handler {
                 Place::Settings => self.node().partition(0)?,
                 Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
             };
-            self.node().check_builds(partition, Self::level_needed(&message))?;
+            self.node().check_builds_support(partition, Self::level_needed(&message))?;
             if let Some(answer) = self.node().forward_to_leader(partition, &message, call).await? {
                 return Ok(answer);
             }
             // A new leader does not know the time yet. Wait for it, but keep a tenth of the timeout for the error.
-            partition.catch_up_within(call.left() * 9 / 10).await?;
+            partition.catch_up_within(call.time_left() * 9 / 10).await?;
             self.handle_on_leader(
                 LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
                 message,
@@ -83,7 +83,7 @@ pub trait LeaderHandler<R: Request>: Handler {
     }
 }
 
-/// Answers a call that has no partition of its own, with queries (`Node::at`) or by forwarding it.
+/// Answers a call that has no partition of its own, with queries (`Node::query_partition`) or by forwarding it.
 pub trait AnyNodeHandler<R: Request>: Handler {
     /// Handles the request on this node. `namespace` has been validated.
     fn handle_on_any_node(

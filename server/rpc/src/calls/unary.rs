@@ -31,12 +31,12 @@ pub async fn answer_call<T, R>(
     handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
 ) -> Result<R, Status> {
     let started = Instant::now();
-    let result = match tokio::time::timeout(call.left(), handle(message, call)).await {
+    let result = match tokio::time::timeout(call.time_left(), handle(message, call)).await {
         Ok(result) => result,
-        Err(_) => Err(Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) }),
+        Err(_) => Err(Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.timeout) }),
     };
     let result = result.map_err(Status::from);
     let code = result.as_ref().map_or_else(Status::code, |_| tonic::Code::Ok);
-    node::metrics::called(method, code, started.elapsed());
+    node::metrics::record_call(method, code, started.elapsed());
     result
 }

@@ -48,7 +48,7 @@ impl<H> Api<H> {
         message: T,
         handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
     ) -> Result<R, Problem> {
-        let call = Call::within(deadline.capped_at(self.gateway.node.config().call_timeout));
+        let call = Call::with_timeout(deadline.capped_at(self.gateway.node.config().call_timeout));
         calls::answer_call(method, message, call, handle).await.map_err(Problem::from)
     }
 }

@@ -10,7 +10,7 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use node::ports::Meter;
+use node::ports::BodyMeter;
 use prost::Name;
 use serde::de::DeserializeOwned;
 
@@ -63,9 +63,9 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
         };
         let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
-        let meter = request.extensions().get::<Meter>().cloned();
+        let meter = request.extensions().get::<BodyMeter>().cloned();
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
-            if let Some(limit) = meter.as_ref().and_then(Meter::rejection) {
+            if let Some(limit) = meter.as_ref().and_then(BodyMeter::rejection) {
                 return limit.into();
             }
             let status = rejection.status();

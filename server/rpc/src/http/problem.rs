@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use node::brief;
 use node::error::{Error, describe_fields};
-use node::ports::meter::{Rejection, TOO_SLOW, budget_full, too_large};
+use node::error_limits;
+use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, budget_full, too_large_message};
 use node::wire::status::{self, REASONS, Reason};
 use prost::Message;
 use serde::{Serialize, Serializer};
@@ -118,7 +118,7 @@ impl Problem {
             let omitted = self.metadata_value(status::OMITTED_FIELDS).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
-        let instance = brief::shorten(instance, brief::MESSAGE_BYTES_MAX).into();
+        let instance = error_limits::shorten(instance, error_limits::MESSAGE_BYTES_MAX).into();
         Problem { instance, request_id: request_id.into(), ..self }
     }
 
@@ -303,14 +303,14 @@ pub(super) fn kind_of(reason: &str) -> Option<ProblemKind> {
     kinds().problems.into_iter().find(|kind| kind.reason == reason)
 }
 
-impl From<Rejection> for Problem {
-    fn from(rejection: Rejection) -> Problem {
+impl From<BodyRejection> for Problem {
+    fn from(rejection: BodyRejection) -> Problem {
         match rejection {
-            Rejection::TooLarge { bytes_max } => {
-                Problem::transport(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large(bytes_max))
+            BodyRejection::TooLarge { bytes_max } => {
+                Problem::transport(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large_message(bytes_max))
             }
-            Rejection::TooSlow => Problem::transport(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW),
-            Rejection::BudgetFull => budget_full().into(),
+            BodyRejection::TooSlow => Problem::transport(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW_MESSAGE),
+            BodyRejection::BudgetFull => budget_full().into(),
         }
     }
 }

@@ -15,8 +15,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use node::Node;
 use node::error::Error;
-use node::ports::{FORWARD_PATH, GuardedStream, Limit, Meter, MeteredBody, Slot};
-use node::security::tls::Arrival;
+use node::ports::{BodyMeter, ConnectionSlot, FORWARD_PATH, GuardedStream, MeteredBody, PortLimit};
+use node::security::tls::ClientTransport;
 use node::time::clock::sleep_until_some;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
@@ -82,7 +82,7 @@ async fn serve_connection(
     role: PortRole,
     router: Router,
     stream: TcpStream,
-    slot: Slot,
+    slot: ConnectionSlot,
     closing: CancellationToken,
 ) {
     // It fails only on a connection that has ended, which the first read reports.
@@ -97,7 +97,7 @@ async fn serve_connection(
             return Ok((Box::new(stream) as Box<dyn raft::Connection>, None));
         }
         let accepted = tokio::time::timeout_at(deadline, node.tls().accept_client(stream)).await;
-        let (stream, arrival) = accepted.inspect_err(|_| port.hit(Limit::FirstByte))??;
+        let (stream, arrival) = accepted.inspect_err(|_| port.record_limit_hit(PortLimit::FirstByte))??;
         Ok::<_, std::io::Error>((stream, Some(arrival)))
     };
     let (stream, arrival) = match closing.run_until_cancelled(handshake).await {
@@ -109,9 +109,9 @@ async fn serve_connection(
         None => return,
     };
     let (router, age_max, missing_certificate) = match &arrival {
-        Some(Arrival::Secure(missing_certificate)) => (router, age_max, *missing_certificate),
-        Some(Arrival::Plain { .. }) | None => (router, age_max, None),
-        Some(Arrival::Refused) => (Router::new().fallback(reject_plaintext), Some(PLAINTEXT_AGE_MAX), None),
+        Some(ClientTransport::Secure(missing_certificate)) => (router, age_max, *missing_certificate),
+        Some(ClientTransport::Plain { .. }) | None => (router, age_max, None),
+        Some(ClientTransport::Refused) => (Router::new().fallback(reject_plaintext), Some(PLAINTEXT_AGE_MAX), None),
     };
     let grace = GRACE.max(node.config().shutdown_grace);
     let idle_watch = connection.clone();
@@ -135,7 +135,7 @@ async fn serve_connection(
             let in_flight = connection.begin_request(&request);
             // The meter counts the request's memory. It lives until the response, because the handler keeps the decoded
             // body until then.
-            let meter = Meter::new(connection.clone());
+            let meter = BodyMeter::new(connection.clone());
             let (mut head, body) = request.into_parts();
             head.extensions.insert(meter.clone());
             let (body, body_progress) = unread::track(body, head.version);
@@ -147,7 +147,7 @@ async fn serve_connection(
                 connection.mark_upgraded();
             }
             // Callers put the time into their request ids.
-            response.headers_mut().insert(TIME_HEADER, node.present().as_millis().into());
+            response.headers_mut().insert(TIME_HEADER, node.current_time().as_millis().into());
             Ok::<_, Infallible>(response)
         })
     });
@@ -156,7 +156,7 @@ async fn serve_connection(
     let expired = async {
         tokio::select! {
             () = sleep_until_some(age_max.map(|age| Instant::now() + age)) => {}
-            () = idle_watch.idle() => port.hit(Limit::Idle),
+            () = idle_watch.wait_until_idle() => port.record_limit_hit(PortLimit::Idle),
         }
     };
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
@@ -164,8 +164,8 @@ async fn serve_connection(
         // A connection that has hit two limits counts for the earlier one.
         biased;
         result = serving.as_mut() => result.inspect_err(|error| match error.downcast_ref::<hyper::Error>() {
-            Some(error) if error.is_parse_too_large() => port.hit(Limit::HeadSize),
-            Some(error) if error.is_timeout() => port.hit(Limit::Idle),
+            Some(error) if error.is_parse_too_large() => port.record_limit_hit(PortLimit::HeadSize),
+            Some(error) if error.is_timeout() => port.record_limit_hit(PortLimit::Idle),
             _ => {}
         }),
         _ = closing.run_until_cancelled(expired) => {

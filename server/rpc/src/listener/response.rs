@@ -6,13 +6,13 @@ use std::task::{Context, Poll};
 use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use node::ports::connections::{Held, InFlight};
+use node::ports::connections::{InFlightRequest, MemoryCharge};
 
 /// The estimated memory of an HTTP/2 stream that only waits for its caller to read.
 const STREAM_BYTES: usize = 2 << 10;
 
 /// Keeps the request in flight until the response ends, and counts the response against `limits.anonymous_budget`.
-pub(crate) fn count_until_sent(response: Response, request: Option<InFlight>) -> Response {
+pub(crate) fn count_until_sent(response: Response, request: Option<InFlightRequest>) -> Response {
     match request.filter(|request| !request.connection().is_protected()) {
         Some(request) => response.map(|body| axum::body::Body::new(CountedBody { body, request })),
         None => response,
@@ -21,13 +21,13 @@ pub(crate) fn count_until_sent(response: Response, request: Option<InFlight>) ->
 
 struct CountedBody {
     body: axum::body::Body,
-    request: InFlight,
+    request: InFlightRequest,
 }
 
 /// The library queues data after it has dropped the body, so the count has to travel with the data.
 struct CountedData {
     data: Bytes,
-    _held: Held,
+    _held: MemoryCharge,
 }
 
 impl AsRef<[u8]> for CountedData {
@@ -43,7 +43,7 @@ impl Body for CountedBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
         let counted = |data: Bytes| {
-            let held = self.request.connection().hold(STREAM_BYTES + data.len());
+            let held = self.request.connection().charge_memory(STREAM_BYTES + data.len());
             Bytes::from_owner(CountedData { data, _held: held })
         };
         frame.map_ok(|frame| frame.map_data(counted))

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use leader::entry::Commands;
 use node::call::Call;
 use node::error::Error;
-use node::leadership::dispatch::Event;
+use node::leadership::dispatch::DispatchEvent;
 use node::partition::Replica;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
@@ -34,7 +34,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::ApplyBulkResponse::default();
-        let time_reserve = call.left() * 2 / 3;
+        let time_reserve = call.time_left() * 2 / 3;
         loop {
             let page = match self.apply_page(&plan, &message, call).await {
                 Ok(page) => page,
@@ -47,7 +47,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
             sum.outstanding += page.outstanding;
             sum.changed_total = page.changed_total;
             sum.next_page_token = page.next_page_token;
-            if sum.next_page_token.is_empty() || call.forwarded || call.left() < time_reserve {
+            if sum.next_page_token.is_empty() || call.forwarded || call.time_left() < time_reserve {
                 return Ok(sum);
             }
             message.page_token.clone_from(&sum.next_page_token);
@@ -189,15 +189,15 @@ impl BulkHandler {
         plan: &BulkPlan,
         views: &[TriggerView],
     ) -> Result<Vec<bool>, Error> {
-        let dispatcher = partition.ready().await?;
+        let dispatcher = partition.wait_for_dispatcher().await?;
         loop {
             views.iter().try_for_each(|view| plan.check_paused(partition, view))?;
             let (reply, dispatch_state) = oneshot::channel();
-            dispatcher.send(partition.number(), Event::Status(reply)).await?;
+            dispatcher.send(partition.number(), DispatchEvent::Status(reply)).await?;
             let dispatch_state = dispatch_state.await.map_err(|_| partition.not_leader())?;
             let is_stopped = |view: &TriggerView| {
                 dispatch_state
-                    .status
+                    .dispatcher
                     .lanes
                     .iter()
                     .any(|lane| lane.lane == view.lane && lane.cause == Some(WaitCause::Paused))
@@ -209,7 +209,7 @@ impl BulkHandler {
         }
         let (reply, held) = oneshot::channel();
         let rows = views.iter().map(|view| (view.lane, view.position)).collect();
-        dispatcher.send(partition.number(), Event::Holds { rows, reply }).await?;
+        dispatcher.send(partition.number(), DispatchEvent::DeliveryStates { rows, reply }).await?;
         Ok(held.await.map_err(|_| partition.not_leader())?.into_iter().map(|row| row.is_held).collect())
     }
 }

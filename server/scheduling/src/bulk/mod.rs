@@ -40,7 +40,7 @@ const PAGES_MAX: usize = 4;
 
 impl BulkHandler {
     pub(crate) fn new(node: Node) -> BulkHandler {
-        node.serve::<shifts::RecentShiftsQuery>();
+        node.queries().serve::<shifts::RecentShiftsQuery>();
         BulkHandler { node, page_permits: Arc::new(Semaphore::new(PAGES_MAX)) }
     }
 

@@ -2,8 +2,8 @@
 
 use node::error::Error;
 use node::partition::Replica;
-use node::validate::{RESERVED, Violations};
-use node::wire::{Range, delay_of};
+use node::validate::{RESERVED_PREFIX, Violations};
+use node::wire::{MillisRange, delay_from_proto};
 use prost::Message;
 use proto::v1;
 use scheduler::command::{self, Abort, Cancel, Kind, Requeue, Reschedule, Skip, When};
@@ -61,7 +61,7 @@ impl BulkPlan {
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
         let digest = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
         Violations::check(|v| v.not_reserved_namespace("namespace", namespace))?;
-        let mut v = Violations::under("change.");
+        let mut v = Violations::with_prefix("change.");
         let is_shift = change.action() == v1::BulkAction::Shift;
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
         let action = match change.action() {
@@ -71,7 +71,8 @@ impl BulkPlan {
             v1::BulkAction::Requeue => BulkAction::Requeue,
             v1::BulkAction::Drop => BulkAction::Drop,
             v1::BulkAction::Shift => {
-                let shift = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
+                let shift =
+                    delay_from_proto(&mut v, "by", &change.by.unwrap_or_default(), MillisRange(1, HORIZON.as_millis()));
                 BulkAction::Shift(shift.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
             v1::BulkAction::Unspecified => {
@@ -134,15 +135,20 @@ impl BulkPlan {
     /// Returns the effect of the change on a trigger that matches the filter.
     pub fn effect_on(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
         let is_unfinished = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
-        let belongs_to_record = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
+        let belongs_to_record =
+            view.id.starts_with(RESERVED_PREFIX) && !view.id.starts_with(domain::series::WORK_PREFIX);
         match self.action {
             _ if view.generation.index() > mark.index => BulkEffect::Ignore,
             BulkAction::Requeue | BulkAction::Drop => self.judge_dead_letter(view, mark),
             // The server's own topics cannot be paused.
             BulkAction::Skip
-                if is_unfinished && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) =>
+                if is_unfinished && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED_PREFIX) =>
             {
-                if view.lane.class() == Class::Blocked { BulkEffect::Keep } else { BulkEffect::Change }
+                if view.lane.class() == Class::Blocked {
+                    BulkEffect::Keep
+                } else {
+                    BulkEffect::Change
+                }
             }
             BulkAction::Skip if is_unfinished && !belongs_to_record => BulkEffect::Pending,
             BulkAction::Skip => BulkEffect::Ignore,

@@ -23,7 +23,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::PreviewBulkResponse::default();
-        let time_reserve = call.left() / 2;
+        let time_reserve = call.time_left() / 2;
         loop {
             let page = self.preview_page(&plan, &message, call).await?;
             page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
@@ -34,7 +34,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES);
-            if page.next_page_token.is_empty() || call.forwarded || call.left() < time_reserve {
+            if page.next_page_token.is_empty() || call.forwarded || call.time_left() < time_reserve {
                 let next_page_token = page.next_page_token;
                 let token = page.token;
                 let earlier_shifts = page.earlier_shifts;
@@ -78,7 +78,7 @@ impl BulkHandler {
                     response.first.push(v1::BulkSample {
                         id: view.id,
                         topic: view.topic,
-                        due: Some(wire::moment(view.due)),
+                        due: Some(wire::timestamp_to_proto(view.due)),
                     });
                 }
                 BulkEffect::Keep => {

@@ -6,7 +6,7 @@
 use domain::shifts::{self, Command, Shift, Shifts};
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use prost::Message;
@@ -48,7 +48,7 @@ pub(super) async fn earlier_shifts(
         return Ok(Vec::new());
     }
     let query = RecentShiftsQuery { namespace: plan.query.namespace.clone() };
-    let started = node.at(node.partition(0)?, &query, call).await?;
+    let started = node.query_partition(node.partition(0)?, &query, call).await?;
     let ended = query.run(last_partition).await?;
     let describe = |shift: Shift| {
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
@@ -102,7 +102,7 @@ impl Query for RecentShiftsQuery {
 
     async fn run(&self, replica: &Replica) -> Result<RecentShifts, Error> {
         Ok(RecentShifts {
-            shifts: replica.read_local(|rows| shifts::recent(rows, &self.namespace, replica.present()))?,
+            shifts: replica.read_local(|rows| shifts::recent(rows, &self.namespace, replica.current_time()))?,
         })
     }
 }

@@ -2,9 +2,9 @@
 
 use domain::debounce::{Call, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::{LABELS_MAX, Violations};
-use node::wire::{Range, delay_of};
+use node::wire::{MillisRange, delay_from_proto};
 use proto::v1;
 use scheduler::command::Schedule;
 
@@ -14,19 +14,19 @@ use super::requests::schedule;
 const LABEL: &str = "debounce";
 
 /// Validates a Debounce request.
-pub fn debounce(mut request: v1::DebounceRequest, zones: &Zones) -> Result<Call, Error> {
+pub fn debounce(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<Call, Error> {
     let mut v = Violations::new();
     let is_id = domain::tag::is_valid(&request.id);
     v.require(is_id, "id", || format!("expected {}", domain::tag::EXPECTED));
     let quiet_ms = match &request.quiet {
-        Some(quiet) => delay_of(&mut v, "quiet", quiet, Range(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
+        Some(quiet) => delay_from_proto(&mut v, "quiet", quiet, MillisRange(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
         None => {
             v.push("quiet", "expected the quiet period after the last call, such as 10s, got none");
             0
         }
     };
     let max_wait_ms = match &request.max_wait {
-        Some(wait) => delay_of(&mut v, "max_wait", wait, Range(quiet_ms, WAIT_MS_MAX)).as_millis(),
+        Some(wait) => delay_from_proto(&mut v, "max_wait", wait, MillisRange(quiet_ms, WAIT_MS_MAX)).as_millis(),
         None => 10 * quiet_ms,
     };
     let request_id = v.request_id("request_id", &request.request_id);

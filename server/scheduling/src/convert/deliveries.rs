@@ -5,7 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::error::Error;
 use node::validate::{self, Violations};
-use node::wire::{Range, child_counts, delay, delay_of, dependency, moment, receipt, status, token, token_of};
+use node::wire::{
+    MillisRange, child_counts, delay_from_proto, delay_to_proto, dependency, receipt, status, timestamp_to_proto,
+    token_from_proto, token_to_proto,
+};
 use prost::Message;
 use proto::v1;
 use scheduler::dispatcher::{
@@ -33,7 +36,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
     let Delivery { topic, row, token: fencing, lease, first, is_offer, needs_drain, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
-    let requested_due = record.requested_due(due).map(moment);
+    let requested_due = record.requested_due(due).map(timestamp_to_proto);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let max_run_ms = topic.settings.max_run_ms;
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
@@ -49,13 +52,13 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         shard: u32::from(row.shard),
         payload: record.payload,
         labels: record.labels.into_iter().map(|label| (label.key, label.value)).collect(),
-        due: Some(moment(due)),
+        due: Some(timestamp_to_proto(due)),
         requested_due,
-        fired: Some(moment(row.fired.time)),
+        fired: Some(timestamp_to_proto(row.fired.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
-        token: Some(token(fencing)),
-        lease: Some(delay(lease)),
+        token: Some(token_to_proto(fencing)),
+        lease: Some(delay_to_proto(lease)),
         partition,
         first,
         traceparent: record.traceparent,
@@ -63,8 +66,8 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
         drain: needs_drain,
-        max_run_time: (max_run_ms > 0).then(|| delay(Delay::from_millis(max_run_ms))),
-        created: Some(moment(Timestamp::from_millis(record.created))),
+        max_run_time: (max_run_ms > 0).then(|| delay_to_proto(Delay::from_millis(max_run_ms))),
+        created: Some(timestamp_to_proto(Timestamp::from_millis(record.created))),
         no_earlier_effect,
         inherited,
         child_counts: counts,
@@ -87,7 +90,7 @@ fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
         namespace: namespace.into(),
         id: lease.id.into(),
         generation: Generation::from_number(lease.generation),
-        token: lease.token.map(token_of).unwrap_or_default(),
+        token: lease.token.map(token_from_proto).unwrap_or_default(),
         attempt: lease.attempt,
         progress: lease.progress.map(progress_of),
     })
@@ -103,7 +106,7 @@ pub fn lease_message(lease: HeldLease) -> v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
         generation: lease.generation.number(),
-        token: Some(token(lease.token)),
+        token: Some(token_to_proto(lease.token)),
         attempt: lease.attempt,
         progress: None,
     }
@@ -143,22 +146,29 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             done.unwrap_or(WorkResult::Success { business: Bytes::new(), output })
         }
         Some(ProtoOutcome::Retry(failure)) => {
-            let after =
-                failure.retry_after.map(|duration| delay_of(&mut v, "retry.retry_after", &duration, Range(0, DAY_MS)));
+            let after = failure
+                .retry_after
+                .map(|duration| delay_from_proto(&mut v, "retry.retry_after", &duration, MillisRange(0, DAY_MS)));
             let hints = RetryHints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
-            WorkResult::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO), hints }
+            WorkResult::Retry {
+                error: validate::truncate_error(failure.error),
+                after: after.unwrap_or(Delay::ZERO),
+                hints,
+            }
         }
-        Some(ProtoOutcome::Fail(failure)) => WorkResult::Fail { error: validate::kept(failure.error) },
+        Some(ProtoOutcome::Fail(failure)) => WorkResult::Fail { error: validate::truncate_error(failure.error) },
         Some(ProtoOutcome::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(ProtoOutcome::Snooze(snooze)) => {
-            let after = delay_of(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), Range(1, DAY_MS));
+            let after =
+                delay_from_proto(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), MillisRange(1, DAY_MS));
             let cause = snooze.cause();
             let hints = RetryHints {
                 at_least: cause == v1::SnoozeCause::Throttled,
                 at_once: cause == v1::SnoozeCause::Interrupted,
                 no_effect: snooze.no_effect,
             };
-            let reason = if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::kept(snooze.reason) };
+            let reason =
+                if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
             match domain::triggers::TriggerOwner::of(&lease.id) {
                 // Older handlers of gifts and orders, which give no cause, detect a possible duplicate by the attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
@@ -185,9 +195,10 @@ fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
         Verdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
         Verdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
         Verdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
-        Verdict::Refused(refusal) => {
-            (v1::OutcomeVerdict::Error, Some(node::partition::commands::refused(Error::Refused { partition, refusal })))
-        }
+        Verdict::Refused(refusal) => (
+            v1::OutcomeVerdict::Error,
+            Some(node::partition::commands::decode_business_error(Error::Refused { partition, refusal })),
+        ),
     };
     v1::OutcomeResult {
         sequence: result.sequence,

@@ -3,7 +3,7 @@
 use std::mem::take;
 
 use node::replica::routing::tag;
-use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, shown};
+use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, quote_value};
 use proto::v1;
 use scheduler::command::{Children, Concurrency, Links};
 use scheduler::record::links::PARENT_LABEL;
@@ -74,7 +74,7 @@ fn check_dependencies(v: &mut Violations, id: &str, links: &Links) {
     for (index, other) in ids.iter().enumerate().take(max) {
         check_linked_id(v, "depends_on", id, other);
         v.require(!ids[..index].contains(other), "depends_on", || {
-            format!("expected each id once, got {} twice", shown(other))
+            format!("expected each id once, got {} twice", quote_value(other))
         });
     }
     v.require(!links.ignore_failed_dependencies || !ids.is_empty(), "ignore_failed_dependencies", || {
@@ -102,7 +102,7 @@ fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
         format!("expected an id for a trigger with links, such as {}, got none", example_id("job", first))
     });
     v.require(id.is_empty() || first.is_empty() || tag(id) == tag(first), first_field, || {
-        let [own_tag, other_tag] = [id, first].map(|text| shown(tag(text)));
+        let [own_tag, other_tag] = [id, first].map(|text| quote_value(tag(text)));
         format!(
             "expected the tag of the trigger's id, {own_tag}, got the tag {other_tag}; a tag is the part in braces, so \
              give the trigger an id such as {}",
@@ -110,7 +110,7 @@ fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
         )
     });
     for (field, other) in linked.into_iter().filter(|(_, other)| tag(other) != tag(first)) {
-        let [first_tag, other_tag] = [first, other].map(|text| shown(tag(text)));
+        let [first_tag, other_tag] = [first, other].map(|text| quote_value(tag(text)));
         let advice = if field == "concurrency.key" { "use a key" } else { "schedule that trigger with an id" };
         let example = example_id(&other.replace(['{', '}'], ""), first);
         v.push(

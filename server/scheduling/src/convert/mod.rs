@@ -27,7 +27,7 @@ pub use transact::transact;
 
 /// Converts Unix milliseconds to a timestamp field of a message.
 pub(crate) fn time_field(ms: u64) -> Option<prost_types::Timestamp> {
-    Some(node::wire::moment(scheduler::time::Timestamp::from_millis(ms)))
+    Some(node::wire::timestamp_to_proto(scheduler::time::Timestamp::from_millis(ms)))
 }
 
 /// Prefixes the invalid fields of an error with the path of their item, such as `items[3].`.

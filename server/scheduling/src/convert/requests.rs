@@ -3,9 +3,9 @@
 use std::mem::take;
 
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::Violations;
-use node::wire::{Range, delay_of, local_time_of, moment_of};
+use node::wire::{MillisRange, delay_from_proto, local_time_from_proto, timestamp_from_proto};
 use proto::v1;
 use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
@@ -30,8 +30,8 @@ pub struct ValidatedSchedule {
 }
 
 /// Validates a Schedule request. `prefix` is put before the paths of invalid fields, such as `items[3].`.
-pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<ValidatedSchedule, Error> {
-    let mut v = Violations::under(prefix);
+pub fn schedule(request: v1::ScheduleRequest, zones: &TimeZones, prefix: &str) -> Result<ValidatedSchedule, Error> {
+    let mut v = Violations::with_prefix(prefix);
     if request.restarts() {
         v.require(!request.id.is_empty(), "id", || "expected the id of the trigger to restart, got none".into());
         v.require(!request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
@@ -40,14 +40,14 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Re
 }
 
 /// Works like [`schedule`], for an operation of a transaction, which uses the request id of the transaction.
-pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &Zones) -> Result<ValidatedSchedule, Error> {
+pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &TimeZones) -> Result<ValidatedSchedule, Error> {
     checked_schedule(Violations::new(), request, zones)
 }
 
 fn checked_schedule(
     mut v: Violations,
     mut request: v1::ScheduleRequest,
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> Result<ValidatedSchedule, Error> {
     // These fields are not content, so they are removed before the request is hashed.
     let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
@@ -74,7 +74,8 @@ fn checked_schedule(
     let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
         Some(requested) => {
-            delay_of(&mut v, "late.skip_when_later_than", &requested, Range(1_000, 30 * DAY_MS)).as_millis()
+            delay_from_proto(&mut v, "late.skip_when_later_than", &requested, MillisRange(1_000, 30 * DAY_MS))
+                .as_millis()
         }
         None => 0,
     };
@@ -106,10 +107,10 @@ fn checked_schedule(
 /// Validates a Cancel request.
 pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
     let v1::CancelRequest { namespace, id, expected_generation, request_id } = request;
-    let mut v = Violations::under(prefix);
+    let mut v = Violations::with_prefix(prefix);
     let namespace = v.namespace("namespace", namespace);
     v.id("id", &id);
-    v.callers_id("id", &id);
+    v.not_internal_id("id", &id);
     let request = v.request_id("request_id", &request_id);
     v.finish(command::Cancel { namespace, id, expected_generation, request })
 }
@@ -126,7 +127,7 @@ pub fn close_children(request: v1::CloseChildrenRequest) -> Result<command::Clos
 }
 
 /// Validates a Reschedule request.
-pub fn reschedule(request: v1::RescheduleRequest, zones: &Zones) -> Result<command::Reschedule, Error> {
+pub fn reschedule(request: v1::RescheduleRequest, zones: &TimeZones) -> Result<command::Reschedule, Error> {
     let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when } = request;
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", namespace);
@@ -156,7 +157,7 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     let namespace = v.namespace("namespace", namespace);
     v.id("id", &id);
     if domain::triggers::TriggerOwner::of(&id).is_none() {
-        v.callers_id("id", &id);
+        v.not_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
     }
@@ -173,7 +174,7 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
     let is_timer = domain::series::series_of_timer(&id).is_some();
     if !is_timer && domain::triggers::TriggerOwner::of(&id).is_none() {
-        v.callers_id("id", &id);
+        v.not_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
     }
@@ -182,12 +183,12 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
 }
 
 /// Validates `limits`, and returns the settings with these changes. Cluster-wide limits are stored as totals.
-/// `node::cluster::shares::share_of` divides them among the partitions.
+/// `node::cluster::shares::even_share` divides them among the partitions.
 pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Result<TopicSettings, Error> {
-    let mut v = Violations::under("limits.");
+    let mut v = Violations::with_prefix("limits.");
     let mut after = before.clone();
     if let Some(lease) = &limits.lease {
-        after.lease_ms = delay_of(&mut v, "lease", lease, Range(1_000, 12 * HOUR_MS)).as_millis();
+        after.lease_ms = delay_from_proto(&mut v, "lease", lease, MillisRange(1_000, 12 * HOUR_MS)).as_millis();
     }
     if let Some(requested) = &limits.retry {
         let requested = parse_retry_policy(&mut v, "retry", requested);
@@ -206,7 +207,7 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
         let initial = policy.initial_backoff_ms;
         let max = policy.max_backoff_ms;
         v.require(initial <= max, "retry.initial_backoff", || {
-            let [max, initial] = [max, initial].map(node::validate::shown_millis);
+            let [max, initial] = [max, initial].map(node::validate::format_millis);
             format!("expected at most max_backoff, {max}, got {initial}")
         });
     }
@@ -218,12 +219,13 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
         after.concurrency_total = concurrency;
     }
     if let Some(retention) = &limits.retention {
-        after.retention_ms = delay_of(&mut v, "retention", retention, Range(1_000, 400 * DAY_MS)).as_millis();
+        after.retention_ms =
+            delay_from_proto(&mut v, "retention", retention, MillisRange(1_000, 400 * DAY_MS)).as_millis();
     }
     if let Some(max_run) = &limits.max_run_time {
         let is_off = *max_run == prost_types::Duration::default();
-        let range = Range(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
-        after.max_run_ms = delay_of(&mut v, "max_run_time", max_run, range).as_millis();
+        let range = MillisRange(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
+        after.max_run_ms = delay_from_proto(&mut v, "max_run_time", max_run, range).as_millis();
     }
     v.finish(after)
 }
@@ -238,7 +240,7 @@ fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, requested: T) {
 pub fn when_of(
     v: &mut Violations,
     requested: Option<v1::When>,
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> (Option<When>, Option<command::LocalTime>) {
     use v1::when::When as ProtoWhen;
     match requested.and_then(|when| when.when) {
@@ -246,13 +248,13 @@ pub fn when_of(
             v.push("when", "expected one of at, after, local, got none");
             (None, None)
         }
-        Some(ProtoWhen::At(at)) => (Some(When::At(moment_of(v, "when.at", &at).as_millis())), None),
+        Some(ProtoWhen::At(at)) => (Some(When::At(timestamp_from_proto(v, "when.at", &at).as_millis())), None),
         Some(ProtoWhen::After(after)) => {
-            let after = delay_of(v, "when.after", &after, Range(0, AFTER_MS_MAX));
+            let after = delay_from_proto(v, "when.after", &after, MillisRange(0, AFTER_MS_MAX));
             (Some(When::After(after.as_millis())), None)
         }
         Some(ProtoWhen::Local(local)) => {
-            local_time_of(v, "when.local", &local, zones).map(|(at, local)| (When::At(at), local)).unzip()
+            local_time_from_proto(v, "when.local", &local, zones).map(|(at, local)| (When::At(at), local)).unzip()
         }
     }
 }
@@ -299,9 +301,11 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
     let initial = requested
         .initial_backoff
         .as_ref()
-        .map(|duration| delay_of(v, &path("initial_backoff"), duration, Range(1, HOUR_MS)));
-    let max =
-        requested.max_backoff.as_ref().map(|duration| delay_of(v, &path("max_backoff"), duration, Range(1, DAY_MS)));
+        .map(|duration| delay_from_proto(v, &path("initial_backoff"), duration, MillisRange(1, HOUR_MS)));
+    let max = requested
+        .max_backoff
+        .as_ref()
+        .map(|duration| delay_from_proto(v, &path("max_backoff"), duration, MillisRange(1, DAY_MS)));
     command::RetryPolicy {
         max_attempts: requested.max_attempts,
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
@@ -318,7 +322,7 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::cluster::shares::share_of;
+    use node::cluster::shares::even_share;
 
     fn request() -> v1::ScheduleRequest {
         v1::ScheduleRequest {
@@ -332,7 +336,7 @@ mod tests {
     }
 
     fn fields(request: v1::ScheduleRequest) -> Vec<String> {
-        match schedule(request, &Zones::bundled(), "items[2].") {
+        match schedule(request, &TimeZones::bundled(), "items[2].") {
             Err(Error::Invalid(found)) => found.into_iter().map(|one| one.field).collect(),
             other => panic!("{other:?}"),
         }
@@ -352,7 +356,7 @@ mod tests {
 
     #[test]
     fn a_request_becomes_a_command() {
-        let found = schedule(request(), &Zones::bundled(), "").expect("allowed").command;
+        let found = schedule(request(), &TimeZones::bundled(), "").expect("allowed").command;
         assert_eq!((found.namespace.as_str(), found.when), ("default", Some(When::At(1_000_000))));
         assert_eq!(found.priority, Class::Normal as u32);
     }
@@ -425,11 +429,11 @@ mod tests {
     #[test]
     fn shares_add_up_to_the_limit_and_none_is_zero() {
         let settings = TopicSettings { rate_per_second_total: 10, concurrency_total: 9, ..Default::default() };
-        let shares: Vec<TopicSettings> = (0..4).map(|partition| share_of(&settings, partition, 4)).collect();
+        let shares: Vec<TopicSettings> = (0..4).map(|partition| even_share(&settings, partition, 4)).collect();
         assert_eq!(shares.iter().map(|share| share.rate_milli_per_second).sum::<u64>(), 10_000);
         assert_eq!(shares.iter().map(|share| share.concurrency_max).sum::<u32>(), 9);
         let few = TopicSettings { concurrency_total: 1, ..Default::default() };
-        assert!((0..4).all(|partition| share_of(&few, partition, 4).concurrency_max == 1));
-        assert_eq!(share_of(&TopicSettings::default(), 0, 4).concurrency_max, 0, "unlimited stays unlimited");
+        assert!((0..4).all(|partition| even_share(&few, partition, 4).concurrency_max == 1));
+        assert_eq!(even_share(&TopicSettings::default(), 0, 4).concurrency_max, 0, "unlimited stays unlimited");
     }
 }

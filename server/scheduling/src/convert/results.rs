@@ -4,7 +4,7 @@ use domain::gift::{ResolveSend, SendCheckResult, SendLater, SendUnknown, Sent};
 use domain::notification::NotificationReport;
 use domain::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
 use domain::{Kind, results};
-use node::wire::channel_of;
+use node::wire::channel_from_proto;
 use prost::Message;
 use prost_types::Any;
 use proto::gift::v1;
@@ -36,7 +36,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
         "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(decode_result(result)?)),
         "bosingak.gift.v1.Sent" => {
             let v1::Sent { gift, round, channel, provider_id } = decode_result(result)?;
-            Kind::Sent(Sent { gift, round, channel: channel_of(channel).into(), provider_id })
+            Kind::Sent(Sent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
             let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
@@ -69,7 +69,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
             Kind::Told(NotificationReport {
                 gift,
                 number: 0,
-                channel: channel_of(channel).into(),
+                channel: channel_from_proto(channel).into(),
                 provider_id,
                 is_obsolete: moot,
             })

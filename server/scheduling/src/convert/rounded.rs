@@ -2,9 +2,9 @@
 //! stored, as releases up to 0.3.0 did. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
 
 use bytes::Bytes;
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use proto::v1;
 use proto::v1::operation::Operation as ProtoOperation;
 use rpc::calls::LeaderContext;
@@ -12,7 +12,7 @@ use scheduler::command::{Change, Transact};
 
 /// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. Returns
 /// `None` if rounding changes no payload.
-pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Transact> {
+pub(crate) fn transact(exact: v1::TransactRequest, zones: &TimeZones) -> Option<Transact> {
     let mut rounded = exact.clone();
     for operation in &mut rounded.operations {
         if let Some(ProtoOperation::Schedule(request)) = &mut operation.operation
@@ -40,7 +40,7 @@ pub(crate) fn transact(exact: v1::TransactRequest, zones: &Zones) -> Option<Tran
 /// can only be a retry, and takes the stored payload if that is the rounded form of its own. Any other request stores
 /// the exact payload.
 pub(crate) fn seal_series(
-    intake: &Intake<'_>,
+    intake: &TriggerIntake<'_>,
     leader: LeaderContext<'_>,
     id: &str,
     expected_version: u64,

@@ -5,7 +5,7 @@
 //! compared in all its equivalent forms.
 
 use node::partition::Replica;
-use node::security::payload_keys::Key;
+use node::security::payload_keys::PayloadKey;
 use node::validate::DEFAULT_NAMESPACE;
 use prost::Message;
 use proto::v1::when::When;
@@ -33,7 +33,7 @@ impl EncodedRequest {
     /// Returns whether the request has this fingerprint, with its defaults either explicit or omitted, and its payload
     /// either exact or rounded. With a key, both the plain and the keyed fingerprint match, because encryption may have
     /// been turned on between the request and its retry.
-    pub fn matches_fingerprint(&self, fingerprint: u64, key: Option<&Key>) -> bool {
+    pub fn matches_fingerprint(&self, fingerprint: u64, key: Option<&PayloadKey>) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
         let rewrites = [
             round_payload,
@@ -62,7 +62,7 @@ impl EncodedRequest {
         let Ok(mut request) = ScheduleRequest::decode(&self.0[..]) else { return };
         let Some(()) = round_payload(&mut request) else { return };
         let unkeyed = EncodedRequest::of(&request).fingerprint();
-        let present = partition.present();
+        let present = partition.current_time();
         let keyed = partition.keyring().key(&command.namespace).ok().map(|key| key.fingerprint(unkeyed));
         // A failed read halts the replica, which then rejects the command.
         let is_stored = |fingerprint: &u64| {

@@ -1,13 +1,13 @@
 //! Converts the settings of a topic to its message.
 
-use node::wire::delay;
+use node::wire::delay_to_proto;
 use proto::v1;
 use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
 /// Returns the message for a topic, without its counts.
 pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
-    let ms = |ms: u64| Some(delay(Delay::from_millis(ms)));
+    let ms = |ms: u64| Some(delay_to_proto(Delay::from_millis(ms)));
     v1::Topic {
         namespace,
         name,

@@ -2,9 +2,9 @@
 
 use node::error::Error;
 use node::replica::routing::tag;
-use node::security::api_keys::or_default;
-use node::time::zones::Zones;
-use node::validate::{Violations, shown};
+use node::security::api_keys::namespace_or_default;
+use node::time::zones::TimeZones;
+use node::validate::{Violations, quote_value};
 use prost::Message;
 use proto::v1;
 use proto::v1::operation::Operation as ProtoOperation;
@@ -16,7 +16,7 @@ use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_opera
 const BYTES_MAX: usize = 256 << 10;
 
 /// Validates a Transact request.
-pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact, Error> {
+pub fn transact(request: v1::TransactRequest, zones: &TimeZones) -> Result<Transact, Error> {
     check_size(&request.operations)?;
     let mut v = Violations::new();
     let request_id = v.request_id("request_id", &request.request_id);
@@ -56,12 +56,12 @@ fn check_ids(v: &mut Violations, operations: &[v1::Operation]) {
     for (count, &(index, id)) in indexed_ids.iter().enumerate() {
         let path = format!("operations[{index}]");
         v.require(tag(id) == tag(first), &path, || {
-            let wanted = shown(tag(first));
-            let found = shown(tag(id));
+            let wanted = quote_value(tag(first));
+            let found = quote_value(tag(id));
             format!("expected an id with the tag {wanted}, got the tag {found}; the tag of pay-{{order-1}} is order-1")
         });
         if let Some((other, _)) = indexed_ids[..count].iter().find(|(_, earlier)| *earlier == id) {
-            v.push(&path, format!("expected each id once, got {} in operation {other} too", shown(id)));
+            v.push(&path, format!("expected each id once, got {} in operation {other} too", quote_value(id)));
         }
     }
 }
@@ -73,7 +73,7 @@ fn check_operation(
     path: &str,
     namespace: &str,
     traceparent: &str,
-    zones: &Zones,
+    zones: &TimeZones,
 ) -> Result<Change, Error> {
     let (kind, own_namespace, request_id) = match &mut requested {
         ProtoOperation::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
@@ -81,9 +81,9 @@ fn check_operation(
         ProtoOperation::Reschedule(request) => ("reschedule", &mut request.namespace, &request.request_id),
         ProtoOperation::RunNow(request) => ("run_now", &mut request.namespace, &request.request_id),
     };
-    let mut v = Violations::under(format!("{path}.{kind}."));
-    v.require(own_namespace.is_empty() || *own_namespace == or_default(namespace), "namespace", || {
-        format!("expected {} as in the request, or nothing", or_default(namespace))
+    let mut v = Violations::with_prefix(format!("{path}.{kind}."));
+    v.require(own_namespace.is_empty() || *own_namespace == namespace_or_default(namespace), "namespace", || {
+        format!("expected {} as in the request, or nothing", namespace_or_default(namespace))
     });
     namespace.clone_into(own_namespace);
     v.require(request_id.is_empty(), "request_id", || {

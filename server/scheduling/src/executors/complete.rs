@@ -7,7 +7,7 @@ use futures::{FutureExt, TryFutureExt};
 use node::call::Call;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::Event;
+use node::leadership::dispatch::DispatchEvent;
 use node::validate::Violations;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -58,7 +58,7 @@ impl ExecutorHandler {
             result
         });
         let results: Vec<_> = results.collect();
-        self.node.check_batch(results.iter().map(|result| result.error.as_ref()))?;
+        self.node.fitness().check_batch(results.iter().map(|result| result.error.as_ref()))?;
         Ok(v1::CompleteResponse { results })
     }
 
@@ -83,7 +83,7 @@ impl ExecutorHandler {
         };
         if !partition.proposer().is_leading() {
             let error = partition.not_leader();
-            let Some(leader) = call.pass_on_to(&error) else { return fail_all(error) };
+            let Some(leader) = call.forwarding_address(&error) else { return fail_all(error) };
             let channel = match self.node.forwarder().channel(&leader) {
                 Ok(channel) => channel,
                 Err(error) => return fail_all(error),
@@ -91,8 +91,8 @@ impl ExecutorHandler {
             let (indexes, outcomes): (Vec<usize>, Vec<_>) = outcomes.into_iter().unzip();
             let message = v1::CompleteRequest { executor: executor.to_string(), outcomes, omit_receipts };
             let mut client = ExecutorServiceClient::new(channel);
-            let response = client.complete(call.passed_on(message)).map_err(forward::failed).boxed();
-            return match self.node.await_leader(partition, response).await {
+            let response = client.complete(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
+            return match self.node.fitness().await_leader(partition, response).await {
                 Ok(response) => indexes.into_iter().zip(response.into_inner().results).collect(),
                 Err(error) => fail_all(error),
             };
@@ -113,10 +113,11 @@ impl ExecutorHandler {
             return results;
         }
         let decided = async {
-            let dispatcher = partition.ready().await?;
+            let dispatcher = partition.wait_for_dispatcher().await?;
             let (reply, response) = oneshot::channel();
             let executor = executor.clone();
-            let report = Event::Call { executor, outcomes: valid_outcomes, can_wait: call.can_wait, reply };
+            let report =
+                DispatchEvent::ReportByCall { executor, outcomes: valid_outcomes, can_wait: call.can_wait, reply };
             dispatcher.send(partition.number(), report).await?;
             response.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
         };

@@ -15,7 +15,7 @@ pub(super) struct CutOffRejector {
 
 impl CutOffRejector {
     pub fn check(&self, node: &Node) -> Result<(), Error> {
-        match node.check_reach() {
+        match node.check_leaders_reachable() {
             Err(error) if !self.has_rejected_last.fetch_not(Ordering::Relaxed) => Err(error),
             _ => Ok(()),
         }

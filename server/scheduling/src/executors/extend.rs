@@ -8,7 +8,7 @@ use futures::{FutureExt, TryFutureExt};
 use node::call::Call;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::{Activity, Event, PollerName};
+use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
 use node::validate::Violations;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -75,7 +75,7 @@ impl ExecutorHandler {
         // One partition that does not respond must not make the whole call time out.
         let parts = by_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
-                call.left() / 2,
+                call.time_left() / 2,
                 self.extend_in_partition(partition, &message.executor, &namespace, leases, message.not_started, call),
             )
             .map(move |part| (partition, part))
@@ -84,7 +84,7 @@ impl ExecutorHandler {
             if let Ok(Some(part)) = part {
                 response.extended.extend(part.extended);
                 response.lost.extend(part.lost);
-            } else if self.node.is_cut_off_from(self.node.partition(partition)?) {
+            } else if self.node.fitness().is_cut_off_from(self.node.partition(partition)?) {
                 return Err(Error::LeaderUnreachable { partition });
             }
         }
@@ -99,11 +99,12 @@ impl ExecutorHandler {
         let lease = lease.clone();
         // In the background, because the topic may have to come from another node.
         tokio::spawn(async move {
-            let dispatchers: Vec<_> = handler.node.led().iter().filter_map(|replica| replica.dispatcher()).collect();
+            let dispatchers: Vec<_> =
+                handler.node.led_replicas().iter().filter_map(|replica| replica.dispatcher()).collect();
             if !dispatchers.is_empty() {
-                let activity = Activity::Renewal(handler.topic_of(&lease).await);
+                let activity = PollerActivity::Renewal(handler.topic_of(&lease).await);
                 for dispatcher in dispatchers {
-                    dispatcher.offer(Event::Seen(name.clone(), activity.clone()));
+                    dispatcher.send_or_drop(DispatchEvent::PollerSeen(name.clone(), activity.clone()));
                 }
             }
         });
@@ -120,7 +121,7 @@ impl ExecutorHandler {
         not_started: bool,
         reached_partitions: impl IntoIterator<Item = u32>,
     ) {
-        let call = Call::within(PRESENCE_TIMEOUT);
+        let call = Call::with_timeout(PRESENCE_TIMEOUT);
         let reached_partitions = BTreeSet::from_iter(reached_partitions);
         let other_partitions =
             self.node.partitions().iter().filter(|partition| !reached_partitions.contains(&partition.number()));
@@ -128,7 +129,7 @@ impl ExecutorHandler {
         let others = leaders.filter(|leader| leader.node != self.node.raft().id());
         for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
             let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
-            let request = call.passed_on(v1::ExtendLeasesRequest {
+            let request = call.forwarded_request(v1::ExtendLeasesRequest {
                 executor: name.executor.to_string(),
                 namespace: name.namespace.to_string(),
                 leases: vec![lease.clone()],
@@ -144,13 +145,13 @@ impl ExecutorHandler {
     async fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
         let namespace = &*lease.namespace;
         let id = &*lease.id;
-        if let Some(replica) = self.node.partition_of(namespace, id).local() {
+        if let Some(replica) = self.node.partition_of(namespace, id).local_replica() {
             let trigger = replica.find_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
         let trigger =
-            Box::pin(self.triggers.call_leader(request, Call::within(PRESENCE_TIMEOUT))).await.ok()?.trigger?;
+            Box::pin(self.triggers.call_leader(request, Call::with_timeout(PRESENCE_TIMEOUT))).await.ok()?.trigger?;
         (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 
@@ -167,10 +168,10 @@ impl ExecutorHandler {
         let to_messages =
             |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease_message).collect() };
         let partition = self.node.partition(number).ok()?;
-        match partition.ready().await {
+        match partition.wait_for_dispatcher().await {
             Ok(dispatcher) => {
                 let (reply, response) = oneshot::channel();
-                let event = Event::ExtendByCall {
+                let event = DispatchEvent::ExtendByCall {
                     executor: executor.into(),
                     namespace: namespace.into(),
                     leases,
@@ -185,7 +186,7 @@ impl ExecutorHandler {
                 })
             }
             Err(error) => {
-                let channel = self.node.forwarder().channel(&call.pass_on_to(&error)?).ok()?;
+                let channel = self.node.forwarder().channel(&call.forwarding_address(&error)?).ok()?;
                 let with_progress = |lease: HeldLease| v1::HeldLease {
                     progress: lease.progress.as_deref().map(node::wire::progress),
                     ..convert::lease_message(lease)
@@ -197,8 +198,9 @@ impl ExecutorHandler {
                     not_started,
                 };
                 let mut client = ExecutorServiceClient::new(channel);
-                let response = client.extend_leases(call.passed_on(message)).map_err(forward::failed).boxed();
-                Some(self.node.await_leader(partition, response).await.ok()?.into_inner())
+                let response =
+                    client.extend_leases(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
+                Some(self.node.fitness().await_leader(partition, response).await.ok()?.into_inner())
             }
         }
     }

@@ -41,7 +41,7 @@ pub(crate) struct ExecutorHandler {
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
-        node.serve::<readiness::AwaitReadiness>();
+        node.queries().serve::<readiness::AwaitReadiness>();
         ExecutorHandler {
             outputs: outputs::OutputBudgets::new(&node),
             node,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::Node;
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
 use proto::v1;
 use scheduler::dispatcher::{HeldLease, Outcome, WorkResult};
@@ -34,7 +34,7 @@ impl OutputBudgets {
     /// keep its whole request in memory.
     fn charge(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
         let permit = self.0[partition as usize].clone().try_acquire_many_owned(output.len() as u32).map_err(|_| {
-            node::metrics::count(node::metrics::OVERLOADED);
+            node::metrics::increment(node::metrics::OVERLOADED);
             Error::Overloaded { what: "the queue of outputs", retry_after: Duration::from_millis(100) }
         })?;
         Ok(Bytes::from_owner(BudgetedOutput { output: output.to_vec(), _permit: permit }))
@@ -75,7 +75,7 @@ impl ExecutorHandler {
 
     async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.replica()?;
-        let intake = Intake::of(&self.node, &replica, &lease.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, &replica, &lease.namespace).await?;
         intake.seal(&lease.id, output)?;
         *output = self.outputs.charge(partition, output)?;
         Ok(())

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use node::error::Error;
 use node::leadership::dispatch::{TakenWork, Wakeup};
 use node::validate::Violations;
-use node::wire::{self, Range};
+use node::wire::{self, MillisRange};
 use prost::Message;
 use proto::v1;
 use rpc::response_size::LISTED_BYTES_MAX;
@@ -50,7 +50,9 @@ impl ExecutorHandler {
         violations.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
             format!("expected 1 to {DELIVERIES_MAX}, got {}", message.max)
         });
-        let wait = message.wait.map(|wait| wire::delay_of(&mut violations, "wait", &wait, Range(0, WAIT_MS_MAX)));
+        let wait = message
+            .wait
+            .map(|wait| wire::delay_from_proto(&mut violations, "wait", &wait, MillisRange(0, WAIT_MS_MAX)));
         check_lost_polls(&mut violations, "lost_poll_ids", &message.lost_poll_ids);
         let lists_itself = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
         violations.require(!lists_itself, "poll_id", || {
@@ -140,7 +142,7 @@ impl LongPoll {
                 self.gather(deadline).await;
             }
             self.check_failures()?;
-            if !self.deliveries.is_empty() || node.stopping().now_or_never().is_some() {
+            if !self.deliveries.is_empty() || node.lifecycle().wait_until_stopping().now_or_never().is_some() {
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -161,7 +163,7 @@ impl LongPoll {
             Some(partition) if can_be_listed || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
             }
-            _ if self.deliveries.is_empty() => handler.node.check_reach(),
+            _ if self.deliveries.is_empty() => handler.node.check_leaders_reachable(),
             _ => Ok(()),
         }
     }
@@ -206,13 +208,14 @@ impl LongPoll {
         let stop = async {
             // A hint that changed just before the poll joined the queue has not woken it.
             if !self.watch.hints().into_iter().enumerate().any(|(index, hint)| self.selection.should_ask(index, hint)) {
-                let _ = tokio::time::timeout_at(deadline, self.poller.handler.node.stopping()).await;
+                let _ =
+                    tokio::time::timeout_at(deadline, self.poller.handler.node.lifecycle().wait_until_stopping()).await;
             }
         };
         let wakeup = self.watch.polls.wait(self.poller.hello.clone(), stop).await;
         match wakeup {
             Some(Wakeup::Served(work)) => self.add_part(work.into()),
-            Some(Wakeup::Ask(partition)) => self.selection.woken_for = Some(partition),
+            Some(Wakeup::AskPartition(partition)) => self.selection.woken_for = Some(partition),
             None => self.selection = PartitionSelection::new(self.poller.handler.node.partitions().len()),
         }
     }

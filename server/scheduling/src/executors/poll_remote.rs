@@ -96,12 +96,14 @@ async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut response
             let Some(partition) = late.first().map(|first| first.partition) else { continue };
             let outcomes = late.into_iter().map(release).enumerate().collect();
             // If this fails, the leases expire.
-            handler.complete_in_partition(partition, &executor, outcomes, true, Call::within(LATE_READ_MAX)).await;
+            handler
+                .complete_in_partition(partition, &executor, outcomes, true, Call::with_timeout(LATE_READ_MAX))
+                .await;
         }
     };
     tokio::select! {
         _ = timeout(LATE_READ_MAX, releasing) => {}
-        () = handler.node.stopping() => {}
+        () = handler.node.lifecycle().wait_until_stopping() => {}
     }
 }
 

@@ -4,7 +4,7 @@
 //! another node, that is one round trip. The lease names the worker and its poll from the start, so that lost polls and
 //! offers need no further message.
 
-use node::leadership::dispatch::{Event, Handle, TakenWork};
+use node::leadership::dispatch::{DispatchEvent, DispatcherHandle, TakenWork};
 use proto::v1;
 use scheduler::dispatcher::Hello;
 
@@ -42,7 +42,7 @@ impl From<TakenWork> for ResponsePart {
 
 /// The location of a partition's dispatcher.
 enum DispatcherLocation {
-    Local(Handle),
+    Local(DispatcherHandle),
     /// The endpoint of another node.
     Remote(String),
 }
@@ -60,7 +60,11 @@ impl Poller {
         match self.locate(partition) {
             Some(DispatcherLocation::Local(handle)) => {
                 let hello = Hello { in_flight_max: max, bytes_max, ..self.hello.clone() };
-                handle.ask(number, |reply| Event::Take(hello, reply)).await.map(ResponsePart::from).unwrap_or_default()
+                handle
+                    .ask(number, |reply| DispatchEvent::TakeWork(hello, reply))
+                    .await
+                    .map(ResponsePart::from)
+                    .unwrap_or_default()
             }
             Some(DispatcherLocation::Remote(endpoint)) => {
                 let hello = self.remote_hello(number, max, bytes_max);
@@ -75,7 +79,7 @@ impl Poller {
     fn locate(&self, partition: usize) -> Option<DispatcherLocation> {
         let node = &self.handler.node;
         let partition = &node.partitions()[partition];
-        if let Some(handle) = partition.led_here().and_then(|replica| replica.dispatcher()) {
+        if let Some(handle) = partition.led_replica().and_then(|replica| replica.dispatcher()) {
             return Some(DispatcherLocation::Local(handle));
         }
         partition.leader_endpoint().filter(|_| partition.has_leader()).map(DispatcherLocation::Remote)

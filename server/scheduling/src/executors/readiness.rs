@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::dispatch::{Event, PollingWorker, Waiter, WaitingPolls};
+use node::leadership::dispatch::{DispatchEvent, PollingWorker, ReadinessWaiter, WaitingPolls};
 use node::partition::Replica;
 use scheduler::dispatcher::Readiness;
 use tokio::sync::oneshot;
@@ -40,12 +40,12 @@ impl Query for AwaitReadiness {
 impl AwaitReadiness {
     /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`.
     pub async fn wait(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
-        let dispatcher = replica.ready().await?;
+        let dispatcher = replica.wait_for_dispatcher().await?;
         let namespace: Arc<str> = self.namespace.as_str().into();
         let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
         let (reply, changed) = oneshot::channel();
-        let waiter = Waiter { namespace, topics, known: decode(self.known), polls, reply };
-        dispatcher.send(replica.number(), Event::Await(waiter, self.workers.clone())).await?;
+        let waiter = ReadinessWaiter { namespace, topics, known: decode(self.known), polls, reply };
+        dispatcher.send(replica.number(), DispatchEvent::AwaitReadiness(waiter, self.workers.clone())).await?;
         match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
             Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
             Ok(Err(_)) => Err(replica.not_leader()),

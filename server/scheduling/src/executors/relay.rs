@@ -26,7 +26,7 @@ impl ExecutorHandler {
         requests: BoxStream<'static, v1::WorkRequest>,
     ) -> Result<Streaming<v1::WorkResponse>, Status> {
         let channel = self.node.forwarder().channel(leader)?;
-        let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
+        let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::RESPONSE_BYTES_MAX);
         // Boxed, or the compiler cannot see that it is `Send`.
         let opened = client.work(forward::forwarded_stream(requests)).boxed().await;
         opened.map(Response::into_inner)
@@ -40,8 +40,8 @@ impl ExecutorHandler {
         hello: v1::Hello,
         inbound: MessageStream<v1::WorkRequest>,
     ) -> Result<MessageStream<Bytes>, Error> {
-        let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::failed);
-        let mut leader_responses = match self.node.await_leader(&partition, opening).await {
+        let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::error_from_status);
+        let mut leader_responses = match self.node.fitness().await_leader(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
             // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
@@ -54,7 +54,7 @@ impl ExecutorHandler {
         let node = self.node.clone();
         tokio::spawn(async move {
             let relay = async {
-                while let Some(response) = leader_responses.message().await.map_err(forward::failed)? {
+                while let Some(response) = leader_responses.message().await.map_err(forward::error_from_status)? {
                     if sender.send(Ok(response.encode_to_vec().into())).await.is_err() {
                         break;
                     }
@@ -62,13 +62,13 @@ impl ExecutorHandler {
                 Ok(())
             };
             tokio::select! {
-                ended = node.await_leader(&partition, relay) => {
+                ended = node.fitness().await_leader(&partition, relay) => {
                     if let Err(error) = ended {
                         let _ = sender.send(final_response(error)).await;
                     }
                 }
                 () = sender.closed() => {}
-                () = node.stopping() => {
+                () = node.lifecycle().wait_until_stopping() => {
                     let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
                 }
             }

@@ -1,7 +1,7 @@
 //! Encodes the responses on an executor's stream.
 
 use bytes::Bytes;
-use node::leadership::dispatch::Outbound;
+use node::leadership::dispatch::SessionMessage;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::work_response::Message;
@@ -10,22 +10,22 @@ use rpc::response_size::{LISTED_BYTES_MAX, split_to_fit};
 use crate::convert;
 
 /// Encodes a message of the dispatcher, in parts if it exceeds the size that clients accept.
-pub(super) fn encode_outbound(partition: u32, outbound: Outbound) -> Vec<Bytes> {
+pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<Bytes> {
     let message = match outbound {
-        Outbound::Deliveries(batch) => {
+        SessionMessage::Deliveries(batch) => {
             Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries(partition, batch) })
         }
-        Outbound::Results(batch) => {
+        SessionMessage::Results(batch) => {
             Message::Results(v1::OutcomeResults { results: convert::outcome_results(partition, batch) })
         }
-        Outbound::Assigned { topic, owned, version } => {
+        SessionMessage::Assigned { topic, owned, version } => {
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
-        Outbound::Extended(extended) => Message::Extended(v1::ExtendResults {
+        SessionMessage::Extended(extended) => Message::Extended(v1::ExtendResults {
             extended: extended.extended.into_iter().map(convert::lease_message).collect(),
             lost: extended.lost.into_iter().map(convert::lease_message).collect(),
         }),
-        Outbound::GoAway { reason, leader } => return vec![go_away(reason, leader)],
+        SessionMessage::GoAway { reason, leader } => return vec![go_away(reason, leader)],
     };
     encode_in_parts(message)
 }
@@ -70,13 +70,13 @@ mod tests {
     fn a_long_list_is_split_without_losing_an_item() {
         let count = 600_000;
         let result = |sequence| OutcomeResult { sequence, verdict: Verdict::Superseded, receipt: None };
-        let parts = encode_outbound(0, Outbound::Results((0..count).map(result).collect()));
+        let parts = encode_outbound(0, SessionMessage::Results((0..count).map(result).collect()));
         assert!(parts.len() > 1 && parts.iter().all(|part| part.len() < 3 << 20));
         let sequences = parts.into_iter().flat_map(|part| match v1::WorkResponse::decode(part).unwrap().message {
             Some(Message::Results(found)) => found.results.into_iter().map(|result| result.sequence),
             other => panic!("{other:?}"),
         });
         assert!(sequences.eq(0..count));
-        assert!(encode_outbound(0, Outbound::Results(Vec::new())).is_empty());
+        assert!(encode_outbound(0, SessionMessage::Results(Vec::new())).is_empty());
     }
 }

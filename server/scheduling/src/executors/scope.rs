@@ -8,7 +8,7 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::call::Call;
 use node::error::Error;
-use node::security::api_keys::or_default;
+use node::security::api_keys::namespace_or_default;
 use node::wire::status::Reason;
 use proto::v1;
 use proto::v1::work_request::Message;
@@ -84,11 +84,11 @@ impl ExecutorHandler {
         generation: u64,
     ) -> Result<bool, Error> {
         let Some(scope) = caller.scope() else { return Ok(true) };
-        let namespace = or_default(namespace);
+        let namespace = namespace_or_default(namespace);
         if scope.topics.is_empty() || !scope.has_namespace(namespace) {
             return Ok(scope.has_namespace(namespace));
         }
-        let replica = self.node.partition_of(namespace, id).local();
+        let replica = self.node.partition_of(namespace, id).local_replica();
         let local_trigger = replica.map(|replica| replica.find_local(|rows| scheduler::read::get(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
         if let Some(Ok(Some(trigger))) = local_trigger
@@ -96,14 +96,14 @@ impl ExecutorHandler {
         {
             return Ok(scope.has_topic(&trigger.topic));
         }
-        let call = Call::within(self.node.config().call_timeout);
+        let call = Call::with_timeout(self.node.config().call_timeout);
         match Box::pin(self.triggers.call_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call))
             .await
         {
             Ok(response) => Ok(response
                 .trigger
                 .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
-            Err(error) if Reason::NotFound.is_of(&error) => Ok(false),
+            Err(error) if Reason::NotFound.matches(&error) => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::{self, Event, Handle, Outbound, TakenWork, Unread};
+use node::leadership::dispatch::{self, DispatchEvent, DispatcherHandle, OutboxReceiver, SessionMessage, TakenWork};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -79,7 +79,7 @@ impl ExecutorService for ExecutorHandler {
 struct SessionGuard {
     partition: u32,
     id: SessionId,
-    dispatcher: Handle,
+    dispatcher: DispatcherHandle,
 }
 
 impl Drop for SessionGuard {
@@ -90,7 +90,7 @@ impl Drop for SessionGuard {
         // There is no runtime only at the end of the shutdown, when the dispatcher no longer needs the event.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
-                let _ = dispatcher.send(partition, Event::Close(id)).await;
+                let _ = dispatcher.send(partition, DispatchEvent::Close(id)).await;
             });
         }
     }
@@ -124,8 +124,11 @@ impl ExecutorHandler {
 
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
     fn epoch(&self) -> Option<u64> {
-        let mut stored =
-            self.node.partitions().iter().filter_map(|partition| partition.local()?.find_local(read::meta).ok());
+        let mut stored = self
+            .node
+            .partitions()
+            .iter()
+            .filter_map(|partition| partition.local_replica()?.find_local(read::meta).ok());
         stored.find(|meta| meta.applied > 0).map(|meta| meta.epoch)
     }
 
@@ -142,8 +145,8 @@ impl ExecutorHandler {
         let executor = hello.executor.clone();
         // Without a leader, the executor gets a GoAway with no address, and reconnects.
         let ready = tokio::select! {
-            ready = tokio::time::timeout(self.node.config().call_timeout, partition.ready()) => ready,
-            () = self.node.cut_off_from(&partition) => return Ok(go_away(None)),
+            ready = tokio::time::timeout(self.node.config().call_timeout, partition.wait_for_dispatcher()) => ready,
+            () = self.node.fitness().wait_until_cut_off_from(&partition) => return Ok(go_away(None)),
         };
         let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader())) {
             Ok(dispatcher) => dispatcher,
@@ -154,19 +157,19 @@ impl ExecutorHandler {
             Err(error) => return Err(error.into()),
         };
         if hello.poll {
-            let work = dispatcher.ask(number, |reply| Event::Take(hello, reply)).await;
+            let work = dispatcher.ask(number, |reply| DispatchEvent::TakeWork(hello, reply)).await;
             return Ok(work.map_or_else(|| go_away(partition.leader_endpoint()), |work| answer_poll(work, inbound)));
         }
         let (outbound, outbox) =
             dispatch::encoding_outbox(move |outbound| responses::encode_outbound(number, outbound));
-        let Some(welcome) = dispatcher.ask(number, |reply| Event::Open { hello, outbound, reply }).await else {
+        let Some(welcome) = dispatcher.ask(number, |reply| DispatchEvent::Open { hello, outbound, reply }).await else {
             return Ok(go_away(partition.leader_endpoint()));
         };
         let session = SessionGuard { partition: number, id: welcome.session, dispatcher };
         let welcome_message = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
             session: format!("{number}-{}", welcome.session.0),
             adopted: welcome.adopted.into_iter().map(convert::lease_message).collect(),
-            server_time: Some(wire::moment(self.node.clock().wall())),
+            server_time: Some(wire::timestamp_to_proto(self.node.clock().wall())),
             accepts_release: true,
             seller_name: Some(self.node.config().seller_name.clone()),
             epoch: self.epoch(),
@@ -182,7 +185,7 @@ impl ExecutorHandler {
         session: SessionGuard,
         executor: Arc<str>,
         inbound: MessageStream<v1::WorkRequest>,
-        mut outbox: Unread<Vec<Bytes>>,
+        mut outbox: OutboxReceiver<Vec<Bytes>>,
         welcome_message: Bytes,
         sender: mpsc::Sender<Result<Bytes, Status>>,
     ) {
@@ -202,14 +205,14 @@ impl ExecutorHandler {
         tokio::select! {
             () = send => {}
             // A leader that is cut off does not learn that another one was elected.
-            () = self.node.cut_off_from(partition) => {
+            () = self.node.fitness().wait_until_cut_off_from(partition) => {
                 let _ = sender.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
             }
             error = forward_requests(&self, session, executor, inbound, sender.clone()) => {
                 let _ = sender.send(Err(error.into())).await;
             }
             () = sender.closed() => {}
-            () = self.node.stopping() => {
+            () = self.node.lifecycle().wait_until_stopping() => {
                 let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
             }
         }
@@ -220,7 +223,7 @@ impl ExecutorHandler {
 fn answer_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
     let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
     let deliveries =
-        responses::encode_outbound(work.partition, Outbound::Deliveries(std::mem::take(&mut work.deliveries)));
+        responses::encode_outbound(work.partition, SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)));
     work.confirm();
     let end = inbound.timeout(REMOTE_TIMEOUT).map_while(|_| None);
     Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
@@ -228,7 +231,7 @@ fn answer_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> 
 
 /// Validates a hello.
 pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
-    let mut violations = Violations::under("hello.");
+    let mut violations = Violations::with_prefix("hello.");
     violations.executor("executor", &hello.executor);
     let namespace = violations.namespace("namespace", hello.namespace);
     violations.not_reserved_namespace("namespace", &namespace);
@@ -277,7 +280,7 @@ async fn forward_requests(
     while let Some(message) = inbound.next().await {
         let message = match message {
             Ok(message) => message,
-            Err(status) if status.code() == tonic::Code::InvalidArgument => return Error::Passed(Box::new(status)),
+            Err(status) if status.code() == tonic::Code::InvalidArgument => return Error::Remote(Box::new(status)),
             Err(_) => break,
         };
         let parsed = match parse_request(handler, &session, &executor, message).await {
@@ -302,7 +305,7 @@ async fn forward_requests(
 /// A validated message of an executor.
 struct ParsedRequest {
     /// The event for the dispatcher.
-    event: Option<Event>,
+    event: Option<DispatchEvent>,
     /// The response to the invalid items. The valid ones are still processed: an executor resends unanswered items, so
     /// a message that was rejected as a whole would be retried forever.
     refused: Option<v1::work_response::Message>,
@@ -320,16 +323,16 @@ async fn parse_request(
     let session = session.id;
     let event = match message.message {
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight: 0, withdrawn: 0 })) => {
-            Event::Credit(session, deliveries)
+            DispatchEvent::Credit(session, deliveries)
         }
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight, withdrawn })) => {
             if max_in_flight > IN_FLIGHT_MAX {
                 let expected = format!("expected at most {IN_FLIGHT_MAX}, got {max_in_flight}");
                 return Err(Error::invalid("credit.max_in_flight", expected));
             }
-            Event::Resize { session, in_flight_max: max_in_flight, withdrawn, credit: deliveries }
+            DispatchEvent::Resize { session, in_flight_max: max_in_flight, withdrawn, credit: deliveries }
         }
-        Some(Message::Drain(_)) => Event::Drain(session),
+        Some(Message::Drain(_)) => DispatchEvent::Drain(session),
         Some(Message::Outcomes(report)) => {
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
@@ -337,7 +340,7 @@ async fn parse_request(
             });
             results.extend(handler.admit_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
-            let event = (!outcomes.is_empty()).then(|| Event::Report(session, executor.clone(), outcomes));
+            let event = (!outcomes.is_empty()).then(|| DispatchEvent::Report(session, executor.clone(), outcomes));
             return Ok(ParsedRequest { event, refused });
         }
         Some(Message::Extend(extend)) => {
@@ -348,8 +351,11 @@ async fn parse_request(
             let refused =
                 (!lost.is_empty()).then(|| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
             let not_started = extend.not_started;
-            let event =
-                (!leases.is_empty() || refused.is_none()).then_some(Event::Extend { session, leases, not_started });
+            let event = (!leases.is_empty() || refused.is_none()).then_some(DispatchEvent::Extend {
+                session,
+                leases,
+                not_started,
+            });
             return Ok(ParsedRequest { event, refused });
         }
         Some(Message::Hello(_)) => {

@@ -120,7 +120,7 @@ impl ReadinessWatches {
         tokio::select! {
             _ = partitions.next() => {}
             () = self.maintain(&node, &watch) => {}
-            () = node.stopping() => {}
+            () = node.lifecycle().wait_until_stopping() => {}
         }
     }
 
@@ -128,7 +128,7 @@ impl ReadinessWatches {
     async fn maintain(&self, node: &Node, watch: &ReadinessWatch) {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            if node.check_reach().is_err() || !node.partitions().iter().any(Partition::has_leader) {
+            if node.check_leaders_reachable().is_err() || !node.partitions().iter().any(Partition::has_leader) {
                 watch.polls.wake_all();
             }
             let mut watches = self.0.lock();
@@ -200,12 +200,16 @@ impl ReadinessWatch {
 
     /// Runs the query. Returns `None` if it fails, after a pause if the readiness was unknown before.
     async fn await_change(&self, node: &Node, partition: &Partition, query: &AwaitReadiness) -> Option<Readiness> {
-        if let Some(replica) = partition.led_here()
+        if let Some(replica) = partition.led_replica()
             && let Ok(number) = query.wait(&replica, Some(self.polls.clone())).await
         {
             return readiness::decode(number);
         }
-        let response = node.at(partition, query, Call::within(QUERY_TIMEOUT)).await.ok().and_then(readiness::decode);
+        let response = node
+            .query_partition(partition, query, Call::with_timeout(QUERY_TIMEOUT))
+            .await
+            .ok()
+            .and_then(readiness::decode);
         if response.is_none() && readiness::decode(query.known).is_none() {
             tokio::time::sleep(RETRY_AFTER).await;
         }

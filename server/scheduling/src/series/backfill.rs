@@ -2,7 +2,7 @@
 //! idempotent.
 
 use domain::series::{self, Date};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -30,9 +30,9 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
         let mut series = manage::read_series(leader, &message.id).await?;
         let calendar = self.calendar(leader.partition, leader.namespace, &series.settings.rule)?;
         // With a held clock, a past date can seem to be in the future. The caller must then retry.
-        let dates = requested_dates(&calendar, &message, leader.partition.present().as_millis())
+        let dates = requested_dates(&calendar, &message, leader.partition.current_time().as_millis())
             .map_err(|error| leader.partition.proposer().check_clock().err().unwrap_or(error))?;
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
         // The series may have been stored before encryption was turned on for its namespace.
         if !is_sealed(&series.settings.template.payload) {
@@ -49,7 +49,7 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
             let propose = |work: &Schedule| leader.partition.proposer().propose(Kind::Schedule(work.clone()));
             let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
             for proposal in proposed {
-                match proposal.answer().await?.accepted(leader.partition.number())? {
+                match proposal.answer().await?.into_result(leader.partition.number())? {
                     Reply::Scheduled { replayed: true, .. } => response.existed += 1,
                     _ => response.scheduled += 1,
                 }

@@ -14,7 +14,7 @@ use input::rrule::Rrule;
 use jiff::civil::{self, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use node::error::Error;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1::{CronDialect, DayOff};
 use proto::v1::LocalTimePolicy as Policy;
@@ -84,7 +84,7 @@ pub enum ClockChange {
 
 impl Calendar {
     /// Parses a rule. The error names the invalid field of `series`. Add its calendars with [`with`](Self::with).
-    pub fn of(rule: &Rule, zones: &Zones) -> Result<Calendar, Error> {
+    pub fn of(rule: &Rule, zones: &TimeZones) -> Result<Calendar, Error> {
         let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
         let zone = match rule.zone.as_str() {
             "" if rule.every_s > 0 => TimeZone::UTC,

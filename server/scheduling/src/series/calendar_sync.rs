@@ -24,7 +24,7 @@ type ChangeCounts = BTreeMap<String, u64>;
 
 /// Keeps the calendars and timers of a partition up to date whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.dispatchers();
+    let mut terms = partition.watch_dispatcher();
     loop {
         let leads = terms.borrow_and_update().is_some();
         tokio::select! {
@@ -37,7 +37,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 /// Follows the calendars for one term. The first pass covers all namespaces, because the previous leader may have
 /// stopped between a copy and its moves, or may have had other built-in holidays.
 async fn follow(node: &Node, partition: &Partition) {
-    let mut watcher = node.partitions()[0].records().wait_for(WATCHED.0, WATCHED.1);
+    let mut watcher = node.partitions()[0].record_watchers().watch(WATCHED.0, WATCHED.1);
     let mut done = None;
     loop {
         match pass(node, partition, done.as_ref()).await {
@@ -63,7 +63,7 @@ async fn pass(node: &Node, partition: &Partition, handled: Option<&ChangeCounts>
     }
     let is_changed =
         |namespace: &String| handled.is_none_or(|handled| handled.get(namespace) != changes.get(namespace));
-    partition.barrier().await?;
+    partition.read_barrier().await?;
     for namespace in changes.keys() {
         if is_changed(namespace) {
             copy_calendars(settings_replica, partition, namespace).await?;

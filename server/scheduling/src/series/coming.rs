@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::series::{self, Series, Settings, State, Template};
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use prost::Message;
 use scheduler::store::{Read, StoreError};
 
@@ -53,7 +53,7 @@ pub(crate) fn read(
 /// namespace. Returns `None` if this node cannot calculate them.
 pub(crate) fn dates(
     rows: &dyn Read,
-    zones: &Zones,
+    zones: &TimeZones,
     (namespace, series): (&str, &Series),
     (now, until): (u64, u64),
 ) -> Option<Vec<u64>> {
@@ -94,7 +94,7 @@ mod tests {
     /// The days cover a clock change in each direction, weekends and an exclusion.
     #[test]
     fn the_dates_are_those_that_the_timer_runs() {
-        let zones = Zones::bundled();
+        let zones = TimeZones::bundled();
         let rows = MemoryStore::default();
         let rules = ["*/20 * * * *", "30 2 * * *", "0 9-17 * * 1-5", ""].map(|cron| Rule {
             cron: cron.into(),

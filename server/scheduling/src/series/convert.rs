@@ -4,9 +4,9 @@ use domain::series::{self, LABEL, Missed, Overlap, Rule, Series, Settings, Templ
 use node::error::{Error, invalid};
 use node::partition::Partition;
 use node::partition::triggers::{priority, retry_policy};
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use node::validate::{LABELS_MAX, Violations};
-use node::wire::delay;
+use node::wire::delay_to_proto;
 use prost::Message;
 use proto::series::v1::series::Rule as RuleKind;
 use proto::series::v1::{self, CronDialect};
@@ -30,10 +30,10 @@ const EVERY_S_MAX: i64 = 366 * 86_400;
 
 /// Validates a series, and returns the canonical form in which it is stored and compared. [`Calendar::of`] parses the
 /// text of its rule.
-pub fn settings(requested: v1::Series, zones: &Zones) -> Result<Settings, Error> {
+pub fn settings(requested: v1::Series, zones: &TimeZones) -> Result<Settings, Error> {
     series::check_id("series.id", &requested.id).map_err(invalid)?;
     let rule = check_rule(&requested, zones)?;
-    let mut v = Violations::under("series.");
+    let mut v = Violations::with_prefix("series.");
     // Over HTTP, that path is the preview.
     v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
     let missed = match v1::Missed::try_from(requested.missed) {
@@ -58,8 +58,8 @@ pub fn settings(requested: v1::Series, zones: &Zones) -> Result<Settings, Error>
 }
 
 /// Validates the fields that determine the dates of a series.
-pub(super) fn check_rule(requested: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
-    let mut v = Violations::under("series.");
+pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Rule, Error> {
+    let mut v = Violations::with_prefix("series.");
     let mut rule = Rule::default();
     match &requested.rule {
         None => v.push("cron", "expected one of cron, every, rrule, got none"),
@@ -69,7 +69,7 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &Zones) -> Result<Rule, 
             rule.every_s = every.seconds as u32;
         }
         Some(RuleKind::Every(every)) => {
-            let got = node::validate::shown_duration(every);
+            let got = node::validate::format_duration(every);
             v.push("every", format!("expected whole seconds from 1 s to 366 days, got {got}"));
         }
     }
@@ -127,7 +127,7 @@ fn rule_text(v: &mut Violations, field: &str, requested: &str) -> String {
 }
 
 fn check_template(requested: v1::Template) -> Result<Template, Error> {
-    let mut v = Violations::under("series.trigger.");
+    let mut v = Violations::with_prefix("series.trigger.");
     v.topic("topic", &requested.topic);
     v.not_reserved("topic", &requested.topic);
     v.shard_key("shard_key", &requested.shard_key);
@@ -177,7 +177,7 @@ pub(super) fn series_to_proto(
     let kind = match rule.every_s {
         0 if rule.rrule.is_empty() => RuleKind::Cron(rule.cron),
         0 => RuleKind::Rrule(rule.rrule),
-        seconds => RuleKind::Every(delay(Delay::from_secs(seconds.into()))),
+        seconds => RuleKind::Every(delay_to_proto(Delay::from_secs(seconds.into()))),
     };
     v1::Series {
         id: series.id,
@@ -197,7 +197,7 @@ pub(super) fn series_to_proto(
 }
 
 fn template_to_proto(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
-    let payload = partition.keyring().open(namespace, template.payload);
+    let payload = partition.keyring().unseal(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let shown = retry_policy(retry);
         // In a request, 0 would mean "not set".

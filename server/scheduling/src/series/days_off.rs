@@ -3,7 +3,7 @@
 use domain::calendar::{self, Calendar, KOREAN};
 use domain::series::{self, Rule};
 use jiff::civil::Date;
-use node::validate::{Violations, shown};
+use node::validate::{Violations, quote_value};
 use proto::series::v1::{self, DayOff};
 use scheduler::store::{Read, StoreError};
 
@@ -172,7 +172,7 @@ pub(super) fn settings(v: &mut Violations, requested: &v1::Series, is_interval: 
         text => parse_weekend(text),
     };
     v.require(weekend.is_some(), "weekend", || {
-        format!("expected up to six weekdays such as \"SAT,SUN\", or \"NONE\", got {}", shown(&requested.weekend))
+        format!("expected up to six weekdays such as \"SAT,SUN\", or \"NONE\", got {}", quote_value(&requested.weekend))
     });
     v.require(weekend != Some(0) || !requested.calendars.is_empty(), "calendars", || {
         "expected a calendar or a weekend, because the series has no days off otherwise".into()
@@ -193,7 +193,7 @@ pub(super) fn settings(v: &mut Violations, requested: &v1::Series, is_interval: 
 /// Checks the id of a calendar.
 pub(super) fn check_id(v: &mut Violations, field: &str, id: &str) {
     v.require(domain::tag::is_plain(id), field, || {
-        format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", shown(id))
+        format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))
     });
 }
 

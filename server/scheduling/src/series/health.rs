@@ -6,9 +6,9 @@ use std::time::Duration;
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 
 /// Occurrences that did not run, by `namespace`, `partition` and `reason`.
@@ -20,7 +20,7 @@ const WARNINGS_MAX: usize = 5;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
-pub fn write_metrics(page: &mut Page, led_replicas: &[Replica]) {
+pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for partition in led_replicas {
         for namespace in namespaces_with_series(partition) {
@@ -56,9 +56,10 @@ pub fn write_metrics(page: &mut Page, led_replicas: &[Replica]) {
 /// of its own.
 pub async fn warnings(node: &Node) -> Vec<String> {
     let available =
-        node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete().is_some());
-    let queries: Vec<_> =
-        available.map(|partition| node.at(partition, &SkippingQuery {}, Call::within(ANSWER_TIMEOUT))).collect();
+        node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
+    let queries: Vec<_> = available
+        .map(|partition| node.query_partition(partition, &SkippingQuery {}, Call::with_timeout(ANSWER_TIMEOUT)))
+        .collect();
     let mut warnings = Vec::new();
     let mut count = 0;
     for part in futures::future::join_all(queries).await.into_iter().flatten() {

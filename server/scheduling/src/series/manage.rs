@@ -1,7 +1,7 @@
 //! The calls that put, read, pause, resume and delete a series.
 
 use domain::series::{self, Command, Kind, Recurring, Resume, Rule, Series};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
@@ -21,16 +21,16 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         mut message: v1::PutSeriesRequest,
     ) -> Result<v1::PutSeriesResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
-        let traceparent = node::wire::trace::checked(&message.traceparent)?;
+        let traceparent = node::wire::trace::check_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
         let id = requested.id.clone();
         let mut settings = convert::settings(requested, self.node.zones())?;
         if !settings.rule.calendars().is_empty() {
-            leader.partition.barrier().await?;
+            leader.partition.read_barrier().await?;
         }
         let calendar = self.calendar(leader.partition, leader.namespace, &settings.rule)?;
         calendar.check_calendars_exist()?;
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         intake.check_topic("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
         crate::convert::rounded::seal_series(&intake, leader, &id, message.expected_version, payload)?;
@@ -39,7 +39,8 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
         // The first date follows the present. With a held clock, the series would run dates from before its creation.
         leader.partition.proposer().check_clock()?;
-        let mut put = plan::put(settings, message.expected_version, &calendar, leader.partition.present().as_millis());
+        let mut put =
+            plan::put(settings, message.expected_version, &calendar, leader.partition.current_time().as_millis());
         put.traceparent = traceparent;
         let (series, replayed) = self.change_series(leader, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
@@ -64,7 +65,7 @@ impl AnyNodeHandler<v1::ListSeriesRequest> for SeriesHandler {
         message: v1::ListSeriesRequest,
         call: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
-        let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.present().as_millis() };
+        let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.current_time().as_millis() };
         let (series, next_page_token) =
             pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSeriesResponse { series, next_page_token })
@@ -168,7 +169,7 @@ impl SeriesHandler {
             snapshot,
             leader.partition,
             leader.namespace,
-            leader.partition.present().as_millis(),
+            leader.partition.current_time().as_millis(),
         ))
     }
 }

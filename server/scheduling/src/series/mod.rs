@@ -36,10 +36,10 @@ pub(crate) use timers::run;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<health::SkippingQuery>();
-    node.serve::<named_calendars::AwaitCopyQuery>();
-    node.serve::<named_calendars::DependentSeriesQuery>();
-    node.serve::<node::peers::series_revision::RevisionQuery>();
+    node.queries().serve::<health::SkippingQuery>();
+    node.queries().serve::<named_calendars::AwaitCopyQuery>();
+    node.queries().serve::<named_calendars::DependentSeriesQuery>();
+    node.queries().serve::<node::peers::series_revision::RevisionQuery>();
     rpc::pagination::serve::<manage::SeriesList>(node);
 }
 

@@ -13,11 +13,11 @@ use std::time::Duration;
 use domain::calendar::{self, Calendar, Calendars, Command, DAYS_MAX, KOREAN, Kind, Put, Update, WATCHED};
 use domain::series::{self, State};
 use jiff::civil::Date;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::cluster::wrong_state;
 use node::error::{Error, not_found};
 use node::partition::Replica;
-use node::validate::{Violations, shown};
+use node::validate::{Violations, quote_value};
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
@@ -92,7 +92,8 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
         if stored.is_deleted {
             return Err(not_found(0, "calendar"));
         }
-        let this_year = times::seconds_to_local((leader.partition.present().as_millis() / 1_000).cast_signed()).year();
+        let this_year =
+            times::seconds_to_local((leader.partition.current_time().as_millis() / 1_000).cast_signed()).year();
         let days = listed_days(&stored, year, this_year);
         Ok(v1::GetCalendarResponse { calendar: Some(v1::Calendar { days, ..calendar_summary(stored) }) })
     }
@@ -151,7 +152,7 @@ impl SeriesHandler {
         let changed = outcome.answer;
         let copied =
             AwaitCopyQuery { namespace: leader.namespace.to_owned(), id: changed.id.clone(), version: changed.version };
-        self.node.at_all(&copied, leader.call).await.map_err(|error| Error::OutcomeUnknown {
+        self.node.query_all_partitions(&copied, leader.call).await.map_err(|error| Error::OutcomeUnknown {
             reason: format!("the calendar is stored, but not yet in every partition: {error}"),
         })?;
         Ok((changed, outcome.replayed))
@@ -163,7 +164,7 @@ impl SeriesHandler {
         let query = DependentSeriesQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
         let node = self.node.clone();
         let call = leader.call;
-        let parts = call.detach(async move { node.at_all(&query, call).await }).await?;
+        let parts = call.detach(async move { node.query_all_partitions(&query, call).await }).await?;
         Ok(parts.into_iter().flat_map(|dependents| dependents.series).take(DEPENDENTS_LISTED).collect())
     }
 }
@@ -184,7 +185,7 @@ impl Query for AwaitCopyQuery {
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
-        let mut copies = replica.feed().records().wait_for(WATCHED.0, WATCHED.1);
+        let mut copies = replica.feed().record_watchers().watch(WATCHED.0, WATCHED.1);
         while replica.find_local(|rows| calendar::row(rows, &self.namespace, &self.id))?.version < self.version {
             let _ = tokio::time::timeout(POLL_INTERVAL, copies.changed()).await;
         }
@@ -252,7 +253,7 @@ fn parse_date(v: &mut Violations, field: &str, text: &str) -> Option<String> {
     v.require(parsed.is_some(), field, || {
         let first = YEARS.start();
         let last = YEARS.end();
-        format!("expected a date such as \"2027-02-08\" in the years {first} to {last}, got {}", shown(text))
+        format!("expected a date such as \"2027-02-08\" in the years {first} to {last}, got {}", quote_value(text))
     });
     parsed.map(|day| day.to_string())
 }

@@ -29,7 +29,7 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             None if is_stored => {
                 // Read from the leader, so that a preview right after a change includes that change.
                 let request = v1::GetSeriesRequest { namespace: namespace.to_owned(), id: message.id };
-                self.call_leader(request, Call::within(call.left())).await?.series.unwrap_or_default()
+                self.call_leader(request, Call::with_timeout(call.time_left())).await?.series.unwrap_or_default()
             }
             _ => {
                 return Err(Error::invalid("series", "expected either a rule here or the id of a stored series in id"));
@@ -45,13 +45,13 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             calendar.check_calendars_exist()?;
         }
         let after = match message.from_time.as_str() {
-            "" => self.node.present().as_millis(),
+            "" => self.node.current_time().as_millis(),
             text => calendar.resolve_time(times::parse_time("from_time", text)?).saturating_sub(1),
         };
         let stored = series.status.unwrap_or_default();
         // A rule that is previewed from now shows what a put would do.
         let is_start = !is_stored && message.from_time.is_empty();
-        let occurrences: Vec<_> = deadline::blocking(|| {
+        let occurrences: Vec<_> = deadline::run_blocking(|| {
             let dates = calendar.walk(after, plan::horizon(after), is_start).take(count);
             let explained = dates.take_while(|_| !deadline::is_abandoned()).map(|occurrence| {
                 let reason = plan::skip_reason(stored.excluded.iter(), &calendar, &occurrence.date);

@@ -29,13 +29,13 @@ pub(crate) async fn run(node: Node, partition: Partition) {
         async move {
             // Thousands of timers can fire at once. Let other tasks run between them.
             tokio::task::consume_budget().await;
-            let Some(replica) = partition.local() else {
+            let Some(replica) = partition.local_replica() else {
                 return WorkResult::retry("the replica has been closed".into());
             };
             complete_timer(node, &replica, &mut cache.lock(), &namespace, timer)
         }
     };
-    partition.execute(TIMER_TOPIC, work).await;
+    partition.run_built_in_executor(TIMER_TOPIC, work).await;
 }
 
 fn complete_timer(
@@ -48,16 +48,16 @@ fn complete_timer(
     let id = series::series_of_timer(&timer).unwrap_or_default().to_owned();
     let stored = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
         Ok(stored) => stored.filter(|series| series.timer == timer && series.state() == State::Active),
-        Err(error) => return WorkResult::retry(validate::kept(error.to_string())),
+        Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
     };
     let occur = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
         None => Occur { timer, ..Occur::default() },
         Some(series) => match cache.calendar(node, partition, namespace, &series.settings.rule) {
-            Ok(calendar) => plan::occur(&series, calendar, partition.present().as_millis()),
+            Ok(calendar) => plan::occur(&series, calendar, partition.current_time().as_millis()),
             Err(error) => {
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
-                return WorkResult::Fail { error: validate::kept(error.to_string()) };
+                return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
             }
         },
     };
@@ -109,7 +109,9 @@ pub async fn recalculate(node: &Node, partition: &Replica, namespace: &str, id: 
         })?;
         let Some((snapshot, series)) = stored else { return Ok(false) };
         let calendar = Calendar::of(&series.settings.rule, node.zones())?.with(snapshot);
-        let Some(moved) = plan::moved(&series, &calendar, partition.present().as_millis()) else { return Ok(false) };
+        let Some(moved) = plan::moved(&series, &calendar, partition.current_time().as_millis()) else {
+            return Ok(false);
+        };
         let command = Command { series: series.id, kind: Some(Kind::Move(moved)) };
         if !partition.commit_as::<Recurring>(namespace, command).await?.replayed {
             return Ok(true);

@@ -1,7 +1,7 @@
 //! Runs a series manually, and aborts its pending work.
 
 use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::series::v1;
@@ -24,7 +24,7 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
     ) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
         let stored = leader.partition.find_local(|rows| series::get(rows, leader.namespace, &message.id))?;
         if let Some(series) = stored.filter(is_new) {

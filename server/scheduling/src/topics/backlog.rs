@@ -7,7 +7,7 @@ use domain::gift::{self, SendWork, State};
 use domain::triggers::GIFT_SEND;
 use node::call::Call;
 use node::error::Error;
-use node::leadership::dispatch::Standing;
+use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Partition, Replica, backlog};
 use node::{Node, wire};
 use prost::Message;
@@ -41,7 +41,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
                 false => self.backlog_at_leader(partition, namespace, &message.topic).await,
             };
         }
-        let timeout = LEADER_TIMEOUT.min(call.left() / 2);
+        let timeout = LEADER_TIMEOUT.min(call.time_left() / 2);
         let query_leader =
             |partition| tokio::time::timeout(timeout, self.backlog_at_leader(partition, namespace, &message.topic));
         let responses = futures::future::join_all(self.node.partitions().iter().map(query_leader)).await;
@@ -63,7 +63,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
         Ok(v1::ListBacklogResponse {
             topics: topics.into_values().collect(),
             unconfirmed,
-            as_of: Some(wire::moment(self.node.present())),
+            as_of: Some(wire::timestamp_to_proto(self.node.current_time())),
         })
     }
 }
@@ -80,7 +80,7 @@ impl TopicHandler {
             topic: topic.into(),
             partition: Some(partition.number()),
         };
-        match self.node.forward_to_leader(partition, &request, Call::within(LEADER_TIMEOUT)).await? {
+        match self.node.forward_to_leader(partition, &request, Call::with_timeout(LEADER_TIMEOUT)).await? {
             Some(response) => Ok(response),
             None => self.local_backlog(partition, namespace, topic).await,
         }
@@ -92,17 +92,17 @@ impl TopicHandler {
         namespace: &str,
         name: &str,
     ) -> Result<v1::ListBacklogResponse, Error> {
-        partition.barrier().await?;
+        partition.read_barrier().await?;
         let partition = &partition.replica()?;
         let is_wanted = |topic: &Topic| {
             [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&name)
         };
         let counted = counts::count_topics(partition, is_wanted).await?;
-        let dispatch_state = backlog::standing(partition).await.ok_or_else(|| partition.not_leader())?;
+        let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader())?;
         let topics = counted.iter().map(|(topic, counts)| topic_backlog(partition, &dispatch_state, topic, counts));
         Ok(v1::ListBacklogResponse {
             topics: topics.collect::<Result<_, _>>()?,
-            as_of: Some(wire::moment(partition.present())),
+            as_of: Some(wire::timestamp_to_proto(partition.current_time())),
             unconfirmed: Vec::from_iter((!knows_leases(&self.node, &dispatch_state)).then_some(partition.number())),
         })
     }
@@ -110,12 +110,12 @@ impl TopicHandler {
 
 fn topic_backlog(
     partition: &Replica,
-    dispatch_state: &Standing,
+    dispatch_state: &DispatchStatus,
     topic: &Topic,
     counts: &TriggerCounts,
 ) -> Result<v1::TopicBacklog, Error> {
-    let now = partition.present();
-    let lanes = || dispatch_state.status.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
+    let now = partition.current_time();
+    let lanes = || dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
     let serves = |session: &&SessionStatus| {
         *session.namespace == topic.namespace
             && !session.draining
@@ -132,10 +132,10 @@ fn topic_backlog(
             outstanding,
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
-            executors: dispatch_state.status.sessions.iter().filter(serves).count() as u32,
+            executors: dispatch_state.dispatcher.sessions.iter().filter(serves).count() as u32,
             stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(WaitCause::Paused)),
             pause: pause::stored_pause(rows, topic)?,
-            past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay),
+            past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
             refused: send_errors.len() as u64,
             last_error: match send_errors.into_iter().next() {
                 None if counts.retrying > 0 => retry_error(rows, topic)?,
@@ -179,8 +179,8 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 
 /// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
 /// where that time does not pass by itself.
-pub(crate) fn knows_leases(node: &Node, dispatch_state: &Standing) -> bool {
-    !dispatch_state.status.in_grace || node.clock().is_virtual()
+pub(crate) fn knows_leases(node: &Node, dispatch_state: &DispatchStatus) -> bool {
+    !dispatch_state.dispatcher.in_grace || node.clock().is_virtual()
 }
 
 /// Returns the last provider error of each gift in this topic whose send will be retried soon.

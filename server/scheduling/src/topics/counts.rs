@@ -36,11 +36,11 @@ pub(super) async fn count_topics(
     partition: &Replica,
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
-    let until = partition.estimated_present().after(SOON);
+    let until = partition.estimated_time().after(SOON);
     let ((not_due, soon), topics, snapshot) = partition
         .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |_| true)))
         .await?;
-    let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_own(topic) && is_wanted(topic));
+    let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_canary_topic(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = soon.get(&topic.id).copied().unwrap_or(0);
         Ok((topic.clone(), TriggerCounts { soon, ..count_topic(rows, topic, &not_due)? }))

@@ -6,11 +6,11 @@
 
 use domain::{Detail, series};
 use futures::future::join_all;
-use node::cluster::at::Query;
 use node::cluster::partition_list;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
-use node::peers::settings_sync::{Change, Deletion};
+use node::peers::settings_sync::{DeleteTopicQuery, SettingsChange};
 use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{DeleteTopic, SetPause};
@@ -29,8 +29,12 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
     ) -> Result<v1::DeleteTopicResponse, Error> {
         settings::check_topic_name(leader.namespace, &message.name)?;
         let query = TopicUsesQuery { namespace: leader.namespace.to_owned(), topic: message.name };
-        let uses =
-            self.node.at_all(&query, leader.call).await?.into_iter().fold(TopicUses::default(), TopicUses::merge);
+        let uses = self
+            .node
+            .query_all_partitions(&query, leader.call)
+            .await?
+            .into_iter()
+            .fold(TopicUses::default(), TopicUses::merge);
         if !uses.exists {
             return Ok(v1::DeleteTopicResponse { deleted: false });
         }
@@ -38,20 +42,20 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         uses.check(&topic)?;
         // A topic that had no version or stamp gets none, so that the sweep may delete it after its next use.
         let version = if uses.version > 0 { uses.version + 1 } else { 0 };
-        let now = leader.partition.present();
+        let now = leader.partition.current_time();
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };
         let command = DeleteTopic { namespace: namespace.clone(), topic: topic.clone(), version, pause_stamp };
         {
             let _guard = self.topic_change.lock().await;
-            Change::Deletion(command.clone()).propose(leader.partition)?.answer().await?.accepted(0)?;
+            SettingsChange::Deletion(command.clone()).propose(leader.partition)?.answer().await?.into_result(0)?;
         }
         if pause_stamp > 0 {
-            self.node.pauses().merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
+            self.node.cluster().pauses.merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
         }
-        let deletion = Deletion { command };
+        let deletion = DeleteTopicQuery { command };
         let mut queries = Vec::new();
         for partition in &self.node.partitions()[1..] {
-            queries.push(self.node.at(partition, &deletion, leader.call));
+            queries.push(self.node.query_partition(partition, &deletion, leader.call));
         }
         let missing: Vec<u32> =
             super::failed_partitions(&join_all(queries).await).into_iter().map(|index| index + 1).collect();

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use node::leadership::canary;
-use node::leadership::dispatch::{self, Standing};
+use node::leadership::dispatch::{self, DispatchStatus};
 use node::partition::Replica;
 use node::partition::backlog::{self, Backlog};
-use node::validate::RESERVED;
+use node::validate::RESERVED_PREFIX;
 use scheduler::dispatcher::{LaneStatus, WaitCause};
 use scheduler::lane::{LaneId, TopicId};
 use scheduler::read;
@@ -52,16 +52,16 @@ pub(super) struct TopicDelivery {
 impl PartitionDelivery {
     /// Returns `None` unless this node leads the partition and its dispatcher answers.
     pub async fn of(partition: &Replica, now: Timestamp) -> Option<PartitionDelivery> {
-        let dispatch_state = backlog::standing(partition).await?;
-        let until = partition.present().after(UNSERVED_AHEAD);
+        let dispatch_state = backlog::dispatch_status(partition).await?;
+        let until = partition.current_time().after(UNSERVED_AHEAD);
         // A blocked trigger needs no executor yet.
         let counted = partition.with_wheel(|wheel| {
             (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |lane| lane.class().is_delivered()))
         });
         let ((not_due, soon), topics, snapshot) = counted.await.ok()?;
 
-        let status = &dispatch_state.status;
-        let executors = || status.sessions.iter().filter(|session| !canary::is_session(session));
+        let status = &dispatch_state.dispatcher;
+        let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let (polls, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
         let streams: HashSet<_> = streams
             .iter()
@@ -88,7 +88,7 @@ impl PartitionDelivery {
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
         let served = served_topics(&dispatch_state);
-        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED)) {
+        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED_PREFIX)) {
             if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
             {
@@ -140,14 +140,14 @@ fn due_by_lane<'a>(
 }
 
 /// Returns the namespace and the name of each topic that has an executor.
-pub(crate) fn served_topics(dispatch_state: &Standing) -> HashSet<(&str, &str)> {
+pub(crate) fn served_topics(dispatch_state: &DispatchStatus) -> HashSet<(&str, &str)> {
     let mut served: HashSet<(&str, &str)> = HashSet::new();
-    for session in dispatch_state.status.sessions.iter().filter(|session| !session.draining) {
+    for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
         served.extend(session.subscribed.iter().map(|topic| (&*session.namespace, &**topic)));
     }
     // A polling worker has no session between two polls, or while it works on a long job.
-    served.extend(dispatch_state.polled.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
-    let working = dispatch_state.status.lanes.iter().filter(|lane| lane.held > 0);
+    served.extend(dispatch_state.polled_topics.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
+    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.held > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
 use node::{Node, metrics as m};
 use scheduler::dispatcher::WaitCause;
@@ -35,7 +35,7 @@ type TopicValue = fn(&TopicDelivery) -> u64;
 /// Combines the values of two topics that are not reported by name.
 type Combine = fn(u64, u64) -> u64;
 
-pub async fn delivery_metrics(page: &mut Page, node: &Node) {
+pub async fn delivery_metrics(page: &mut MetricsPage, node: &Node) {
     let now = node.clock().wall();
     let responses =
         futures::future::join_all(node.partitions().iter().map(|partition| read_delivery(partition, now))).await;
@@ -49,7 +49,7 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
     };
     gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| counts.executors as f64);
     gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |counts| {
-        counts.backlog.held as f64
+        counts.backlog.in_flight as f64
     });
     gauge(m::OVERDUE, "Triggers that have fired and not ended. Labels: partition.", |counts| counts.overdue as f64);
     gauge(
@@ -82,7 +82,7 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
     write_topic_gauges(page, &deliveries);
 }
 
-fn write_topic_gauges(page: &mut Page, deliveries: &[(u32, PartitionDelivery)]) {
+fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDelivery)]) {
     let mut topic_gauge = |name: &'static str, help: &str, value: TopicValue, combine: Combine| {
         page.gauge(name, &format!("{help} Labels: namespace, topic, partition."));
         for (partition, delivery) in deliveries {
@@ -116,7 +116,7 @@ fn write_topic_gauges(page: &mut Page, deliveries: &[(u32, PartitionDelivery)]) 
 }
 
 async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDelivery)> {
-    let partition = &partition.local().filter(|replica| replica.has_leader())?;
+    let partition = &partition.local_replica().filter(|replica| replica.has_leader())?;
     let delivery = match partition.leads() {
         true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDelivery::of(partition, now)).await.ok()??,
         false => PartitionDelivery::default(),
@@ -126,7 +126,7 @@ async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, Pa
 
 /// Writes the current gauge for each topic of a partition whose value is not zero.
 fn write_topic_values(
-    page: &mut Page,
+    page: &mut MetricsPage,
     partition: u32,
     delivery: &PartitionDelivery,
     value: TopicValue,

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use node::Node;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, Replica};
 use scheduler::record::Topic;
 
@@ -25,8 +25,8 @@ type TopicName<'a> = (&'a str, &'a str);
 type CountedTopic<'a> = (&'a Replica, Topic, TriggerCounts);
 type Labels = Vec<(&'static str, String)>;
 
-pub async fn write_metrics(page: &mut Page, node: &Node) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
+pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
     let queries: Vec<_> = replicas
         .iter()
         .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::count_topics(replica, |_| true)))
@@ -40,7 +40,7 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
         true => vec![("namespace", topic.namespace.clone()), ("topic", topic.name.clone())],
         false => vec![("namespace", "other".to_owned()), ("topic", "other".to_owned())],
     };
-    let write = |page: &mut Page, state: Option<&str>, value: fn(&Topic, &TriggerCounts) -> u64| {
+    let write = |page: &mut MetricsPage, state: Option<&str>, value: fn(&Topic, &TriggerCounts) -> u64| {
         let mut sums = BTreeMap::new();
         for (replica, topic, counts) in &counted_topics {
             let mut labels = topic_labels(topic);
@@ -75,7 +75,7 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
 }
 
 fn write_pause_ages(
-    page: &mut Page,
+    page: &mut MetricsPage,
     node: &Node,
     counted_topics: &[CountedTopic<'_>],
     topic_labels: impl Fn(&Topic) -> Labels,
@@ -90,7 +90,7 @@ fn write_pause_ages(
 }
 
 /// Writes the gauges of the topics that have blocked triggers.
-fn write_blocked(page: &mut Page, counted_topics: &[CountedTopic<'_>], topic_labels: impl Fn(&Topic) -> Labels) {
+fn write_blocked(page: &mut MetricsPage, counted_topics: &[CountedTopic<'_>], topic_labels: impl Fn(&Topic) -> Labels) {
     let mut blocked = BTreeMap::new();
     for (replica, topic, counts) in counted_topics.iter().filter(|(.., counts)| counts.blocked > 0) {
         let labels = [topic_labels(topic), vec![("partition", replica.number().to_string())]].concat();
@@ -114,7 +114,7 @@ fn write_blocked(page: &mut Page, counted_topics: &[CountedTopic<'_>], topic_lab
 fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
-    let now = node::wire::moment(node.present()).seconds;
+    let now = node::wire::timestamp_to_proto(node.current_time()).seconds;
     let pause = replica.find_local(|rows| pause::stored_pause(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)

@@ -19,18 +19,18 @@ use std::time::Duration;
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<blocked::LongestBlockedQuery>();
-    node.serve::<node::health::open_parents::OpenParentsQuery>();
-    node.serve::<delete::TopicUsesQuery>();
+    node.queries().serve::<blocked::LongestBlockedQuery>();
+    node.queries().serve::<node::health::open_parents::OpenParentsQuery>();
+    node.queries().serve::<delete::TopicUsesQuery>();
     activity::serve(node);
-    node.serve::<warnings::TopicsPerNamespaceQuery>();
-    node.serve::<namespaces::UsageQuery>();
-    node.serve::<settings::CountsQuery>();
+    node.queries().serve::<warnings::TopicsPerNamespaceQuery>();
+    node.queries().serve::<namespaces::UsageQuery>();
+    node.queries().serve::<settings::CountsQuery>();
 }
 
 /// Answers the calls about topics and namespaces.
@@ -54,10 +54,10 @@ impl TopicHandler {
         let mut queries = Vec::new();
         for partition in self.node.partitions() {
             let is_unresponsive = unresponsive.contains(&partition.number());
-            queries.push(self.node.at(
+            queries.push(self.node.query_partition(
                 partition,
                 query,
-                if is_unresponsive { Call::within(Duration::ZERO) } else { call },
+                if is_unresponsive { Call::with_timeout(Duration::ZERO) } else { call },
             ));
         }
         futures::future::join_all(queries).await

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::peers::settings_sync::Change;
+use node::peers::settings_sync::SettingsChange;
 use node::validate::{RESERVED_NAMESPACE, Violations};
 use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -63,7 +63,7 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
         _: v1::ListNamespacesRequest,
     ) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = leader.partition.read(read::namespaces).await?;
-        let usage = sum_usage(self.node.at_all(&UsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
+        let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
         let configured =
             stored.iter().filter(|row| row.pause.is_some() || row.settings.is_some()).map(|row| &row.namespace);
         let names: BTreeSet<_> = usage.keys().chain(configured).collect();
@@ -141,7 +141,7 @@ impl TopicHandler {
         &self,
         leader: LeaderContext<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
-    ) -> Result<Change, Error> {
+    ) -> Result<SettingsChange, Error> {
         Violations::check(|v| v.not_reserved_namespace("namespace", leader.namespace))?;
         // If a concurrent change takes the version, apply this one again on top of it.
         loop {
@@ -151,7 +151,7 @@ impl TopicHandler {
                 return Ok(stored.into());
             }
             let proposed = Namespace { version: stored.version + 1, ..changed };
-            Change::from(proposed.clone()).propose(leader.partition)?.answer().await?.accepted(0)?;
+            SettingsChange::from(proposed.clone()).propose(leader.partition)?.answer().await?.into_result(0)?;
             if leader.partition.read(|rows| read::namespace(rows, leader.namespace)).await? == proposed {
                 return Ok(proposed.into());
             }
@@ -166,15 +166,15 @@ impl TopicHandler {
 
     /// Waits until the leader of a partition has applied a change. The leader may apply it later than this node's
     /// replica, so this makes a call that the leader answers after a read barrier.
-    async fn await_applied_on_leader(&self, partition: &Partition, namespace: &str, change: &Change) {
-        change.bring(&self.node, partition).await;
+    async fn await_applied_on_leader(&self, partition: &Partition, namespace: &str, change: &SettingsChange) {
+        change.offer_until_applied(&self.node, partition).await;
         while self.backlog_at_leader(partition, namespace, "").await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn namespace(&self, leader: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
-        let usage = sum_usage(self.node.at_all(&UsageQuery::of(leader.namespace), leader.call).await?);
+        let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(leader.namespace), leader.call).await?);
         self.namespace_to_proto(leader.namespace, &usage)
     }
 
@@ -194,7 +194,7 @@ impl TopicHandler {
     /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
     pub(super) fn newest_namespace(&self, name: &str) -> Result<Namespace, Error> {
         let mut row = self.node.settings_replica()?.find_local(|rows| read::namespace(rows, name))?;
-        self.node.pauses().update_namespace(&mut row);
+        self.node.cluster().pauses.update_namespace(&mut row);
         Ok(row)
     }
 
@@ -214,7 +214,7 @@ impl TopicHandler {
             pending: matching.map(|(_, usage)| usage.pending).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
-            schedules_per_second_used: self.node.quotas().schedules_per_second(name),
+            schedules_per_second_used: self.node.cluster().quotas.schedules_per_second(name),
             sealed: !settings.key_hash.is_empty(),
             unconfirmed: Vec::new(),
         })

@@ -22,7 +22,7 @@ use node::cluster::partition_list;
 use node::error::Error;
 use node::partition::Partition;
 use node::peers::pause_sync;
-use node::peers::settings_sync::Change;
+use node::peers::settings_sync::SettingsChange;
 use node::validate::Violations;
 use node::wire::status::Reason;
 use proto::calls::Request;
@@ -57,7 +57,7 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
             Continue(decision) => decision,
         };
         // This response has no list of unconfirmed partitions that released clients would check.
-        let missing = self.distribute(&decision, call.left() * 9 / 10).await?;
+        let missing = self.distribute(&decision, call.time_left() * 9 / 10).await?;
         if !missing.is_empty() {
             let reason = format!("the pause has yet to reach {}, and is in force elsewhere", partition_list(&missing));
             return Err(Error::OutcomeUnknown { reason });
@@ -182,7 +182,7 @@ impl<'a> PauseRequest<'a> {
 /// A pause or resume that has yet to reach all partitions.
 enum PauseDecision {
     /// A version of the settings, which partition 0 has stored.
-    Versioned(Change),
+    Versioned(SettingsChange),
     /// It was made without partition 0, and is not stored anywhere yet.
     Stamped(SetPause),
 }
@@ -191,15 +191,17 @@ impl PauseDecision {
     /// Waits until a partition has stored it.
     async fn bring(&self, node: &Node, partition: &Partition) {
         match self {
-            PauseDecision::Versioned(change) => change.bring(node, partition).await,
-            PauseDecision::Stamped(pause) => pause_sync::bring(node, partition, pause).await,
+            PauseDecision::Versioned(change) => change.offer_until_applied(node, partition).await,
+            PauseDecision::Stamped(pause) => pause_sync::offer_until_stored(node, partition, pause).await,
         }
     }
 
     /// Fails unless at least one partition has stored it. The others then get it from there.
     fn check_stored(&self, node: &Node) -> Result<(), Error> {
         match self {
-            PauseDecision::Stamped(pause) if node.pauses().stamp(&pause.namespace, &pause.topic) < pause.stamp => {
+            PauseDecision::Stamped(pause)
+                if node.cluster().pauses.stamp(&pause.namespace, &pause.topic) < pause.stamp =>
+            {
                 Err(Error::OutcomeUnknown { reason: "no partition has confirmed the change".into() })
             }
             _ => Ok(()),
@@ -224,13 +226,13 @@ impl TopicHandler {
                 Err(error) => Err(error),
             };
             match result {
-                Err(error) if can_stamp && (Reason::NotLeader.is_of(&error) || Reason::NoQuorum.is_of(&error)) => {}
+                Err(error) if can_stamp && (Reason::NotLeader.matches(&error) || Reason::NoQuorum.matches(&error)) => {}
                 result => return result.map(Continue),
             }
         }
-        pause_sync::compare(node, COMPARE_TIMEOUT.min(request.call.left() / 4)).await;
-        let before = pause_sync::newest(node, request.namespace, request.topic)?;
-        Ok(Continue(PauseDecision::Stamped(request.after(before, node.present()))))
+        pause_sync::compare_with_peers(node, COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
+        let before = pause_sync::newest_pause(node, request.namespace, request.topic)?;
+        Ok(Continue(PauseDecision::Stamped(request.after(before, node.current_time()))))
     }
 
     /// Stores a new version of the settings in partition 0.
@@ -241,10 +243,10 @@ impl TopicHandler {
     ) -> Result<PauseDecision, Error> {
         let PauseRequest { namespace, topic, call, .. } = *request;
         let at = LeaderContext { partition: &settings_partition.replica()?, namespace, call };
-        let known_pauses = self.node.pauses();
-        pause_sync::compare(&self.node, COMPARE_TIMEOUT.min(call.left() / 4)).await;
+        let known_pauses = &self.node.cluster().pauses;
+        pause_sync::compare_with_peers(&self.node, COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
         let next = |before| {
-            let SetPause { stamp, pause, .. } = request.after(before, at.partition.present());
+            let SetPause { stamp, pause, .. } = request.after(before, at.partition.current_time());
             (pause, stamp)
         };
         let update_namespace = |stored: &Namespace| {
@@ -304,7 +306,7 @@ impl TopicHandler {
 }
 
 fn confirmation_timeout(call: Call) -> Duration {
-    CONFIRM_TIMEOUT.min(call.left() * 2 / 3)
+    CONFIRM_TIMEOUT.min(call.time_left() * 2 / 3)
 }
 
 /// Returns the pause that applies to a topic in the rows of one partition.

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::targets;
 use node::partition::Replica;
-use node::peers::settings_sync::Change;
+use node::peers::settings_sync::SettingsChange;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -90,8 +90,12 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
         message: v1::SetTopicTargetRequest,
     ) -> Result<v1::SetTopicTargetResponse, Error> {
         let mut v = Violations::new();
-        let target =
-            wire::delay_of(&mut v, "target", &message.target.unwrap_or_default(), wire::Range(0, TARGET_MS_MAX));
+        let target = wire::delay_from_proto(
+            &mut v,
+            "target",
+            &message.target.unwrap_or_default(),
+            wire::MillisRange(0, TARGET_MS_MAX),
+        );
         let target_ms = v.finish(target.as_millis())?;
         let change = |before: &TopicSettings| Ok(TopicSettings { target_ms, ..before.clone() });
         Ok(v1::SetTopicTargetResponse { topic: Some(self.change(leader, &message.name, 0, change).await?) })
@@ -137,7 +141,7 @@ impl TopicHandler {
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<v1::Topic, Error> {
-        self.decide_change(leader, name, expected_version, change).await?.spread(&self.node).await;
+        self.decide_change(leader, name, expected_version, change).await?.copy_to_all_partitions(&self.node).await;
         self.topic(leader, name).await
     }
 
@@ -148,7 +152,7 @@ impl TopicHandler {
         name: &str,
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
-    ) -> Result<Change, Error> {
+    ) -> Result<SettingsChange, Error> {
         let LeaderContext { partition: settings_replica, namespace, call } = leader;
         check_topic_name(namespace, name)?;
         // The lock does not replace the loop: the change of a cancelled call may still be in flight.
@@ -169,13 +173,13 @@ impl TopicHandler {
                 return Err(Error::Refused { partition: 0, refusal });
             }
             let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
-            let settings = Some(node::cluster::shares::share_of(&settings, 0, self.node.config().partitions));
+            let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partitions));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
-            match Change::Topic(command.clone()).propose(settings_replica)?.answer().await?.accepted(0) {
+            match SettingsChange::Topic(command.clone()).propose(settings_replica)?.answer().await?.into_result(0) {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.read_topic(namespace, name).await? {
                     Some(topic) if topic.version == version && Some(&topic.settings) == command.settings.as_ref() => {
-                        return Ok(Change::Topic(command));
+                        return Ok(SettingsChange::Topic(command));
                     }
                     Some(topic) if topic.version > version && expected_version != 0 => {
                         return Err(Error::OutcomeUnknown {
@@ -184,12 +188,12 @@ impl TopicHandler {
                     }
                     _ => {}
                 },
-                Ok(other) => return Err(node::error::unexpected("SetTopic", other)),
+                Ok(other) => return Err(node::error::unexpected_reply("SetTopic", other)),
                 // A concurrent change came first. Apply this one again on top of it.
                 Err(Error::Refused { refusal: Refusal::StaleTopicVersion { .. }, .. }) if expected_version == 0 => {}
                 Err(error) => return Err(error),
             }
-            if call.left().is_zero() {
+            if call.time_left().is_zero() {
                 return Err(Error::OutcomeUnknown {
                     reason: "concurrent changes of the topic kept conflicting with this one".into(),
                 });
@@ -202,7 +206,7 @@ impl TopicHandler {
     async fn check_room(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
         let topics = leader.partition.read_local(Topics::load)?;
         let Err(refusal) = check_new_topic(&topics, leader.namespace, name) else { return Ok(()) };
-        let totals = self.counts(leader.namespace, name, &[], Call::within(SEARCH_TIMEOUT)).await;
+        let totals = self.counts(leader.namespace, name, &[], Call::with_timeout(SEARCH_TIMEOUT)).await;
         let is_new = totals.topics.is_empty() && totals.failure.is_none();
         if is_new { Err(Error::Refused { partition: 0, refusal }) } else { Ok(()) }
     }
@@ -261,13 +265,14 @@ impl TopicHandler {
     ) -> Result<v1::Topic, Error> {
         let (mut settings, version) =
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
-        self.node.pauses().update_topic(namespace, name, &mut settings);
+        self.node.cluster().pauses.update_topic(namespace, name, &mut settings);
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed);
         let paused_namespace = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
         topic.pause = pause::effective_pause(&settings, paused_namespace);
-        topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().default_target)));
+        topic.target =
+            Some(wire::delay_to_proto(targets::lateness_target(name, &settings, self.node.config().default_target)));
         Ok(topic)
     }
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
-use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX, Usage};
+use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX, TopicUsage};
 use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX};
 
 use super::blocked::{self, LongestBlockedQuery};
@@ -25,13 +25,13 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
     let mut waits = Vec::new();
     let mut keys = Vec::new();
     for partition in
-        node.partitions().iter().filter(|candidate| candidate.has_leader() || candidate.complete().is_some())
+        node.partitions().iter().filter(|candidate| candidate.has_leader() || candidate.complete_replica().is_some())
     {
-        sizes.push(node.at(partition, &TopicsPerNamespaceQuery {}, Call::within(ANSWER_TIMEOUT)));
-        waits.push(node.at(partition, &LongestBlockedQuery {}, Call::within(ANSWER_TIMEOUT)));
+        sizes.push(node.query_partition(partition, &TopicsPerNamespaceQuery {}, Call::with_timeout(ANSWER_TIMEOUT)));
+        waits.push(node.query_partition(partition, &LongestBlockedQuery {}, Call::with_timeout(ANSWER_TIMEOUT)));
     }
-    for (id, scope) in node.keys().topic_scopes() {
-        keys.push(async move { key_warning(id, Usage::of(node, scope).await) });
+    for (id, scope) in node.api_keys().topic_scopes() {
+        keys.push(async move { key_warning(id, TopicUsage::count(node, scope).await) });
     }
     let (sizes, waits, keys) = tokio::join!(join_all(sizes), join_all(waits), join_all(keys));
     let mut warnings = partition_warnings(&Vec::from_iter(sizes.into_iter().flatten()));
@@ -78,7 +78,7 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     warnings
 }
 
-fn key_warning(id: &str, usage: Usage) -> Option<String> {
+fn key_warning(id: &str, usage: TopicUsage) -> Option<String> {
     let (count, max, kind, remedy) = if usage.active >= ACTIVE_MAX / 2 {
         (usage.active, ACTIVE_MAX, "triggers that have not ended", "cancel wrong triggers with `bosingak bulk cancel`")
     } else if usage.retained >= RETAINED_MAX / 2 {

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use futures::future::try_join_all;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;
@@ -122,7 +122,7 @@ impl TriggerHandler {
         let read_partition = |number: usize, after, items: usize, bytes: usize, rows: usize| {
             let [items, bytes, rows] = [items, bytes, rows].map(|limit| limit as u64);
             let query = PageByTimeQuery { selection: selection.clone(), after, items, bytes, rows };
-            async move { self.node.at(&partitions[number], &query, call).await.map(PartitionBuffer::from) }
+            async move { self.node.query_partition(&partitions[number], &query, call).await.map(PartitionBuffer::from) }
         };
         let partition_count = partitions.len();
         let items = start.size.min(2 * start.size / partition_count + 4);
@@ -143,7 +143,7 @@ impl TriggerHandler {
                 Some(_) => return Ok((page, last_key.token())),
                 None if budget.items == 0 => return Ok((page, last_key.token())),
                 // No partition has a further trigger up to this key.
-                None if rows_left == 0 || call.left() < call.given / 2 => return Ok((page, key.token())),
+                None if rows_left == 0 || call.time_left() < call.timeout / 2 => return Ok((page, key.token())),
                 None => {
                     let rows = rows_left.min(ROWS_MAX / 4);
                     let buffer = read_partition(number, key, budget.items, budget.bytes, rows).await?;
@@ -222,12 +222,14 @@ impl Query for PageByTimeQuery {
         let limit = self.items as usize;
         let bytes = self.bytes as usize;
         let number = replica.number();
-        let query = ListQuery { limit, bytes, present: replica.present(), ..self.selection.query() };
+        let query = ListQuery { limit, bytes, present: replica.current_time(), ..self.selection.query() };
         let after = Some(self.after.position_in(number));
         let page = replica.read(|rows| read::list_by_time(rows, &query, after, self.rows as usize)).await?;
         let keys: Vec<SortKey> = page.items.iter().map(|view| SortKey::new(number, view.position)).collect();
-        let items =
-            keys.into_iter().zip(replica.shown(page.items).await).map(|(key, trigger)| KeyedTrigger { key, trigger });
+        let items = keys
+            .into_iter()
+            .zip(replica.triggers_to_proto(page.items).await)
+            .map(|(key, trigger)| KeyedTrigger { key, trigger });
         let next = page.next.map(|position| SortKey::new(number, position));
         Ok(PartitionPage { items: items.collect(), next, rows: page.rows as u64 })
     }

@@ -1,7 +1,7 @@
 //! DeadLetterService: lists, summarizes, requeues and drops dead letters.
 
 use node::call::Call;
-use node::error::{Error, unexpected};
+use node::error::{Error, unexpected_reply};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -24,12 +24,12 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match leader.partition.decide(Kind::Requeue(convert::requeue(message)?)).await? {
+        match leader.partition.commit_scheduler_command(Kind::Requeue(convert::requeue(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
             }),
-            other => Err(unexpected("Requeue", other)),
+            other => Err(unexpected_reply("Requeue", other)),
         }
     }
 }
@@ -40,11 +40,11 @@ impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::DropDeadLetterRequest,
     ) -> Result<v1::DropDeadLetterResponse, Error> {
-        match leader.partition.decide(Kind::Drop(convert::drop_letter(message)?)).await? {
+        match leader.partition.commit_scheduler_command(Kind::Drop(convert::drop_letter(message)?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::DropDeadLetterResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
             }
-            other => Err(unexpected("Drop", other)),
+            other => Err(unexpected_reply("Drop", other)),
         }
     }
 }
@@ -139,8 +139,10 @@ impl TriggerHandler {
         let mut triggers = Vec::new();
         let mut budget = PageBudget::new(query.limit);
         let count = page.items.len();
-        let items =
-            page.items.into_iter().map(|view| (view.position, node::partition::triggers::trigger(partition, view)));
+        let items = page
+            .items
+            .into_iter()
+            .map(|view| (view.position, node::partition::triggers::trigger_to_proto(partition, view)));
         let last_included = budget.fill(&mut triggers, items);
         let next = if triggers.len() < count { last_included } else { page.next };
         Ok((triggers, token.next(next, partitions, encode_position)))

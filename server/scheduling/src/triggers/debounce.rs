@@ -4,7 +4,7 @@
 //! one trigger are a *round*. The trigger of a round may have to wait until that of an earlier round has ended.
 
 use domain::debounce::{self, Command, Debounces, Kind};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
 use node::wire;
 use proto::v1;
@@ -23,12 +23,12 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
         let id = message.id.clone();
         let mut debounce_call = convert::debounce(message, self.node.zones())?;
         leader.partition.proposer().check_clock()?;
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         intake.check_topic("topic", &debounce_call.trigger.topic).await?;
         intake.seal(&id, &mut debounce_call.trigger.payload)?;
         let _admission = intake
             .admit(|rows| {
-                debounce::new_triggers(rows, leader.namespace, &id, &debounce_call, leader.partition.present())
+                debounce::new_triggers(rows, leader.namespace, &id, &debounce_call, leader.partition.current_time())
             })
             .await?;
         let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(debounce_call))) };
@@ -38,7 +38,7 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
         Ok(v1::DebounceResponse {
             namespace: leader.namespace.to_owned(),
             trigger_id: debounce::trigger_id(&id, merged_calls.number),
-            due: Some(wire::moment(merged_calls.due())),
+            due: Some(wire::timestamp_to_proto(merged_calls.due())),
             generation: receipt.generation.number(),
             receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
             replayed: outcome.replayed,

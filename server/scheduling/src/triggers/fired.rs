@@ -1,8 +1,8 @@
 //! Control over triggers that have fired: Abort and RetryNow.
 
 use bytes::Bytes;
-use node::error::{Error, unexpected};
-use node::leadership::dispatch::Event;
+use node::error::{Error, unexpected_reply};
+use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
 use node::validate::Violations;
 use node::wire;
@@ -44,11 +44,11 @@ impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
         let command = RetryNow { namespace, id: message.id, expected_generation, request };
-        match leader.partition.decide(Kind::RetryNow(command)).await? {
+        match leader.partition.commit_scheduler_command(Kind::RetryNow(command)).await? {
             Reply::Moved(receipt) => {
                 Ok(v1::RetryNowResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
             }
-            other => Err(unexpected("RetryNow", other)),
+            other => Err(unexpected_reply("RetryNow", other)),
         }
     }
 }
@@ -61,9 +61,9 @@ pub(crate) async fn abort(
     generation: Generation,
 ) -> Result<(Receipt, bool), Error> {
     let number = partition.number();
-    let dispatcher = partition.ready().await?;
+    let dispatcher = partition.wait_for_dispatcher().await?;
     let (reply, results) = oneshot::channel();
-    dispatcher.send(number, Event::Abort { command, generation, reply }).await?;
+    dispatcher.send(number, DispatchEvent::Abort { command, generation, reply }).await?;
     let result = results.await.ok().and_then(|mut results| results.pop());
     let result = result.ok_or_else(|| Error::OutcomeUnknown { reason: "leadership was lost".into() })?;
     match (result.verdict, result.receipt) {
@@ -85,7 +85,7 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
             "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",
         );
     } else {
-        v.callers_id("id", id);
+        v.not_internal_id("id", id);
     }
     let request = v.request_id("request_id", request_id);
     v.finish(request)

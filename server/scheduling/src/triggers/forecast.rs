@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use leader::dues::NextEntry;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
 use node::partition::Replica;
-use node::validate::{Violations, shown_millis};
-use node::wire::{self, Range};
+use node::validate::{Violations, format_millis};
+use node::wire::{self, MillisRange};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read;
@@ -38,25 +38,25 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
         node::peers::read_index::catch_up(&self.node, call).await;
         // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
         // it does not advance in an idle partition.
-        let next_dues = self.node.at_all(&NextDueQuery {}, call).await?;
+        let next_dues = self.node.query_all_partitions(&NextDueQuery {}, call).await?;
         let from = Timestamp::from_millis(next_dues.into_iter().fold(self.node.clock().wall().as_millis(), u64::min));
         let from_ms = from.as_millis();
         let step_ms = step.as_millis();
         let span_ms = span.as_millis();
         let query = ForecastCellsQuery { from_ms, step_ms, span_ms, topic: message.topic };
-        Ok(sum_forecasts(self.node.at_all(&query, call).await?))
+        Ok(sum_forecasts(self.node.query_all_partitions(&query, call).await?))
     }
 }
 
 /// Returns the step and the span of a request, with their defaults.
 fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, Delay) {
     let mut requested = |field, requested: Option<_>| {
-        requested.map(|requested| wire::delay_of(v, field, &requested, Range(1, u64::MAX)))
+        requested.map(|requested| wire::delay_from_proto(v, field, &requested, MillisRange(1, u64::MAX)))
     };
     let step = requested("step", message.step).unwrap_or(Delay::from_millis(MINUTE_MS));
     let span =
         requested("span", message.span).unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(DEFAULT_STEPS)));
-    let format_delay = |delay: Delay| shown_millis(delay.as_millis());
+    let format_delay = |delay: Delay| format_millis(delay.as_millis());
     match Grid::new(Timestamp::MIN, step, span) {
         Ok(_) => {}
         // `delay_of` has reported it.
@@ -145,7 +145,7 @@ impl Query for ForecastCellsQuery {
                 let counts = replica.read_snapshot(&snapshot, |rows| read::count_dues(rows, gap.from, gap.to))?;
                 part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
-            let canary_topic = topics.iter().find(|topic| canary::is_own(topic));
+            let canary_topic = topics.iter().find(|topic| canary::is_canary_topic(topic));
             if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
                 part.leave_out(canary_topic.id);
             }
@@ -159,8 +159,8 @@ impl Query for ForecastCellsQuery {
             cells: forecast
                 .cells()
                 .map(|cell| v1::ForecastCell {
-                    start: Some(wire::moment(cell.start)),
-                    width: Some(wire::delay(cell.width)),
+                    start: Some(wire::timestamp_to_proto(cell.start)),
+                    width: Some(wire::delay_to_proto(cell.width)),
                     count: cell.count,
                     topics: cell
                         .topics
@@ -170,7 +170,7 @@ impl Query for ForecastCellsQuery {
                 })
                 .collect(),
             beyond: forecast.beyond(),
-            as_of: forecast.as_of().map(wire::moment),
+            as_of: forecast.as_of().map(wire::timestamp_to_proto),
         })
     }
 }

@@ -39,9 +39,10 @@ pub(crate) async fn schedule(
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let key_id = caller.key_id();
-        let trace = TraceParent::of(&headers);
-        let handle =
-            async |message, call: Call| api.handler.schedule_batch(message, call.by(key_id).traced(trace)).await;
+        let trace = TraceParent::from_headers(&headers);
+        let handle = async |message, call: Call| {
+            api.handler.schedule_batch(message, call.with_key_id(key_id).with_trace(trace)).await
+        };
         results = api.call("BatchSchedule", deadline, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
@@ -69,7 +70,8 @@ pub(crate) async fn cancel(
     audit.begin_batch(&message, problems.iter().flatten().count()).await;
     let mut results = Vec::new();
     if !message.items.is_empty() {
-        let handle = async |message, call: Call| api.handler.cancel_batch(message, call.by(caller.key_id())).await;
+        let handle =
+            async |message, call: Call| api.handler.cancel_batch(message, call.with_key_id(caller.key_id())).await;
         results = api.call("BatchCancel", deadline, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {

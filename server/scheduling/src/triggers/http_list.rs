@@ -29,10 +29,10 @@ pub(super) fn parse_filter(
             Some((key, value)) if !key.is_empty() => {
                 let has_one_value = label_map.insert(key.to_owned(), value.into()).is_none_or(|first| first == value);
                 v.require(has_one_value, "label", || {
-                    format!("expected one value for the key {}, got two", node::validate::shown(key))
+                    format!("expected one value for the key {}, got two", node::validate::quote_value(key))
                 });
             }
-            _ => v.push("label", format!("expected KEY=VALUE, got {}", node::validate::shown(&label))),
+            _ => v.push("label", format!("expected KEY=VALUE, got {}", node::validate::quote_value(&label))),
         }
     }
     v.finish(()).map_err(Problem::from)?;

@@ -76,7 +76,8 @@ where
         token = next;
         // A node that forwarded the call fills the page itself. With many large partitions, return early so that the
         // caller gets a token before its deadline.
-        if budget.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
+        if budget.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.time_left() < call.timeout / 2
+        {
             return Ok((page, token));
         }
     }
@@ -96,14 +97,14 @@ impl TriggerHandler {
             return Ok((response.triggers, response.next_page_token));
         }
         let partition = &partition.replica()?;
-        let query = ListQuery { limit, present: partition.present(), ..query };
+        let query = ListQuery { limit, present: partition.current_time(), ..query };
         let page = partition.read(|rows| read::list(rows, &query, token.after)).await?;
         let cursors: Vec<Cursor> =
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
         let count = cursors.len();
         let mut triggers = Vec::new();
-        let last_included =
-            PageBudget::new(count).fill(&mut triggers, cursors.into_iter().zip(partition.shown(page.items).await));
+        let last_included = PageBudget::new(count)
+            .fill(&mut triggers, cursors.into_iter().zip(partition.triggers_to_proto(page.items).await));
         let after = if triggers.len() < count { last_included } else { page.next };
         Ok((triggers, token.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
@@ -122,8 +123,8 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
         namespace,
         topic: Some(filter.topic).filter(|topic| !topic.is_empty()),
         states: parse_states(v, "filter.states", &filter.states),
-        due_from: filter.due_from.map(|at| wire::moment_of(v, "filter.due_from", &at)),
-        due_to: filter.due_to.map(|at| wire::moment_of(v, "filter.due_to", &at)),
+        due_from: filter.due_from.map(|at| wire::timestamp_from_proto(v, "filter.due_from", &at)),
+        due_to: filter.due_to.map(|at| wire::timestamp_from_proto(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
         blocked: filter.blocked,
         dead_letters,
@@ -143,8 +144,8 @@ pub(super) fn dead_letter_filter(v: &mut Violations, prefix: &str, filter: v1::D
     DeadLetterFilter {
         error_contains: filter.error_contains.to_lowercase(),
         error_group: filter.error_group,
-        died_from: filter.died_from.map(|at| wire::moment_of(v, &format!("{prefix}died_from"), &at)),
-        died_to: filter.died_to.map(|at| wire::moment_of(v, &format!("{prefix}died_to"), &at)),
+        died_from: filter.died_from.map(|at| wire::timestamp_from_proto(v, &format!("{prefix}died_from"), &at)),
+        died_to: filter.died_to.map(|at| wire::timestamp_from_proto(v, &format!("{prefix}died_to"), &at)),
     }
 }
 

@@ -27,15 +27,15 @@ use tokio::sync::Semaphore;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<by_time::PageByTimeQuery>();
-    node.serve::<total::TotalQuery>();
-    node.serve::<total::ErrorsQuery>();
-    node.serve::<forecast::NextDueQuery>();
-    node.serve::<forecast::ForecastCellsQuery>();
-    node.serve::<watch_reads::RetainChangesQuery>();
-    node.serve::<watch_reads::ListPageQuery>();
-    node.serve::<watch_reads::ChangesQuery>();
-    node.serve::<watch_reads::TriggersByIdQuery>();
+    node.queries().serve::<by_time::PageByTimeQuery>();
+    node.queries().serve::<total::TotalQuery>();
+    node.queries().serve::<total::ErrorsQuery>();
+    node.queries().serve::<forecast::NextDueQuery>();
+    node.queries().serve::<forecast::ForecastCellsQuery>();
+    node.queries().serve::<watch_reads::RetainChangesQuery>();
+    node.queries().serve::<watch_reads::ListPageQuery>();
+    node.queries().serve::<watch_reads::ChangesQuery>();
+    node.queries().serve::<watch_reads::TriggersByIdQuery>();
 }
 
 /// Answers the calls about triggers.

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::error::Error;
 use node::partition::Replica;
 use node::replica::routing::tag;
@@ -47,7 +47,8 @@ impl OrderedResults {
         }
         let is_retry = || {
             let Schedule { namespace, id, fingerprint, .. } = command;
-            let find = |rows: &dyn Read| read::has_fingerprint(rows, namespace, id, *fingerprint, partition.present());
+            let find =
+                |rows: &dyn Read| read::has_fingerprint(rows, namespace, id, *fingerprint, partition.current_time());
             matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
                 && partition.find_local(find).unwrap_or(false)
         };
@@ -82,8 +83,12 @@ impl TriggerHandler {
             let commands = self.next_entry(&remaining, count_max);
             let Some(first) = commands.first() else { return results.by_index };
             let count = commands.len();
-            let admit =
-                async { Intake::of(&self.node, &partition, &first.namespace).await?.admit_schedules(&commands).await };
+            let admit = async {
+                TriggerIntake::for_namespace(&self.node, &partition, &first.namespace)
+                    .await?
+                    .admit_schedules(&commands)
+                    .await
+            };
             match admit.await {
                 // Some of them may still fit.
                 Err(Error::QuotaExceeded { .. }) if count > 1 => count_max = count / 2,
@@ -107,7 +112,7 @@ impl TriggerHandler {
 
     async fn check_and_encrypt(&self, partition: &Replica, command: &mut Schedule, prefix: &str) -> Result<(), Error> {
         let namespace = command.namespace.clone();
-        let intake = Intake::of(&self.node, partition, &namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
         intake.check_schedule(prefix, command).await?;
         intake.seal_schedule(command)
     }

@@ -2,7 +2,7 @@
 
 use leader::entry::Commands;
 use node::error::Error;
-use node::leadership::proposer::AwaitedAll;
+use node::leadership::proposer::PendingReplies;
 use node::partition::Replica;
 use node::wire;
 use proto::v1;
@@ -78,7 +78,7 @@ struct PartitionRequests<T> {
 /// Requests of a [`BulkProposal`] that go into one entry.
 pub(super) struct QueuedSchedules<T> {
     group: PartitionRequests<T>,
-    proposal: Result<AwaitedAll, Error>,
+    proposal: Result<PendingReplies, Error>,
 }
 
 impl<T> Default for BulkProposal<T> {
@@ -89,7 +89,7 @@ impl<T> Default for BulkProposal<T> {
 
 impl<T> BulkProposal<T> {
     /// Adds a request for a partition that this node leads, in a namespace that needs no
-    /// [`Intake`](node::admission::Intake).
+    /// [`TriggerIntake`](node::admission::TriggerIntake).
     pub(super) fn add(
         &mut self,
         partition: &Replica,

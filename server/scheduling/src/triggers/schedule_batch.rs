@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use futures::future::join_all;
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::call::Call;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::peers::topic_allowance::Denied;
+use node::peers::topic_allowance::DeniedTopics;
 use node::validate::Violations;
 use node::wire::status;
 use proto::v1;
@@ -49,7 +49,7 @@ impl TriggerHandler {
         Violations::check(|v| v.batch("items", message.items.len()))?;
         let batch = self.route_items(message.items, call).await?;
         let results = self.schedule_routed(batch, call).await;
-        self.node.check_batch(results.iter().map(|result| match result {
+        self.node.fitness().check_batch(results.iter().map(|result| match result {
             Some(ItemResult::Error(error)) => Some(error),
             _ => None,
         }))?;
@@ -61,7 +61,7 @@ impl TriggerHandler {
 
     /// Sorts the items into groups, without proposing any.
     async fn route_items(&self, items: Vec<v1::ScheduleRequest>, call: Call) -> Result<RoutedBatch, Error> {
-        let denied = Denied::of(&self.node, call, &items).await?;
+        let denied = DeniedTopics::claim(&self.node, call, &items).await?;
         let has_links = items.iter().any(v1::ScheduleRequest::has_links);
         let mut batch = RoutedBatch { results: vec![None; items.len()], ..RoutedBatch::default() };
         // All items of a partition take the same route, even if its leader changes meanwhile.
@@ -84,7 +84,7 @@ impl TriggerHandler {
                     let (_, items) = batch.ordered.entry(number).or_insert_with(|| (replica.clone(), Vec::new()));
                     items.push((index, item));
                 }
-                Ok(replica) if Intake::is_needless(&self.node, replica, namespace, &item.topic) => {
+                Ok(replica) if TriggerIntake::can_be_skipped(&self.node, replica, namespace, &item.topic) => {
                     match convert::schedule(item, self.node.zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),
                         Err(error) => {
@@ -93,7 +93,7 @@ impl TriggerHandler {
                     }
                 }
                 Ok(replica) => batch.single.push((index, replica.clone(), item)),
-                Err(error) => match call.pass_on_to(error) {
+                Err(error) => match call.forwarding_address(error) {
                     Some(leader) => batch.remote.entry(leader).or_default().push((index, item)),
                     None => batch.results[index] = item_result(Err(error.clone())),
                 },
@@ -150,17 +150,17 @@ impl TriggerHandler {
             let channel = self.node.forwarder().channel(leader)?;
             let bytes_max = self.node.config().message_bytes_max;
             let mut client = SchedulerServiceClient::new(channel).max_decoding_message_size(bytes_max);
-            let response = client.batch_schedule(call.passed_on(v1::BatchScheduleRequest { items })).await;
-            response.map(Response::into_inner).map_err(node::cluster::forward::failed)
+            let response = client.batch_schedule(call.forwarded_request(v1::BatchScheduleRequest { items })).await;
+            response.map(Response::into_inner).map_err(node::cluster::forward::error_from_status)
         };
-        self.node.await_leader(partition, forward).await
+        self.node.fitness().await_leader(partition, forward).await
     }
 }
 
 /// Returns this node's replica if it leads the partition. A new leader must catch up first. Otherwise later items could
 /// take the fast path and overtake earlier ones.
 async fn leading_replica(partition: &Partition) -> Result<Replica, Error> {
-    let replica = partition.led_here().ok_or_else(|| partition.not_leader())?;
+    let replica = partition.led_replica().ok_or_else(|| partition.not_leader())?;
     partition.catch_up().await?;
     Ok(replica)
 }

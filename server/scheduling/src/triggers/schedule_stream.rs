@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::call::Call;
 use node::error::Error;
-use node::ports::{Meter, Retained};
+use node::ports::{BodyMeter, RetainedMessage};
 use node::wire::status;
 use prost::Message;
 use proto::v1;
@@ -36,7 +36,7 @@ struct ResponseSlot {
     sequence: u64,
     permit: ResponsePermit,
     /// Keeps the item in the budget of request bodies until it is answered.
-    _memory: Option<Retained>,
+    _memory: Option<RetainedMessage>,
 }
 
 impl ResponseSlot {
@@ -67,10 +67,10 @@ impl TriggerHandler {
         &self,
         request: Request<MessageStream<v1::ScheduleStreamRequest>>,
     ) -> MessageStream<v1::ScheduleStreamResponse> {
-        let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
+        let call = Call::for_stream_item(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::of(request.extensions());
         let mut audit_tally = rpc::RequestAudit::of(request.extensions()).tally();
-        let meter = request.extensions().get::<Meter>().cloned();
+        let meter = request.extensions().get::<BodyMeter>().cloned();
         let mut items = request.into_inner();
         let handler = self.clone();
         let (responses, stream) = mpsc::channel(UNANSWERED_MAX);
@@ -84,7 +84,7 @@ impl TriggerHandler {
                 let Ok(permit) = responses.clone().reserve_owned().await else { return };
                 let item = tokio::select! {
                     item = items.next() => item,
-                    () = handler.node.stopping() => {
+                    () = handler.node.lifecycle().wait_until_stopping() => {
                         permit.send(Err(Status::from(Error::ShuttingDown)));
                         return;
                     }
@@ -99,7 +99,7 @@ impl TriggerHandler {
                     ordered_bytes: 0,
                     calls: &calls,
                 };
-                let call = call.renewed();
+                let call = call.with_new_deadline();
                 for (item, permit) in std::iter::once((item, permit)).chain(arrived).take(ITEMS_PER_READ_MAX) {
                     // The requests have ended or failed. Items in flight still get their responses.
                     let Some(Ok(item)) = item else {
@@ -108,8 +108,11 @@ impl TriggerHandler {
                         break;
                     };
                     audit_tally.add(item.item.as_ref());
-                    let slot =
-                        ResponseSlot { sequence: item.sequence, permit, _memory: meter.as_ref().map(Meter::retain) };
+                    let slot = ResponseSlot {
+                        sequence: item.sequence,
+                        permit,
+                        _memory: meter.as_ref().map(BodyMeter::retain),
+                    };
                     handler.schedule_item(item.item, slot, &caller, call, &mut arrivals);
                     // The batch may have to be forwarded as one message.
                     if arrivals.ordered_bytes > handler.node.config().message_bytes_max / 4 {
@@ -117,15 +120,15 @@ impl TriggerHandler {
                     }
                 }
                 for queued in arrivals.bulk.propose() {
-                    let timeout = tokio::time::sleep(call.left()).map(|()| timeout_error());
+                    let timeout = tokio::time::sleep(call.time_left()).map(|()| timeout_error());
                     tokio::spawn(queued.finish(timeout, ResponseSlot::send_with_item_path));
                 }
                 if !arrivals.ordered.is_empty() {
                     let _earlier_calls = calls.write().await;
-                    Box::pin(handler.schedule_as_batch(arrivals.ordered, call.renewed())).await;
+                    Box::pin(handler.schedule_as_batch(arrivals.ordered, call.with_new_deadline())).await;
                 }
                 // Clients retry failed items on the same stream, and change nodes only when it ends.
-                if is_open && let Err(error) = handler.node.check_reach() {
+                if is_open && let Err(error) = handler.node.check_leaders_reachable() {
                     failure = Some(error.into());
                     break;
                 }
@@ -146,11 +149,11 @@ impl TriggerHandler {
         use v1::batch_schedule_result::Result as Item;
         let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
         let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
-        match tokio::time::timeout(call.left(), batch).await.unwrap_or_else(|_| Err(timeout_error())) {
+        match tokio::time::timeout(call.time_left(), batch).await.unwrap_or_else(|_| Err(timeout_error())) {
             Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
                 slot.send(match item.result {
                     Some(Item::Ok(response)) => Ok(response),
-                    Some(Item::Error(error)) => Err(Error::Passed(Box::new(status::from_message(error)))),
+                    Some(Item::Error(error)) => Err(Error::Remote(Box::new(status::from_message(error)))),
                     None => Err(timeout_error()),
                 })
             }),
@@ -183,8 +186,8 @@ impl TriggerHandler {
             return arrivals.ordered.push((slot, message));
         }
         let (namespace, partition) = self.locate(&message);
-        if let Some(partition) = &partition.led_here()
-            && Intake::is_needless(&self.node, partition, namespace, &message.topic)
+        if let Some(partition) = &partition.led_replica()
+            && TriggerIntake::can_be_skipped(&self.node, partition, namespace, &message.topic)
         {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => arrivals.bulk.add(partition, scheduled, slot),
@@ -194,7 +197,7 @@ impl TriggerHandler {
         let handler = self.clone();
         let in_flight = arrivals.calls.clone().try_read_owned();
         tokio::spawn(async move {
-            let result = tokio::time::timeout(call.left(), handler.call_leader(message, call)).await;
+            let result = tokio::time::timeout(call.time_left(), handler.call_leader(message, call)).await;
             drop(in_flight);
             slot.send_with_item_path(result.unwrap_or_else(|_| Err(timeout_error())));
         });

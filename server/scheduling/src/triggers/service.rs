@@ -1,11 +1,11 @@
 //! SchedulerService: schedule, cancel, reschedule, run now, close children, get, and their batches.
 
 use futures::future::join_all;
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::call::Call;
-use node::error::{Error, unexpected};
+use node::error::{Error, unexpected_reply};
 use node::partition::{Partition, Replica};
-use node::peers::topic_allowance::Denied;
+use node::peers::topic_allowance::DeniedTopics;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::{self, status};
 use proto::v1;
@@ -31,7 +31,7 @@ impl SchedulerService for TriggerHandler {
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
         request.get_ref().items.iter().try_for_each(|item| caller.check_schedule(item))?;
         calls::answer(&self.node, "BatchSchedule", request, async |message, call| {
-            self.schedule_batch(message, call.by(caller.key_id())).await
+            self.schedule_batch(message, call.with_key_id(caller.key_id())).await
         })
         .await
     }
@@ -65,7 +65,7 @@ impl TriggerHandler {
     ) -> Result<v1::ScheduleResponse, Error> {
         let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
         let namespace = scheduled.command.namespace.clone();
-        let intake = Intake::of(&self.node, partition, &namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
         intake.check_schedule(prefix, &scheduled.command).await?;
         intake.seal_schedule(&mut scheduled.command)?;
         let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
@@ -95,7 +95,7 @@ impl TriggerHandler {
             v1::BatchCancelResult { result: Some(item) }
         });
         let results: Vec<_> = results.collect();
-        self.node.check_batch(results.iter().map(|item| match &item.result {
+        self.node.fitness().check_batch(results.iter().map(|item| match &item.result {
             Some(v1::batch_cancel_result::Result::Error(error)) => Some(error),
             _ => None,
         }))?;
@@ -109,7 +109,7 @@ impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         mut message: v1::ScheduleRequest,
     ) -> Result<v1::ScheduleResponse, Error> {
-        Denied::of(&self.node, leader.call, std::slice::from_ref(&message))
+        DeniedTopics::claim(&self.node, leader.call, std::slice::from_ref(&message))
             .await?
             .check(leader.partition.number(), &message)?;
         leader.call.fill_traceparent(&mut message.traceparent);
@@ -123,11 +123,11 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::CancelRequest,
     ) -> Result<v1::CancelResponse, Error> {
-        match leader.partition.decide(Kind::Cancel(convert::cancel(message, "")?)).await? {
+        match leader.partition.commit_scheduler_command(Kind::Cancel(convert::cancel(message, "")?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::CancelResponse { receipt: Some(wire::receipt(leader.partition.number(), &receipt)) })
             }
-            other => Err(unexpected("Cancel", other)),
+            other => Err(unexpected_reply("Cancel", other)),
         }
     }
 }
@@ -140,14 +140,14 @@ impl LeaderHandler<v1::RescheduleRequest> for TriggerHandler {
     ) -> Result<v1::RescheduleResponse, Error> {
         let command = convert::reschedule(message, self.node.zones())?;
         let local = command.local.clone();
-        match leader.partition.decide(Kind::Reschedule(command)).await? {
+        match leader.partition.commit_scheduler_command(Kind::Reschedule(command)).await? {
             Reply::Moved(receipt) => Ok(v1::RescheduleResponse {
-                due: Some(wire::moment(receipt.due)),
+                due: Some(wire::timestamp_to_proto(receipt.due)),
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
                 local_time: local.map(wire::local_time),
             }),
-            other => Err(unexpected("Reschedule", other)),
+            other => Err(unexpected_reply("Reschedule", other)),
         }
     }
 }
@@ -158,12 +158,12 @@ impl LeaderHandler<v1::RunNowRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RunNowRequest,
     ) -> Result<v1::RunNowResponse, Error> {
-        match leader.partition.decide(Kind::RunNow(convert::run_now(message)?)).await? {
+        match leader.partition.commit_scheduler_command(Kind::RunNow(convert::run_now(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RunNowResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(leader.partition.number(), &receipt)),
             }),
-            other => Err(unexpected("RunNow", other)),
+            other => Err(unexpected_reply("RunNow", other)),
         }
     }
 }
@@ -175,9 +175,9 @@ impl LeaderHandler<v1::CloseChildrenRequest> for TriggerHandler {
         message: v1::CloseChildrenRequest,
     ) -> Result<v1::CloseChildrenResponse, Error> {
         let command = convert::close_children(message)?;
-        match leader.partition.decide(Kind::CloseChildren(command)).await? {
+        match leader.partition.commit_scheduler_command(Kind::CloseChildren(command)).await? {
             Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
-            other => Err(unexpected("CloseChildren", other)),
+            other => Err(unexpected_reply("CloseChildren", other)),
         }
     }
 }
@@ -191,14 +191,14 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
         Violations::check(|v| v.id("id", &message.id))?;
         let stored = leader
             .partition
-            .find(|rows| read::get_at(rows, leader.namespace, &message.id, leader.partition.present()))
+            .find(|rows| read::get_at(rows, leader.namespace, &message.id, leader.partition.current_time()))
             .await?;
         let view = stored.ok_or_else(|| Error::NoSuchTrigger {
             partition: leader.partition.number(),
             namespace: leader.namespace.to_owned(),
             id: message.id,
         })?;
-        Ok(v1::GetResponse { trigger: leader.partition.shown(vec![view]).await.pop() })
+        Ok(v1::GetResponse { trigger: leader.partition.triggers_to_proto(vec![view]).await.pop() })
     }
 }
 

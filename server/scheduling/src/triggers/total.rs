@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::wire;
@@ -21,7 +21,9 @@ const GROUPS_MAX: usize = 100;
 
 impl TriggerHandler {
     pub(super) async fn total(&self, selection: ListSelection, call: Call) -> Result<v1::ListTotal, Error> {
-        Ok(sum_totals(self.node.at_all(&TotalQuery { selection, rows: self.rows_per_partition() }, call).await?))
+        Ok(sum_totals(
+            self.node.query_all_partitions(&TotalQuery { selection, rows: self.rows_per_partition() }, call).await?,
+        ))
     }
 
     pub(super) async fn summarize(
@@ -29,7 +31,8 @@ impl TriggerHandler {
         selection: ListSelection,
         call: Call,
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
-        let parts = self.node.at_all(&ErrorsQuery { selection, rows: self.rows_per_partition() }, call).await?;
+        let parts =
+            self.node.query_all_partitions(&ErrorsQuery { selection, rows: self.rows_per_partition() }, call).await?;
         let total = Some(sum_totals(parts.iter().filter_map(|part| part.total)));
         let mut merged = ErrorGroups::new();
         parts.into_iter().flat_map(|part| part.groups).for_each(|group| merge_group(&mut merged, group));
@@ -90,7 +93,7 @@ impl Query for TotalQuery {
     type Response = v1::ListTotal;
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
-        let query = ListQuery { present: replica.present(), ..self.selection.query() };
+        let query = ListQuery { present: replica.current_time(), ..self.selection.query() };
         let (not_due, _, snapshot) = replica.with_wheel(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica
@@ -118,7 +121,7 @@ impl Query for ErrorsQuery {
         let mut groups = ErrorGroups::new();
         let visit = |view: TriggerView| {
             let error = error_group(&view.last_error);
-            let died = Some(wire::moment(view.position.due));
+            let died = Some(wire::timestamp_to_proto(view.position.due));
             let group =
                 v1::ErrorGroup { topic: view.topic, error, count: 1, first: died, last: died, example_id: view.id };
             merge_group(&mut groups, group);

@@ -1,7 +1,7 @@
 //! Transact: changes several triggers with the same tag atomically.
 
-use node::admission::Intake;
-use node::error::{Error, unexpected};
+use node::admission::TriggerIntake;
+use node::error::{Error, unexpected_reply};
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as OperationResponse;
@@ -37,7 +37,7 @@ impl TriggerHandler {
         leader: LeaderContext<'_>,
         mut command: Transact,
     ) -> Result<v1::TransactResponse, Error> {
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
@@ -48,12 +48,12 @@ impl TriggerHandler {
         }
         let _admission = intake.admit_transaction(&schedules, &command.request).await?;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
-        match leader.partition.decide(Kind::Transact(command)).await? {
+        match leader.partition.commit_scheduler_command(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
                 let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
             }
-            other => Err(unexpected("Transact", other)),
+            other => Err(unexpected_reply("Transact", other)),
         }
     }
 }
@@ -90,7 +90,7 @@ impl PendingOperation {
             }
             (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
                 OperationResponse::Reschedule(v1::RescheduleResponse {
-                    due: Some(wire::moment(receipt.due)),
+                    due: Some(wire::timestamp_to_proto(receipt.due)),
                     generation: receipt.generation.number(),
                     receipt: Some(wire::receipt(partition, &receipt)),
                     local_time: local.map(wire::local_time),
@@ -100,7 +100,7 @@ impl PendingOperation {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(partition, &receipt)),
             }),
-            (_, other) => return Err(unexpected("an operation", other)),
+            (_, other) => return Err(unexpected_reply("an operation", other)),
         };
         Ok(v1::OperationResult { result: Some(response) })
     }

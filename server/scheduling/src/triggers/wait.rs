@@ -6,7 +6,7 @@ use node::call::Call;
 use node::error::Error;
 use node::partition::Partition;
 use node::validate::Violations;
-use node::wire::{self, Range};
+use node::wire::{self, MillisRange};
 use proto::v1::{self, TriggerState};
 use rpc::calls::{LeaderContext, LeaderHandler};
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
             if let Some(response) = self.node.forward_to_leader(partition, &message, call).await? {
                 return Ok(response);
             }
-            partition.catch_up_within(call.left() * 9 / 10).await?;
+            partition.catch_up_within(call.time_left() * 9 / 10).await?;
             self.handle_on_leader(
                 LeaderContext { partition: &partition.replica()?, namespace: &namespace, call },
                 message,
@@ -39,7 +39,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
             // The term must be read before the call is routed.
             biased;
             () = term_ends(partition) => Err(partition.not_leader()),
-            () = self.node.stopping() => Err(Error::ShuttingDown),
+            () = self.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             response = response => response,
         }
     }
@@ -51,13 +51,13 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     ) -> Result<v1::WaitResponse, Error> {
         let wait = Violations::check(|v| {
             v.id("id", &message.id);
-            message.wait.map(|wait| wire::delay_of(v, "wait", &wait, Range(0, WAIT_MS_MAX)))
+            message.wait.map(|wait| wire::delay_from_proto(v, "wait", &wait, MillisRange(0, WAIT_MS_MAX)))
         })?;
         let wait = Duration::from_millis(wait.map_or(WAIT_MS_DEFAULT, |wait| wait.as_millis()));
         // Leave time for the last read, and for the way back through a forwarding node.
-        let until = Instant::now() + wait.min(at.call.left() * 9 / 10);
+        let until = Instant::now() + wait.min(at.call.time_left() * 9 / 10);
         // Register before the first read, so that no change falls between the two.
-        let mut watcher = at.partition.feed().triggers().wait_for(at.namespace, &message.id);
+        let mut watcher = at.partition.feed().trigger_watchers().watch(at.namespace, &message.id);
         at.partition.proposer().rounds().end_deferral();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };

@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use node::Node;
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::change_buffer::Hold;
+use node::replica::change_buffer::ChangeHold;
 use node::validate::Violations;
 use parking_lot::Mutex;
 use proto::v1;
@@ -65,7 +65,7 @@ impl TriggerHandler {
         let mut positions = positions.unwrap_or_default();
         let may_be_stale = |(number, position): (&u32, &WatchPosition)| {
             let is_kept = |partition: &Partition| {
-                partition.complete().is_some_and(|replica| replica.feed().is_kept(position.index))
+                partition.complete_replica().is_some_and(|replica| replica.feed().has_changes_after(position.index))
             };
             self.node.partition(*number).is_ok_and(|partition| !is_kept(partition))
         };
@@ -104,7 +104,8 @@ impl PreparedWatch {
         for partition in &self.partitions {
             let Some(position) = self.positions.get(&partition.number()) else { continue };
             let query = RetainChangesQuery { index: Some(position.index), keep: false };
-            queries.push(async move { node.at(partition, &query, Call::within(KEEP_TIMEOUT)).await });
+            queries
+                .push(async move { node.query_partition(partition, &query, Call::with_timeout(KEEP_TIMEOUT)).await });
         }
         let responses = join_all(queries).await;
         if responses.into_iter().flatten().all(|kept| kept.is_kept) {
@@ -125,7 +126,7 @@ impl PreparedWatch {
                 result = watch.run(is_resumed) => result,
                 () = watch.retain_remote_changes(), if watch.subject.id.is_none() => Ok(()),
                 () = watch.events.closed() => Ok(()),
-                () = watch.node.stopping() => Err(Error::ShuttingDown),
+                () = watch.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             };
             watch.progress.lock().holds.clear();
             if let Err(error) = result {
@@ -150,7 +151,7 @@ struct RunningWatch {
 struct WatchProgress {
     positions: BTreeMap<u32, WatchPosition>,
     /// Guards that keep the unsent changes in the buffers of the replicas on this node.
-    holds: BTreeMap<u32, Hold>,
+    holds: BTreeMap<u32, ChangeHold>,
 }
 
 impl RunningWatch {
@@ -190,9 +191,9 @@ impl RunningWatch {
             None => {
                 let query = RetainChangesQuery {
                     index: None,
-                    keep: self.subject.id.is_none() && partition.complete().is_none(),
+                    keep: self.subject.id.is_none() && partition.complete_replica().is_none(),
                 };
-                self.node.at(partition, &query, Call::within(READ_TIMEOUT)).await?.position
+                self.node.query_partition(partition, &query, Call::with_timeout(READ_TIMEOUT)).await?.position
             }
         };
         self.advance_to(partition, position);
@@ -236,8 +237,11 @@ impl RunningWatch {
     fn advance_to(&self, partition: &Partition, position: WatchPosition) {
         let mut progress = self.progress.lock();
         progress.positions.insert(partition.number(), position);
-        if let Some(replica) = partition.local().filter(|_| self.subject.id.is_none()) {
-            let hold = progress.holds.entry(partition.number()).or_insert_with(|| replica.feed().hold(position.index));
+        if let Some(replica) = partition.local_replica().filter(|_| self.subject.id.is_none()) {
+            let hold = progress
+                .holds
+                .entry(partition.number())
+                .or_insert_with(|| replica.feed().hold_changes_after(position.index));
             hold.advance(position.index);
         } else {
             progress.holds.remove(&partition.number());
@@ -248,14 +252,16 @@ impl RunningWatch {
     async fn retain_remote_changes(&self) {
         loop {
             let mut queries = Vec::new();
-            for partition in self.partitions.iter().filter(|partition| partition.complete().is_none()) {
+            for partition in self.partitions.iter().filter(|partition| partition.complete_replica().is_none()) {
                 let Some(index) =
                     self.progress.lock().positions.get(&partition.number()).map(|position| position.index)
                 else {
                     continue;
                 };
                 let query = RetainChangesQuery { index: Some(index), keep: true };
-                queries.push(async move { self.node.at(partition, &query, Call::within(KEEP_TIMEOUT)).await });
+                queries.push(async move {
+                    self.node.query_partition(partition, &query, Call::with_timeout(KEEP_TIMEOUT)).await
+                });
             }
             // A failure matters only if the client is also slow, and then the watch ends with STALE_CURSOR.
             join_all(queries).await;
@@ -283,7 +289,7 @@ async fn next_changes(
     subject: WatchSubject,
     after: WatchPosition,
 ) -> Result<(Partition, ChangedIds), Error> {
-    let query = ChangesQuery { subject, after, is_remote: partition.complete().is_none() };
+    let query = ChangesQuery { subject, after, is_remote: partition.complete_replica().is_none() };
     let changes = query_with_retry(&node, &partition, &query).await?;
     Ok((partition, changes))
 }
@@ -291,9 +297,9 @@ async fn next_changes(
 /// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
 /// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
 async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
-    let is_closed = || partition.local().is_none() && !partition.group().is_vacant();
+    let is_closed = || partition.local_replica().is_none() && !partition.group().is_vacant();
     loop {
-        match node.at(partition, query, Call::within(READ_TIMEOUT)).await {
+        match node.query_partition(partition, query, Call::with_timeout(READ_TIMEOUT)).await {
             Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
             response => return response,
         }

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use node::cluster::at::{Query, RESPONSE_BYTES_MAX};
+use node::cluster::queries::{Query, RESPONSE_BYTES_MAX};
 use node::error::Error;
 use node::partition::Replica;
-use node::partition::triggers::trigger;
-use node::replica::change_buffer::Changed;
-use node::replica::feed::Progress;
+use node::partition::triggers::trigger_to_proto;
+use node::replica::change_buffer::ChangeKind;
+use node::replica::feed::ApplyProgress;
 use node::validate::Violations;
 use prost::Message;
 use proto::v1;
@@ -43,8 +43,8 @@ pub struct WatchPosition {
     pub(super) watermark_ms: u64,
 }
 
-impl From<Progress> for WatchPosition {
-    fn from(progress: Progress) -> WatchPosition {
+impl From<ApplyProgress> for WatchPosition {
+    fn from(progress: ApplyProgress) -> WatchPosition {
         WatchPosition { index: progress.index, watermark_ms: progress.watermark.as_millis() }
     }
 }
@@ -88,13 +88,13 @@ impl Query for RetainChangesQuery {
         let position = WatchPosition::from(*replica.feed().progress().borrow());
         let index = self.index.unwrap_or(position.index);
         if self.keep {
-            let hold = replica.feed().hold(index);
+            let hold = replica.feed().hold_changes_after(index);
             tokio::spawn(async move {
                 tokio::time::sleep(RETAIN_FOR).await;
                 drop(hold);
             });
         }
-        let is_kept = replica.feed().is_kept(index);
+        let is_kept = replica.feed().has_changes_after(index);
         replica.check_open()?;
         Ok(RetainedChanges { position, is_kept })
     }
@@ -127,7 +127,7 @@ impl Query for ListPageQuery {
         let query = ListQuery { present: replica.log_time(), ..SubjectReader::new(replica, &self.subject).query };
         let page = replica.read_local(|rows| read::list(rows, &query, Cursor::from_bytes(&self.after)))?;
         Ok(MatchingTriggers {
-            triggers: page.items.into_iter().map(|view| trigger(replica, view)).collect(),
+            triggers: page.items.into_iter().map(|view| trigger_to_proto(replica, view)).collect(),
             next: page.next.map(|cursor| cursor.to_bytes().to_vec()).unwrap_or_default(),
         })
     }
@@ -151,7 +151,7 @@ impl Query for TriggersByIdQuery {
         let mut matching = MatchingTriggers::default();
         for id in &self.ids {
             let view = reader.get(id)?.filter(|view| reader.matches(view));
-            matching.triggers.extend(view.map(|view| trigger(replica, view)));
+            matching.triggers.extend(view.map(|view| trigger_to_proto(replica, view)));
         }
         Ok(matching)
     }
@@ -235,9 +235,9 @@ impl<'a> SubjectReader<'a> {
             // The receipt has the index of the trigger's last change, so no other trigger is read.
             let has_new_receipt = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
             // The exception is a change of its obstacles, which leaves the receipt as it is.
-            let is_this_trigger = |what: &Changed| match what {
-                Changed::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
-                Changed::Released { .. } => false,
+            let is_this_trigger = |what: &ChangeKind| match what {
+                ChangeKind::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
+                ChangeKind::Released { .. } => false,
             };
             let may_have_new_obstacles = |view: &TriggerView| {
                 view.content.as_ref().is_some_and(|content| content.links.is_some())
@@ -250,17 +250,17 @@ impl<'a> SubjectReader<'a> {
             let is_changed = |view: &TriggerView| has_new_receipt(view) || may_have_new_obstacles(view);
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
-        let concerns_namespace = |what: &Changed| match what {
-            Changed::Trigger { namespace, .. } => **namespace == self.query.namespace,
-            Changed::Released { .. } => true,
+        let concerns_namespace = |what: &ChangeKind| match what {
+            ChangeKind::Trigger { namespace, .. } => **namespace == self.query.namespace,
+            ChangeKind::Released { .. } => true,
         };
         let mut ids = BTreeSet::new();
         let mut released = BTreeMap::new();
         for change in self.replica.feed().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)? {
-            match change.what {
-                Changed::Trigger { id, .. } => drop(ids.insert(id)),
+            match change.kind {
+                ChangeKind::Trigger { id, .. } => drop(ids.insert(id)),
                 // Keep a lane's first release, because it has the earliest position.
-                Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
+                ChangeKind::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }
         if to.watermark_ms > from.watermark_ms || !released.is_empty() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use domain::series::{Overlap, Series};
-use node::leadership::activity::Recent;
+use node::leadership::activity::RecentActivity;
 use node::leadership::targets;
 use prost::Message;
 use proto::v1::Pause;
@@ -23,7 +23,7 @@ pub(super) struct ClusterEvidence {
     pub now: u64,
     /// By partition. `None` if it did not respond.
     pub parts: Vec<Option<PartitionEvidence>>,
-    pub recent: BTreeMap<TopicName, Recent>,
+    pub recent: BTreeMap<TopicName, RecentActivity>,
     /// Some node's share of `recent` is missing.
     pub is_partial: bool,
 }
@@ -69,7 +69,7 @@ pub(super) struct TopicLoad {
     pub executors: BTreeMap<String, u32>,
     /// The deliveries that they accept at once in those partitions.
     pub credit: u64,
-    pub recent: Recent,
+    pub recent: RecentActivity,
 }
 
 /// Combines the evidence. `dates` returns the timestamps at which a series of a namespace runs in the next 24 hours.
@@ -102,7 +102,7 @@ pub(super) fn combine(
         };
         add_series(&mut load, series, &mut dates, now);
         merge_cells(&mut load.cells);
-        load.target_ms = targets::of(&name.1, &load.settings, default_target).as_millis();
+        load.target_ms = targets::lateness_target(&name.1, &load.settings, default_target).as_millis();
         load.follows_gifts = follow_on_topics.contains(&name);
         load.recent = recent.remove(&name).unwrap_or_default();
         loads.insert(name, load);

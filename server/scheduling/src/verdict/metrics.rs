@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use node::Node;
 use node::call::Call;
-use node::cluster::at::NodeQuery;
+use node::cluster::queries::NodeQuery;
 use node::error::Error;
-use node::metrics::gauges::Page;
+use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
 use parking_lot::Mutex;
 use proto::v1::GetVerdictResponse;
@@ -53,11 +53,12 @@ impl NodeQuery for LatestVerdictQuery {
 pub(crate) fn refresh_metrics(node: &Node) -> impl Future<Output = ()> + use<> {
     let node = node.clone();
     let latest = Arc::new(VerdictCache::default());
-    node.serve_node::<LatestVerdictQuery>(latest.clone());
+    node.queries().serve_node::<LatestVerdictQuery>(latest.clone());
     async move {
         loop {
             latest.refresh_requested.notified().await;
-            if let Ok(mut verdict) = super::calculate_verdict(&node, EVERY_NAMESPACE, Call::within(REFRESH_PAUSE)).await
+            if let Ok(mut verdict) =
+                super::calculate_verdict(&node, EVERY_NAMESPACE, Call::with_timeout(REFRESH_PAUSE)).await
             {
                 verdict.problems.truncate(NAMED_MAX);
                 verdict.doubts.clear();
@@ -68,10 +69,14 @@ pub(crate) fn refresh_metrics(node: &Node) -> impl Future<Output = ()> + use<> {
     }
 }
 
-pub(crate) async fn write_metrics(page: &mut Page, node: &Node) {
+pub(crate) async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let first_partition = &node.partitions()[0];
     let verdict = match first_partition.leads() {
-        true => node.at_node(node.config().node, first_partition, LatestVerdictQuery {}).await.unwrap_or_default(),
+        true => node
+            .queries()
+            .query_node(node.config().node, first_partition, LatestVerdictQuery {})
+            .await
+            .unwrap_or_default(),
         false => GetVerdictResponse::default(),
     };
     page.gauge("bosingak_verdict", "The verdict on the next 24 hours: 1 is ready, 2 is uncertain, 3 is not ready.");

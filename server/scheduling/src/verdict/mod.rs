@@ -56,7 +56,7 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
-    node.serve::<EvidenceQuery>();
+    node.queries().serve::<EvidenceQuery>();
 }
 
 impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
@@ -72,10 +72,11 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
 
 /// Returns the verdict on one namespace, or on all.
 async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictResponse, Error> {
-    let call = Call::within(PARTITION_TIMEOUT.min(call.left() / 2));
+    let call = Call::with_timeout(PARTITION_TIMEOUT.min(call.time_left() / 2));
     let query = EvidenceQuery { namespace: namespace.to_owned() };
-    let now = node.present().as_millis();
-    let queries: Vec<_> = node.partitions().iter().map(|partition| node.at(partition, &query, call)).collect();
+    let now = node.current_time().as_millis();
+    let queries: Vec<_> =
+        node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
     let (parts, recent_activity) =
         tokio::join!(futures::future::join_all(queries), activity::recent(node, namespace, call));
     // A new leader's grace period does not end while a virtual clock stands still.
@@ -88,7 +89,7 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v
     let node = node.clone();
     let judge = move || {
         // Every node has the calendars, in its replica of partition 0.
-        let calendars = node.partitions()[0].local();
+        let calendars = node.partitions()[0].local_replica();
         let dates = |namespace: &str, series: &_| {
             let span = (now, now + AHEAD_MS);
             let read =

@@ -414,29 +414,29 @@ fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarg
 }
 
 fn proto_duration(ms: f64) -> Option<prost_types::Duration> {
-    Some(wire::delay(Delay::from_millis(ms as u64)))
+    Some(wire::delay_to_proto(Delay::from_millis(ms as u64)))
 }
 
 #[cfg(test)]
 mod tests {
-    use node::leadership::activity::{Recent, Speed};
+    use node::leadership::activity::{ExecutorSpeed, RecentActivity};
 
     use super::*;
 
     /// Returns a load of due times and counts, whose executor has four handlers and has run jobs of 40 ms.
     fn load(executor: &str, speed: Option<(f64, bool)>, dues: impl IntoIterator<Item = (u64, u64)>) -> TopicLoad {
-        let speed = speed.map(|(per_second, is_limit)| Speed { per_second, is_limit, handlers: 4 });
+        let speed = speed.map(|(per_second, is_limit)| ExecutorSpeed { per_second, is_limit, handlers: 4 });
         TopicLoad {
             target_ms: 1_000,
             cells: dues.into_iter().map(|(at, certain)| DueCell { from: at, to: at, certain, possible: 0 }).collect(),
             served: 1,
             executors: [(executor.to_owned(), 4)].into(),
             credit: 16,
-            recent: speed.map_or_else(Recent::default, |_| Recent {
+            recent: speed.map_or_else(RecentActivity::default, |_| RecentActivity {
                 ended: 10,
                 run_ms: 400,
                 speed,
-                ..Recent::default()
+                ..RecentActivity::default()
             }),
             ..TopicLoad::default()
         }
@@ -516,7 +516,7 @@ mod tests {
     #[test]
     fn failures_are_over_when_their_triggers_have_completed() {
         let readiness = |unresolved, completed| {
-            let recent = Recent { failed: 4, completed, ..Recent::default() };
+            let recent = RecentActivity { failed: 4, completed, ..RecentActivity::default() };
             verdict([("mail", TopicLoad { failed: unresolved, recent, ..load("w", None, [(60_000, 1)]) })]).readiness()
         };
         assert_eq!(readiness(1, 1), Readiness::NotReady);

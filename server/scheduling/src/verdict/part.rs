@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
-use node::leadership::dispatch::Standing;
+use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
-use node::validate::RESERVED;
+use node::validate::RESERVED_PREFIX;
 use proto::v1::Pause;
 use scheduler::command::TopicSettings;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
@@ -153,9 +153,9 @@ impl Query for EvidenceQuery {
     type Response = PartitionEvidence;
 
     async fn run(&self, replica: &Replica) -> Result<PartitionEvidence, Error> {
-        let now = replica.present().as_millis();
+        let now = replica.current_time().as_millis();
         let (wheel_counts, topics, snapshot) = replica.with_wheel(|wheel| WheelCounts::of(wheel, now)).await?;
-        let dispatch_state = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader())?;
         let mut evidence =
             replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
         for topic in topics.iter().filter(|topic| !topic.deleted) {
@@ -166,7 +166,7 @@ impl Query for EvidenceQuery {
         }
         Ok(PartitionEvidence {
             topics: evidence.into_values().collect(),
-            has_new_leader: dispatch_state.status.in_grace,
+            has_new_leader: dispatch_state.dispatcher.in_grace,
         })
     }
 }
@@ -178,11 +178,11 @@ impl EvidenceQuery {
         rows: &dyn Read,
         topics: &[Topic],
         wheel_counts: &WheelCounts,
-        dispatch_state: &Standing,
+        dispatch_state: &DispatchStatus,
         now: u64,
     ) -> Result<BTreeMap<TopicName, TopicEvidence>, StoreError> {
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&&*self.namespace);
-        let is_internal = |topic: &Topic| canary::is_own(topic) || topic.name.starts_with(RESERVED);
+        let is_internal = |topic: &Topic| canary::is_canary_topic(topic) || topic.name.starts_with(RESERVED_PREFIX);
         let topics = topics.iter().filter(|topic| is_wanted(&topic.namespace) && !topic.deleted && !is_internal(topic));
         let mut stored = Vec::new();
         for topic in topics {
@@ -225,8 +225,8 @@ impl EvidenceQuery {
 }
 
 /// Adds the credit and the handlers of each executor to the topics that it subscribes to.
-fn add_executors(evidence: &mut BTreeMap<TopicName, TopicEvidence>, dispatch_state: &Standing) {
-    for session in dispatch_state.status.sessions.iter().filter(|session| !session.draining) {
+fn add_executors(evidence: &mut BTreeMap<TopicName, TopicEvidence>, dispatch_state: &DispatchStatus) {
+    for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
         for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
             if let Some(part) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
                 *part.executors.entry(session.executor.to_string()).or_default() += session.credit + session.in_flight;
@@ -240,7 +240,7 @@ fn topic_evidence(
     rows: &dyn Read,
     topic: &Topic,
     wheel_counts: &WheelCounts,
-    dispatch_state: &Standing,
+    dispatch_state: &DispatchStatus,
     now: u64,
 ) -> Result<TopicEvidence, StoreError> {
     let mut part =
@@ -257,7 +257,7 @@ fn topic_evidence(
                 due + wheel_counts.blocked.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
         } else if live > 0 && class.is_delivered() {
             part.classes |= 1 << class as u32;
-            let status = dispatch_state.status.lanes.iter().find(|status| status.lane == lane);
+            let status = dispatch_state.dispatcher.lanes.iter().find(|status| status.lane == lane);
             let held = status.map_or(0, |status| status.held as u64);
             part.running += held;
             // Without a status, the dispatcher has finished this work since the snapshot.

@@ -1,6 +1,6 @@
 //! The English sentences of findings.
 
-use node::validate::shown_millis;
+use node::validate::format_millis;
 use proto::v1::{Finding, FindingKind as Kind};
 
 /// Describes a finding about one topic. It is either a problem or a doubt.
@@ -50,5 +50,5 @@ fn format_duration(duration: Option<prost_types::Duration>) -> String {
     let ms = duration.map_or(0, |span| span.seconds as u64 * 1_000 + span.nanos as u64 / 1_000_000);
     let unit =
         [(3_600_000, 60_000), (10_000, 1_000)].into_iter().find(|(from, _)| ms >= *from).map_or(1, |(_, unit)| unit);
-    shown_millis(ms / unit * unit)
+    format_millis(ms / unit * unit)
 }

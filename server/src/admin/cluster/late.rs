@@ -54,7 +54,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             }
         }
         if members.iter().any(|member| member.node == own_id) {
-            let local_triggers = self.node.late().newest(limit as usize).into_iter();
+            let local_triggers = self.node.late_triggers().newest(limit as usize).into_iter();
             response
                 .triggers
                 .extend(local_triggers.map(|(partition, late)| wire::late_trigger(own_id, partition, &late)));

@@ -38,9 +38,9 @@ impl ClusterService for AdminHandler {
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
         self.prepare_member(&member).await?;
-        if self.node.layout().replicas().is_some() {
+        if self.node.cluster().layout.replicas().is_some() {
             self.run_membership_change(move |node| async move { node.raft().join(member).await }).await?;
-            self.node.layout().publish(self.node.raft()).await;
+            self.node.cluster().layout.publish(self.node.raft()).await;
             // Create the missing replicas even if a peak is near: lacking them is the greater risk.
             self.move_all(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() }).await?;
         } else {
@@ -56,10 +56,10 @@ impl ClusterService for AdminHandler {
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let node = request.into_inner().node;
         self.find_member(node)?;
-        let has_replica_count = self.node.layout().replicas().is_some();
+        let has_replica_count = self.node.cluster().layout.replicas().is_some();
         let is_last_voter = match has_replica_count {
             true => self.node.raft().members().len() == 1,
-            false => self.node.raft().status().iter().any(|group| report::members(group, true) == [node]),
+            false => self.node.raft().status().iter().any(|group| report::voters(group) == [node]),
         };
         if is_last_voter {
             return Err(Error::invalid(
@@ -69,7 +69,7 @@ impl ClusterService for AdminHandler {
             .into());
         }
         if has_replica_count {
-            let survey = report::survey(&self.node, report::PATIENT).await;
+            let survey = report::survey(&self.node, report::LONG_SURVEY_TIMEOUT).await;
             if !has_lost_data(&survey, node) {
                 self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
@@ -84,7 +84,7 @@ impl ClusterService for AdminHandler {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
-        let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
+        let call = Call::for_stream_item(request.metadata(), CHANGE_TIMEOUT);
         Ok(Response::new(self.drain(request.into_inner(), call).await?))
     }
 
@@ -110,7 +110,7 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         }
         let accepted = partition.accept_clock()?;
         tracing::warn!(partition = partition.number(), %accepted, "an operator accepted this node's clock");
-        Ok(v1::AcceptClockResponse { accepted: Some(wire::moment(accepted)) })
+        Ok(v1::AcceptClockResponse { accepted: Some(wire::timestamp_to_proto(accepted)) })
     }
 }
 

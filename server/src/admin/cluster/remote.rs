@@ -10,7 +10,7 @@ use proto::admin::v1::{PartitionStatus, ReplicaHealth, StatusRequest};
 /// Asks the leaders of the other partitions, and returns the status of each partition that they lead. A leader that
 /// does not respond in time is left out.
 pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
-    if node.layout().replicas().is_none() {
+    if node.cluster().layout.replicas().is_none() {
         return Vec::new();
     }
     let remote_groups = node.raft().groups().iter().filter(|group| !group.is_local() && group.is_led());
@@ -19,7 +19,9 @@ pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
         .map(|leader| (leader.node, leader.endpoint))
         .collect();
     let leader_calls = leaders.iter().map(|(leader, endpoint)| async move {
-        let status = tokio::time::timeout(report::QUICK, node.forward_to(endpoint, &StatusRequest {}, call)).await;
+        let status =
+            tokio::time::timeout(report::SHORT_SURVEY_TIMEOUT, node.forward_to(endpoint, &StatusRequest {}, call))
+                .await;
         let mut partitions = status.ok()?.ok()?.partitions;
         partitions.retain(|partition| partition.leader == *leader && partition.health() == ReplicaHealth::Running);
         Some(partitions)
@@ -30,7 +32,7 @@ pub(super) async fn fetch(node: &Node, call: Call) -> Vec<PartitionStatus> {
 /// Replaces the status of each partition that has no local replica with the status from its leader. If the leader sent
 /// none, only the members and the pin are filled in. `survey` has the nodes' health reports.
 pub(super) fn fill(node: &Node, partitions: &mut [PartitionStatus], remote: &[PartitionStatus], survey: &Survey) {
-    for (local_status, group) in partitions.iter_mut().zip(report::groups(node, survey)) {
+    for (local_status, group) in partitions.iter_mut().zip(report::group_statuses(node, survey)) {
         if node.raft().groups()[local_status.partition as usize].is_local() {
             continue;
         }
@@ -39,11 +41,12 @@ pub(super) fn fill(node: &Node, partitions: &mut [PartitionStatus], remote: &[Pa
         {
             *local_status = PartitionStatus { health: local_status.health, ..leader_status.clone() };
         } else if !group.replicas.is_empty() {
-            local_status.voters = report::members(&group, true);
-            local_status.learners = report::members(&group, false);
+            local_status.voters = report::voters(&group);
+            local_status.learners = report::learners(&group);
             local_status.pinned_to = node
-                .pins()
-                .of(local_status.partition)
+                .cluster()
+                .pins
+                .pinned_node(local_status.partition)
                 .filter(|pinned_node| local_status.voters.contains(pinned_node))
                 .unwrap_or(0);
             local_status.unknown.retain(|field| field != "voters" && field != "learners");

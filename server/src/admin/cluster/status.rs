@@ -9,7 +9,7 @@ use node::error::Error;
 use node::health::alarms;
 use node::health::report::{self, Survey};
 use node::health::review;
-use node::leadership::dispatch::Standing;
+use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;
 use node::partition::Partition;
 use node::partition::backlog::{self, Backlog};
@@ -61,7 +61,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         }
         let is_led_here = |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].leads();
         let (executors, remote_executors) = executors.into_iter().partition(is_led_here);
-        let unreachable = report::unreachable(&self.node, &survey);
+        let unreachable = report::unreachable_members(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
             endpoint: member.endpoint,
@@ -69,13 +69,13 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             reachable: !unreachable.contains(&member.node),
             draining: match survey.get(&member.node) {
                 Some(Ok(report)) => report.drained,
-                _ => self.node.drained().contains(member.node),
+                _ => self.node.cluster().drained.contains(member.node),
             },
             feature_level: match member.node == own_id {
                 true => build_level(),
-                false => self.node.levels().of(member.node).unwrap_or(0),
+                false => self.node.cluster().levels.reported_by(member.node).unwrap_or(0),
             },
-            zone: self.node.layout().zone(member.node).unwrap_or_default(),
+            zone: self.node.cluster().layout.zone(member.node).unwrap_or_default(),
             lost_data: has_lost_data(&survey, member.node),
             unfit: match self.node.fitness().cause_of(member.node) {
                 None | Some(Cause::Link(_)) => String::new(),
@@ -90,19 +90,19 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             nodes: nodes.collect(),
             partitions,
             warnings: [
-                node::health::warnings::of_survey(&survey),
+                node::health::warnings::about_drained_nodes(&survey),
                 node::health::placement::warnings(&self.node, &survey),
-                scrub::warnings(&erased_data, self.node.present()),
+                scrub::warnings(&erased_data, self.node.current_time()),
                 scheduling::topic_warnings(&self.node).await,
-                node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node).await),
+                node::health::warnings::for_cluster(&self.node, scheduling::series::warnings(&self.node).await),
             ]
             .concat(),
-            alarms: alarms::of_cluster(&self.node, &survey),
+            alarms: alarms::from_survey(&self.node, &survey),
             review_alarms: review::alarms(&survey),
             executors,
             remote_executors,
             executor_partitions,
-            replicas: self.node.layout().replicas().unwrap_or(0),
+            replicas: self.node.cluster().layout.replicas().unwrap_or(0),
             copies: survey.values().flatten().flat_map(|report| report.copies.clone()).collect(),
             not_member: false,
             erased_data,
@@ -112,8 +112,8 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
 
 impl AdminHandler {
     pub(in crate::admin) async fn partition_statuses(&self) -> Vec<v1::PartitionStatus> {
-        match self.node.layout().replicas() {
-            Some(_) => self.status_with_survey(Call::within(report::PATIENT)).await.0,
+        match self.node.cluster().layout.replicas() {
+            Some(_) => self.status_with_survey(Call::with_timeout(report::LONG_SURVEY_TIMEOUT)).await.0,
             None => self.local_status().await,
         }
     }
@@ -142,7 +142,7 @@ impl AdminHandler {
     async fn status_with_survey(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
         let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
-            report::survey(&self.node, report::QUICK),
+            report::survey(&self.node, report::SHORT_SURVEY_TIMEOUT),
             remote::fetch(&self.node, call)
         );
         remote::fill(&self.node, &mut partitions, &remote, &survey);
@@ -154,18 +154,18 @@ impl AdminHandler {
 
     async fn local_status(&self) -> Vec<v1::PartitionStatus> {
         let mut partitions = Vec::new();
-        let queries =
-            self.node.partitions().iter().map(|partition| {
-                futures::future::join(backlog::standing(partition), counts::count_triggers(partition))
-            });
+        let queries = self.node.partitions().iter().map(|partition| {
+            futures::future::join(backlog::dispatch_status(partition), counts::count_triggers(partition))
+        });
         let results = futures::future::join_all(queries).await;
         for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
             let mut status = partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall());
             // The balancer ignores a pin to a node that was removed.
             status.pinned_to = self
                 .node
-                .pins()
-                .of(status.partition)
+                .cluster()
+                .pins
+                .pinned_node(status.partition)
                 .filter(|pinned_node| status.voters.contains(pinned_node))
                 .unwrap_or(0);
             partitions.push(status);
@@ -189,13 +189,13 @@ fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
 
 fn partition_status(
     partition: &Partition,
-    dispatcher_state: Option<&Standing>,
+    dispatcher_state: Option<&DispatchStatus>,
     counts: Option<TopicCounts>,
     now: Timestamp,
 ) -> v1::PartitionStatus {
     let status = partition.group().status();
     let backlog =
-        dispatcher_state.map(|state| Backlog::of_partition(partition, &state.status, now)).unwrap_or_default();
+        dispatcher_state.map(|state| Backlog::of_partition(partition, &state.dispatcher, now)).unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);
@@ -217,19 +217,19 @@ fn partition_status(
         applied_index: status.applied_index,
         snapshot_index: status.checkpoint_index,
         purged_index: status.purged_index,
-        watermark: Some(wire::moment(watermark)),
-        voters: report::members(&status, true),
-        learners: report::members(&status, false),
+        watermark: Some(wire::timestamp_to_proto(watermark)),
+        voters: report::voters(&status),
+        learners: report::learners(&status),
         scheduled: counts.scheduled,
         fired: counts.fired + counts.retrying,
         dead_lettered: counts.dead_lettered,
-        in_flight: backlog.held as u64,
+        in_flight: backlog.in_flight as u64,
         lag: report::lag(&status),
-        clock_hold: partition.clock_hold().unwrap_or_default(),
-        canary_age: partition.canary_age().map(|age| wire::delay(Delay::from_millis(age.as_millis() as u64))),
+        clock_hold: partition.clock_alarm().unwrap_or_default(),
+        canary_age: partition.canary_age().map(|age| wire::delay_to_proto(Delay::from_millis(age.as_millis() as u64))),
         canary_overdue: partition.canary_overdue().is_some(),
         completed_total: counts.completed_total,
-        oldest_overdue: backlog.oldest.map(wire::delay),
+        oldest_overdue: backlog.oldest.map(wire::delay_to_proto),
         lateness: dispatcher_state.map(|state| v1::LatenessCounts {
             bounds_ms: lateness::BOUNDS_MS.into(),
             counts: state.lateness.counts().into(),

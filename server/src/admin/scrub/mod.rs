@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use node::call::Call;
-use node::cluster::at::NodeQuery;
+use node::cluster::queries::NodeQuery;
 use node::error::Error;
-use node::health::report::{PATIENT, QUICK};
-use node::metrics::gauges::Page;
+use node::health::report::{LONG_SURVEY_TIMEOUT, SHORT_SURVEY_TIMEOUT};
+use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
 use node::validate::Violations;
 use node::{Node, WeakNode, wire};
@@ -37,7 +37,7 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// Lets other nodes ask for this node's report, and returns the task that scrubs it. `calls` must include `Forecast`.
 pub(crate) fn task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(ScrubControl::default());
-    node.serve_node::<ScrubQuery>((node.downgrade(), control.clone()));
+    node.queries().serve_node::<ScrubQuery>((node.downgrade(), control.clone()));
     schedule::run(node.clone(), control, peak::serve(node, calls)).boxed()
 }
 
@@ -104,9 +104,10 @@ impl NodeQuery for ScrubQuery {
 
 /// Returns the report of each member. For one that sends none, the report has only the reason.
 async fn collect_reports(node: &Node, query: &ScrubQuery, timeout: Duration) -> Vec<(u64, ScrubReport)> {
-    let unreachable = &node.unreachable();
+    let unreachable = &node.unreachable_members();
     let query_node = |id: u64| async move {
-        let response = tokio::time::timeout(timeout, node.at_node(id, &node.partitions()[0], query.clone()));
+        let response =
+            tokio::time::timeout(timeout, node.queries().query_node(id, &node.partitions()[0], query.clone()));
         let report = if unreachable.contains(&id) { None } else { response.await.ok().and_then(Result::ok) };
         (id, report.unwrap_or_else(|| ScrubReport { unknown: "it does not respond".into(), ..ScrubReport::default() }))
     };
@@ -119,8 +120,9 @@ fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) ->
         let erased_at = report.erased_at_ms.map(Timestamp::from_millis).filter(|time| *time <= until);
         (erased_at.is_some() || !report.unknown.is_empty()).then(|| ErasedData {
             node,
-            erased_at: erased_at.map(wire::moment),
-            deadline: erased_at.map(|time| wire::moment(time.after(Delay::from_millis(report.erase_within_ms)))),
+            erased_at: erased_at.map(wire::timestamp_to_proto),
+            deadline: erased_at
+                .map(|time| wire::timestamp_to_proto(time.after(Delay::from_millis(report.erase_within_ms)))),
             obstacle: report.obstacle,
             unknown: report.unknown,
         })
@@ -130,13 +132,14 @@ fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) ->
 
 /// Returns the nodes whose files may have erased data.
 pub(super) async fn status(node: &Node) -> Vec<ErasedData> {
-    nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), QUICK).await, Timestamp::MAX)
+    nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), SHORT_SURVEY_TIMEOUT).await, Timestamp::MAX)
 }
 
 /// Returns a warning for each node that has missed its deadline.
 pub(super) fn warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
-    let overdue =
-        status.iter().filter(|erased| erased.deadline.is_some_and(|time| time.seconds < wire::moment(now).seconds));
+    let overdue = status
+        .iter()
+        .filter(|erased| erased.deadline.is_some_and(|time| time.seconds < wire::timestamp_to_proto(now).seconds));
     let describe = |erased: &ErasedData| {
         let reason = if erased.obstacle.is_empty() { "the node is removing it now" } else { &erased.obstacle };
         format!("node {}: erased data is still on disk after storage.erase_within: {reason}", erased.node)
@@ -144,14 +147,15 @@ pub(super) fn warnings(status: &[ErasedData], now: Timestamp) -> Vec<String> {
     overdue.map(describe).collect()
 }
 
-pub(crate) async fn write_metric(page: &mut Page, node: &Node) {
+pub(crate) async fn write_metric(page: &mut MetricsPage, node: &Node) {
     page.gauge(
         "bosingak_erased_data_overdue_seconds",
         "Time for which erased data has stayed in this node's files beyond storage.erase_within, or 0.",
     );
     // A disk that hangs must not hold up the other metrics.
-    if let Ok(pending) = tokio::time::timeout(PATIENT, PendingScrubs::read(node, Vec::new())).await {
-        let overdue = pending.oldest().map_or(Delay::ZERO, |time| node.present().since(time.after(erase_within(node))));
+    if let Ok(pending) = tokio::time::timeout(LONG_SURVEY_TIMEOUT, PendingScrubs::read(node, Vec::new())).await {
+        let overdue =
+            pending.oldest().map_or(Delay::ZERO, |time| node.current_time().since(time.after(erase_within(node))));
         page.value(&[], overdue.as_millis() as f64 / 1_000.0);
     }
 }
@@ -159,18 +163,19 @@ pub(crate) async fn write_metric(page: &mut Page, node: &Node) {
 impl AnyNodeHandler<ScrubRequest> for AdminHandler {
     async fn handle_on_any_node(&self, _: &str, message: ScrubRequest, call: Call) -> Result<ScrubResponse, Error> {
         let mut violations = Violations::new();
-        let requested_until =
-            message.erased_until.map_or(Timestamp::MAX, |time| wire::moment_of(&mut violations, "erased_until", &time));
+        let requested_until = message
+            .erased_until
+            .map_or(Timestamp::MAX, |time| wire::timestamp_from_proto(&mut violations, "erased_until", &time));
         violations.finish(())?;
         if !self.node.is_member() {
             return Err(Error::NotMember);
         }
-        let deadline = Instant::now() + WAIT_MAX.min(call.left() / 2);
-        let node_timeout = PATIENT.min(call.left() / 4);
+        let deadline = Instant::now() + WAIT_MAX.min(call.time_left() / 2);
+        let node_timeout = LONG_SURVEY_TIMEOUT.min(call.time_left() / 4);
 
         // A replica that lags may not know of an erasure yet, and would report that nothing is left. So find the
         // highest applied index of each partition, and require every replica to reach it.
-        let mut now = self.node.present();
+        let mut now = self.node.current_time();
         let mut applied = vec![0; self.node.partitions().len()];
         for (_, report) in collect_reports(&self.node, &ScrubQuery::default(), node_timeout).await {
             now = now.max(Timestamp::from_millis(report.watermark_ms));
@@ -181,7 +186,7 @@ impl AnyNodeHandler<ScrubRequest> for AdminHandler {
         loop {
             let remaining = nodes_with_erased_data(collect_reports(&self.node, &query, node_timeout).await, until);
             if remaining.is_empty() || Instant::now() + POLL_INTERVAL >= deadline {
-                return Ok(ScrubResponse { erased_until: Some(wire::moment(until)), remaining });
+                return Ok(ScrubResponse { erased_until: Some(wire::timestamp_to_proto(until)), remaining });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -2,8 +2,8 @@
 
 use node::Node;
 use node::partition::Partition;
-use node::replica::machine::Rows;
-use node::time::clock::machine_time;
+use node::replica::machine::RaftRows;
+use node::time::clock::system_time;
 use scheduler::read::erasure;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
@@ -59,8 +59,8 @@ impl PendingScrubs {
         let scrubbed = node.raft().scrubbed(number)?;
         // File times come from the machine's clock, which may differ from the node's. So convert them by their age.
         let abandoned_at = scrubbed.abandoned.map(|file_time| {
-            let age = machine_time().duration_since(file_time).unwrap_or_default();
-            Timestamp::from_millis(node.present().as_millis().saturating_sub(age.as_millis() as u64))
+            let age = system_time().duration_since(file_time).unwrap_or_default();
+            Timestamp::from_millis(node.current_time().as_millis().saturating_sub(age.as_millis() as u64))
         });
         let Some(store) = group.store() else {
             self.partitions.extend(abandoned_at.map(|since| UnscrubbedPartition {
@@ -70,7 +70,7 @@ impl PendingScrubs {
             }));
             return Ok(());
         };
-        let rows = Rows(&store);
+        let rows = RaftRows(&store);
         let first_erasure_after = |index| erasure::first_after(&rows, index).map_err(|error| error.to_string());
         if let Some(since) = first_erasure_after(scrubbed.files)?.into_iter().chain(abandoned_at).min() {
             self.partitions.push(UnscrubbedPartition {

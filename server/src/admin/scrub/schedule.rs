@@ -18,8 +18,8 @@ use std::time::Duration;
 use domain::ledger::Day;
 use node::Node;
 use node::call::Call;
-use node::health::report::PATIENT;
-use node::replica::machine::Rows;
+use node::health::report::LONG_SURVEY_TIMEOUT;
+use node::replica::machine::RaftRows;
 use rpc::calls::CallHandler;
 use scheduler::read::erasure;
 use scheduler::time::{Delay, Timestamp};
@@ -121,7 +121,7 @@ impl ScrubTask {
     async fn rewrite(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
         self.wait_for_calm(oldest).await;
         let raft = self.node.raft().clone();
-        let ranges = |store: &raft::Store| erasure::ranges(&Rows(store)).map_err(|error| error.to_string());
+        let ranges = |store: &raft::Store| erasure::ranges(&RaftRows(store)).map_err(|error| error.to_string());
         let mut next = Some(run_blocking(move || raft.rewrite(partition, &ranges)).await?);
         while let Some(rewrite) = next {
             self.wait_for_calm(oldest).await;
@@ -132,18 +132,18 @@ impl ScrubTask {
 
     /// Waits for midnight and peaks to pass, as long as the erasure at this time can wait.
     async fn wait_for_calm(&self, erased_at: Timestamp) {
-        while must_wait(self.age_in_eighths(erased_at), self.node.present(), self.has_peak()).await {
+        while must_wait(self.age_in_eighths(erased_at), self.node.current_time(), self.has_peak()).await {
             self.control.wait_for_next_check().await;
         }
     }
 
     /// Returns whether a peak is near. A failed forecast counts as no peak, so that a lasting failure delays no scrub.
     async fn has_peak(&self) -> bool {
-        matches!(peak::find(&self.node, &self.forecast, Call::within(PATIENT)).await, Ok(Some(_)))
+        matches!(peak::find(&self.node, &self.forecast, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await, Ok(Some(_)))
     }
 
     fn is_urgent(&self, erased_at: Timestamp) -> bool {
-        let time_left = erased_at.after(erase_within(&self.node)).since(self.node.present());
+        let time_left = erased_at.after(erase_within(&self.node)).since(self.node.current_time());
         time_left < URGENT_WITHIN || self.age_in_eighths(erased_at) == AGE_FORCED
     }
 
@@ -152,7 +152,7 @@ impl ScrubTask {
         if erased_at.as_millis() <= self.control.forced_until_ms.load(Ordering::Relaxed) {
             return AGE_FORCED;
         }
-        self.node.present().since(erased_at).as_millis() / (erase_within(&self.node).as_millis() / 8).max(1)
+        self.node.current_time().since(erased_at).as_millis() / (erase_within(&self.node).as_millis() / 8).max(1)
     }
 }
 

@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 
 use futures::future::join_all;
 use node::Node;
-use node::config::{Config, Values};
+use node::config::{Config, OptionValues};
 use node::time::clock::Clock;
 use scheduler::time::Timestamp;
 use serde_json::Value;
@@ -74,15 +74,15 @@ impl Setup {
             members.push(raft::Member { node: config.node, endpoint, peer_endpoint });
             bound.push((config, listeners));
         }
-        let clock = Clock::standing_at(Timestamp::from_millis(self.now));
+        let clock = Clock::virtual_at(Timestamp::from_millis(self.now));
         let starting = bound.into_iter().map(async |(config, listeners)| {
             let config = Config { members: members.clone(), ..config };
             Server::start(config, listeners, clock.clone()).await.expect("starts")
         });
         let servers = within(join_all(starting)).await;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
-        Node::introduce(&nodes);
-        within(join_all(nodes.iter().map(Node::ready))).await;
+        Node::link_process_nodes(&nodes);
+        within(join_all(nodes.iter().map(Node::wait_until_ready))).await;
         Nodes { setup: self, servers, release: None, _ports: ports, address: members.remove(0).endpoint }
     }
 
@@ -177,7 +177,7 @@ impl Setup {
             format!("listen.peers=127.0.0.1:{}", if port == 0 { 0 } else { port + 1 }),
             "listen.admin=127.0.0.1:0".to_owned(),
         ];
-        let mut values = Values::defaults();
+        let mut values = OptionValues::defaults();
         for option in self.options().iter().chain(&own) {
             values.read_flag(option).expect("an option");
         }

@@ -127,7 +127,8 @@ impl Recording {
         // Leaders end the notifications that the release kept for erased people, which changes the pending triggers.
         let is_cleaned = |rows: &dyn Read| Ok(gift::is_cleaned(rows)? || !gift::has_gifts(rows)?);
         for partition in caller.nodes.servers.iter().flat_map(|server| server.node().partitions()) {
-            let is_done = || partition.local().is_none_or(|replica| replica.read_local(is_cleaned).expect("read"));
+            let is_done =
+                || partition.local_replica().is_none_or(|replica| replica.read_local(is_cleaned).expect("read"));
             until(async || is_done().then_some(())).await;
         }
         for (name, any) in [("records", ANY_IN_RECORDS), (requests, &[ANY, ANY_AFTER_WRITES].concat())] {

@@ -217,7 +217,7 @@ impl PageState {
     where
         GiftHandler: LeaderHandler<R>,
     {
-        let call = Call::within(self.gifts.node.config().call_timeout);
+        let call = Call::with_timeout(self.gifts.node.config().call_timeout);
         let ask = async |message, call| self.gifts.call_leader(message, call).await;
         rpc::calls::answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }

@@ -23,7 +23,7 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         let partitions = self.node.partitions().len();
         let mut page = Violations::check(|v| PageStart::read(v, "page_token", &message.page_token, partitions))?;
         let mut total = v1::EraseGiftDataResponse::default();
-        let time_reserve = call.left() / 2;
+        let time_reserve = call.time_left() / 2;
         loop {
             let step = v1::EraseGiftDataStepRequest {
                 namespace: namespace.to_owned(),
@@ -41,7 +41,7 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
             if page.partition as usize == partitions {
                 return Ok(total);
             }
-            if call.left() < time_reserve {
+            if call.time_left() < time_reserve {
                 return Ok(v1::EraseGiftDataResponse { next_page_token: page_token_of(&page), ..total });
             }
         }

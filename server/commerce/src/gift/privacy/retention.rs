@@ -58,11 +58,11 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
         sleep_about(LOOK_EVERY).await;
-        let Some(partition) = partition.led_here().filter(may_work) else { continue };
+        let Some(partition) = partition.led_replica().filter(may_work) else { continue };
         let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
-            let todays_pass = (Day::of(partition.present()), keep_days);
+            let todays_pass = (Day::of(partition.current_time()), keep_days);
             if passed.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
@@ -86,7 +86,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
 }
 
 fn may_work(partition: &Replica) -> bool {
-    partition.proposer().is_leading() && is_working_hour(partition.present())
+    partition.proposer().is_leading() && is_working_hour(partition.current_time())
 }
 
 fn is_working_hour(now: Timestamp) -> bool {
@@ -117,13 +117,13 @@ struct DeletionPass<'a> {
 impl DeletionPass<'_> {
     async fn run(&self) -> Result<(), PassAborted> {
         let DeletionPass { partition, namespace, keep_days, .. } = *self;
-        partition.barrier().await?;
+        partition.read_barrier().await?;
         let mut after = String::new();
         let mut ids = Vec::new();
         let mut transferred = BTreeSet::new();
         loop {
             self.pause().await?;
-            let now = partition.present();
+            let now = partition.current_time();
             let gifts = partition.read_local(|rows| gift::list(rows, namespace, &after, ROWS_PER_READ))?;
             let next = gifts.get(ROWS_PER_READ - 1).map(|last| last.id.clone());
             for gift in gifts.into_iter().filter(|gift| gift.is_past_retention(keep_days, now)) {
@@ -180,7 +180,7 @@ impl DeletionPass<'_> {
     /// replica may lack an operator's latest change.
     async fn confirm_retention(&self) -> Result<(), PassAborted> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
-        let current = self.handler.call_leader(request, Call::within(CONFIRM_TIMEOUT)).await?;
+        let current = self.handler.call_leader(request, Call::with_timeout(CONFIRM_TIMEOUT)).await?;
         if current.keep_days == self.keep_days { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 

@@ -58,7 +58,7 @@ impl GiftHandler {
             .rejected
             .iter()
             .map(|rejection| SendAttempt {
-                channel: node::wire::channel_of(rejection.channel).into(),
+                channel: node::wire::channel_from_proto(rejection.channel).into(),
                 error: rejection.error.clone(),
                 is_account_error: rejection.account,
                 ..SendAttempt::default()
@@ -73,7 +73,7 @@ impl GiftHandler {
                     vault,
                     namespace,
                     &gift,
-                    partition.writes_at(),
+                    partition.write_level(),
                     attempt_number,
                 )),
                 expires_at: expiry.expires_at,
@@ -149,7 +149,7 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
         }
         // An error would make executors repeat the report of every e-mail until the upgrade is finished.
-        if leader.partition.writes_at() >= LEVEL_0_5 {
+        if leader.partition.write_level() >= LEVEL_0_5 {
             let stored = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
             let report = gift::ResolveSend {
                 gift: message.gift_id,

@@ -30,9 +30,9 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let mut progress = ReadPositions::new();
     loop {
         sleep_about(LOOK_EVERY).await;
-        let replica = partition.led_here().filter(|_| least > 0);
+        let replica = partition.led_replica().filter(|_| least > 0);
         let (Some(replica), Ok(vault)) = (replica, node.gift_vault()) else { continue };
-        let now = replica.present();
+        let now = replica.current_time();
         progress.retain(|(_, minute), _| *minute > now);
         if let Err(error) = pass(&replica, vault, least, &mut progress).await {
             tracing::debug!(partition = replica.number(), %error, "preparing gifts failed, and will be retried");
@@ -49,7 +49,7 @@ async fn pass(
     let mut busy = Vec::new();
     for topic in replica.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
         let lane = topic.lane(Class::High);
-        let now = replica.present();
+        let now = replica.current_time();
         let minutes = replica.find_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
         busy.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
     }
@@ -79,12 +79,12 @@ async fn prepare_minute(
     from: &mut Position,
 ) -> Result<usize, Error> {
     let mut count = 0;
-    while replica.present() < minute && replica.proposer().is_leading() {
+    while replica.current_time() < minute && replica.proposer().is_leading() {
         let started = Instant::now();
-        let now = replica.present();
+        let now = replica.current_time();
         let page = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
-        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.writes_at(), 1));
+        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.write_level(), 1));
         let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();
         if !prepare.is_empty() {

@@ -40,7 +40,7 @@ pub(crate) async fn run(last_turn: LastTurn, partition: Partition) {
     let mut settled = 0;
     loop {
         sleep_about(LOOK_EVERY).await;
-        let Some(replica) = partition.led_here() else { continue };
+        let Some(replica) = partition.led_replica() else { continue };
         if let Err(error) = pass(&replica, &last_turn, &mut settled).await {
             tracing::debug!(partition = replica.number(), %error, "settling gifts was interrupted");
         }

@@ -4,7 +4,7 @@
 use domain::gift::{Gift, NextChannel, State};
 use domain::notification::Channel;
 use node::error::Error;
-use node::wire::channel_of;
+use node::wire::channel_from_proto;
 use proto::gift::v1::BeginSendRequest;
 
 /// The maximum number of channels in each list of a request.
@@ -33,7 +33,7 @@ pub(crate) fn channels_to_skip(request: &BeginSendRequest, gift: &Gift) -> Vec<C
 }
 
 fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
-    request.without_provider.iter().map(|channel| channel_of(*channel)).collect()
+    request.without_provider.iter().map(|channel| channel_from_proto(*channel)).collect()
 }
 
 /// Returns the channel of the turn, if the executor has no capacity on it or leaves it to others. A stale `gift` can
@@ -51,5 +51,5 @@ pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, without_prov
         return passed_over.first().copied();
     }
     let channel = gift.next_channel(without_provider).channel?;
-    request.busy.iter().any(|busy| channel_of(*busy) == channel).then_some(channel)
+    request.busy.iter().any(|busy| channel_from_proto(*busy) == channel).then_some(channel)
 }

@@ -81,7 +81,7 @@ impl GiftHandler {
         let mut remote_items = Vec::new();
         for (index, item) in items.into_iter().enumerate() {
             let location = self.locate(&item.namespace, &item.gift_id).ok();
-            match location.and_then(|(namespace, partition)| Some((namespace, partition.led_here()?))) {
+            match location.and_then(|(namespace, partition)| Some((namespace, partition.led_replica()?))) {
                 Some((namespace, partition)) => {
                     let group = groups.entry((partition.number(), namespace.clone()));
                     group.or_insert(LocalItems { partition, namespace, items: Vec::new() }).items.push((index, item));

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use domain::sale::{self, Kind, LineStatus, Move, MoveInLine, PlaceState, State};
 use node::call::Call;
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::{Error, invalid, not_found};
 use node::partition::{Partition, Replica};
 use proto::sale::v1;
@@ -97,7 +97,7 @@ impl SaleHandler {
             .await?;
         let stored = stored.ok_or_else(|| not_found(partition, "sale"))?;
         if !stored
-            .is_changed_by(&command, leader.partition.present())
+            .is_changed_by(&command, leader.partition.current_time())
             .map_err(|refusal| Error::Domain { partition, refusal })?
         {
             return Ok((stored, true));
@@ -121,7 +121,7 @@ impl SaleHandler {
         let (status, _) = self
             .move_in_line(leader, MoveInLine { sale, user, what: action.into(), created_generation, priority: false })
             .await?;
-        self.place_to_proto(leader.namespace, &status, 0, leader.partition.present(), leader.call).await
+        self.place_to_proto(leader.namespace, &status, 0, leader.partition.current_time(), leader.call).await
     }
 
     /// Reads a place from any replica. Forwards the request to the leader if the replica lacks the place, or if the
@@ -138,7 +138,7 @@ impl SaleHandler {
         let has_place = |stored: &LineStatus| {
             stored.place.as_ref().is_some_and(|place| place.created_generation >= place_ref.created_generation)
         };
-        let (now, from_replica) = match partition.complete() {
+        let (now, from_replica) = match partition.complete_replica() {
             _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
             Some(replica) => (replica.log_time(), replica.find_local(read).ok().flatten()),
             // A forwarded request would be counted against the token's quota at the leader too.
@@ -184,7 +184,7 @@ impl SaleHandler {
         call: Call,
     ) -> Result<(Timestamp, Option<LineStatus>), Error> {
         let query = PlaceQuery { namespace: namespace.to_owned(), sale: sale.to_owned(), user: user.to_owned() };
-        let PlaceSnapshot { now_ms, sale, line, place } = self.node.at(partition, &query, call).await?;
+        let PlaceSnapshot { now_ms, sale, line, place } = self.node.query_partition(partition, &query, call).await?;
         Ok((
             Timestamp::from_millis(now_ms),
             sale.map(|sale| LineStatus { sale, line: line.unwrap_or_default(), place }),
@@ -213,7 +213,7 @@ impl SaleHandler {
         // further ahead.
         let position =
             saturating_u32(status.line.position(place)).min(if seen_position == 0 { u32::MAX } else { seen_position });
-        let wait_ms = status.wait_ms(position.into(), partition.estimated_present().max(now));
+        let wait_ms = status.wait_ms(position.into(), partition.estimated_time().max(now));
         let state = same_variant!(place.state_at(now), PlaceState => v1::PlaceState, [
             Unspecified, Waiting, Active, Completed, Expired,
         ]);
@@ -253,7 +253,8 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
         let (status, replayed) = self
             .move_in_line(leader, MoveInLine { sale, user, what: Move::Join.into(), created_generation: 0, priority })
             .await?;
-        let place = self.place_to_proto(leader.namespace, &status, 0, leader.partition.present(), leader.call).await?;
+        let place =
+            self.place_to_proto(leader.namespace, &status, 0, leader.partition.current_time(), leader.call).await?;
         place_ref.created_generation = status.place.map_or(0, |place| place.created_generation);
         Ok(v1::JoinLineResponse {
             place: Some(place),

@@ -84,7 +84,7 @@ impl SaleHandler {
         let user_id = user.clone();
         let request = v1::GetPlaceRequest { namespace: namespace.to_owned(), sale_id, user_id, ..Default::default() };
         let state = match self.read_place(namespace, &PlaceRef { user, created_generation: 0 }, &request, call).await {
-            Err(error) if Reason::NotFound.is_of(&error) => v1::PlaceState::Unspecified,
+            Err(error) if Reason::NotFound.matches(&error) => v1::PlaceState::Unspecified,
             place => place?.state(),
         };
         Ok(same_variant!(state, v1::PlaceState => PlaceState, [Unspecified, Waiting, Active, Completed, Expired]))

@@ -38,8 +38,8 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         let command = cancel_command(Violations::new(), cancellation)?;
         let partition = leader.partition.number();
         let order = find_order(leader, &command.sale, &command.order).await?;
-        let now = leader.partition.present();
-        let quote = sale::quote(&order, &command, now, leader.partition.writes_at())
+        let now = leader.partition.current_time();
+        let quote = sale::quote(&order, &command, now, leader.partition.write_level())
             .map_err(|refusal| Error::Domain { partition, refusal })?;
         let payment = leader.partition.find_local(|rows| payment::get(rows, leader.namespace, &order.subject()))?;
         let payment = payment.map(with_deadline);

@@ -7,7 +7,7 @@ mod pay;
 
 use domain::sale::{self, Evaluation, Kind, Order, PlaceOrder};
 use domain::{CommandOutcome, Reason};
-use node::admission::Intake;
+use node::admission::TriggerIntake;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::security::vault::Vault;
@@ -79,7 +79,7 @@ impl SaleHandler {
         order: &PlaceOrder,
         vault: &Vault,
     ) -> Result<CommandOutcome<Order>, Error> {
-        let evaluate = |rows: &dyn Read| sale::evaluate(rows, leader.namespace, leader.partition.present(), order);
+        let evaluate = |rows: &dyn Read| sale::evaluate(rows, leader.namespace, leader.partition.current_time(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
         match leader.partition.find(evaluate).await? {
@@ -93,7 +93,7 @@ impl SaleHandler {
             }
             Evaluation::Fits(_) => {}
         }
-        let intake = Intake::of(&self.node, leader.partition, leader.namespace).await?;
+        let intake = TriggerIntake::for_namespace(&self.node, leader.partition, leader.namespace).await?;
         let _admission = intake.admit(|rows| Ok(matches!(evaluate(rows)?, Evaluation::Fits(_)).into())).await?;
         let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
         self.commit_with_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
@@ -238,7 +238,7 @@ impl SaleHandler {
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
         let read = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match partition.complete().map(|replica| replica.find_local(read)) {
+        let buyer = match partition.complete_replica().map(|replica| replica.find_local(read)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {
@@ -246,7 +246,8 @@ impl SaleHandler {
                     sale_id: sale_id.into(),
                     order_id: order_id.into(),
                 };
-                let answer = Box::pin(self.call_leader(request, Call::within(self.node.config().call_timeout))).await?;
+                let answer =
+                    Box::pin(self.call_leader(request, Call::with_timeout(self.node.config().call_timeout))).await?;
                 answer.order.unwrap_or_default().user_id
             }
         };

@@ -36,7 +36,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::PaymentAuthorization { provider, payment_key, order_id: subject.clone(), amount_won };
         // Subscribe before proposing, so that no change is missed.
-        let changes = leader.partition.feed().records().wait_for(leader.namespace, &sale::watch_id(&subject));
+        let changes = leader.partition.feed().record_watchers().watch(leader.namespace, &sale::watch_id(&subject));
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
         };
@@ -46,7 +46,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let (order, payment) =
             await_payment(leader.partition, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
                 .await?;
-        if payment.is_none() && order.state_at(leader.partition.present()) == OrderState::Pending {
+        if payment.is_none() && order.state_at(leader.partition.current_time()) == OrderState::Pending {
             return Err(Error::PaymentNotReached { partition: leader.partition.number() });
         }
         Ok(v1::PayOrderResponse {

@@ -40,7 +40,7 @@ impl SaleHandler {
         let voucher = convert::voucher_to_proto(
             &order,
             index,
-            leader.partition.present(),
+            leader.partition.current_time(),
             leader.partition.level_here(),
             leader.namespace,
             vault,
@@ -89,7 +89,7 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         let stored = stored.ok_or_else(|| not_found(leader.partition.number(), "voucher"))?;
         let mut response = self.voucher_response(leader, stored.answer(), &code_hash)?;
         // A key that this node does not know may be that of a shop.
-        if !matches!(self.node.keys().shop_key(leader.call.key_id()), Ok(None)) {
+        if !matches!(self.node.api_keys().shop_key(leader.call.key_id()), Ok(None)) {
             response.order_id.clear();
         }
         Ok(response)
@@ -107,7 +107,7 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
-        let shop_key = self.node.keys().shop_key(leader.call.key_id())?;
+        let shop_key = self.node.api_keys().shop_key(leader.call.key_id())?;
         let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
         let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
         for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
@@ -143,7 +143,7 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
         message: v1::ReturnVoucherRequest,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
-        let shop_key = self.node.keys().shop_key(leader.call.key_id())?;
+        let shop_key = self.node.api_keys().shop_key(leader.call.key_id())?;
         let number = message.use_number;
         v.require(number == 0 || message.use_id.is_empty(), "use_number", || {
             "expected no value when use_id is set".into()

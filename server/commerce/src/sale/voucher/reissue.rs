@@ -1,7 +1,7 @@
 //! Replaces the code of a voucher, or passes the voucher to another user.
 
 use domain::sale::{self, Kind, ReissueVoucher};
-use node::cluster::at::Query;
+use node::cluster::queries::Query;
 use node::error::{Error, invalid};
 use node::partition::Replica;
 use node::validate::Violations;
@@ -50,7 +50,7 @@ impl SaleHandler {
         let is_known = match slot_of_id(&command.user) {
             Some(slot) => {
                 let query = UserExistsQuery { namespace: leader.namespace.to_owned(), id: command.user.clone() };
-                self.node.at(self.node.partition_of_slot(slot), &query, leader.call).await?
+                self.node.query_partition(self.node.partition_of_slot(slot), &query, leader.call).await?
             }
             None => slot_of_id(&buyer).is_none(),
         };

@@ -57,10 +57,10 @@ fn return_to_origin(cx: &Cx, notice: String) -> Reply {
 async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
     let node = cx.node();
     tokio::join!(
-        read_index::catch_up(node, Call::within(PAUSE_SYNC_TIMEOUT * 2)),
-        pause_sync::compare(node, PAUSE_SYNC_TIMEOUT)
+        read_index::catch_up(node, Call::with_timeout(PAUSE_SYNC_TIMEOUT * 2)),
+        pause_sync::compare_with_peers(node, PAUSE_SYNC_TIMEOUT)
     );
-    let newest = pause_sync::newest(node, &target_namespace(cx), cx.param("topic"))?;
+    let newest = pause_sync::newest_pause(node, &target_namespace(cx), cx.param("topic"))?;
     // A pause from before release 0.4.0 has the stamp 0.
     Ok((newest.pause.is_some(), format!("{}-{}", newest.stamp, newest.pause.map_or(0, |pause| pause.since))))
 }

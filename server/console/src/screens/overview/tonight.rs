@@ -8,7 +8,7 @@ use futures::future::OptionFuture;
 use input::number::grouped;
 use jiff::SignedDuration;
 use node::error::Error;
-use node::validate::RESERVED;
+use node::validate::RESERVED_PREFIX;
 use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
 use proto::v1::{ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog};
@@ -188,7 +188,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
     Block::table(
         cx.t("토픽", "Topics"),
         headers,
-        topics.iter().filter(|topic| !topic.name.starts_with(RESERVED)).map(row),
+        topics.iter().filter(|topic| !topic.name.starts_with(RESERVED_PREFIX)).map(row),
         empty,
     )
 }
@@ -227,7 +227,7 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
     };
     [
         cx.id_cell(&late.id, "trigger", &[("ns", &late.namespace), ("id", &late.id)]),
-        match late.topic.starts_with(RESERVED) {
+        match late.topic.starts_with(RESERVED_PREFIX) {
             true => Cell::Id(late.topic.clone()),
             false => cx.id_cell(&late.topic, "topic", &[("ns", &late.namespace), ("topic", &late.topic)]),
         },

@@ -2,7 +2,7 @@
 
 use domain::triggers::{self as business, TriggerOwner};
 use node::error::Error;
-use node::validate::{RESERVED, Violations};
+use node::validate::{RESERVED_PREFIX, Violations};
 use proto::v1::{
     AbortRequest, CancelRequest, CloseChildrenRequest, DropDeadLetterRequest, RequeueDeadLetterRequest,
     RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState, When, when,
@@ -87,7 +87,7 @@ impl TriggerAction {
     /// Returns whether the action is allowed for the owner of a trigger: a caller, a business or the server.
     pub fn fits_owner(self, id: &str) -> bool {
         match self {
-            TriggerAction::Move | TriggerAction::Run | TriggerAction::Close => !id.starts_with(RESERVED),
+            TriggerAction::Move | TriggerAction::Run | TriggerAction::Close => !id.starts_with(RESERVED_PREFIX),
             TriggerAction::Requeue if TriggerOwner::of(id).is_some() => business::check_requeue(id).is_ok(),
             TriggerAction::Drop if TriggerOwner::of(id).is_some() => business::check_drop(id).is_ok(),
             TriggerAction::Drop if domain::series::series_of_timer(id).is_some() => true,
@@ -187,7 +187,7 @@ impl TriggerAction {
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
 pub fn is_caller_owned(id: &str) -> bool {
-    Violations::check(|v| v.callers_id("id", id)).is_ok()
+    Violations::check(|v| v.not_internal_id("id", id)).is_ok()
 }
 
 /// Returns the link to the gift, order or sale that a trigger belongs to.

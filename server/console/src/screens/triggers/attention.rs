@@ -80,7 +80,7 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
 /// No call lists open parents, so their ids come from the node. Each is then read with the person's key.
 async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     let node = cx.node();
-    let ids = open_parents::find(node, &cx.namespace, Call::within(node.config().call_timeout)).await?;
+    let ids = open_parents::find(node, &cx.namespace, Call::with_timeout(node.config().call_timeout)).await?;
     let lookups: Vec<_> = ids.iter().map(|id| links::find_trigger(cx, id)).collect();
     let parents = futures::future::try_join_all(lookups).await?;
     let row = |parent: &Trigger| {

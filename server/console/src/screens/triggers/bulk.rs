@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use node::error::Error;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, BulkShift, PreviewBulkRequest, TriggerState};
 
 use super::{earlier_shifts, filter};
@@ -286,7 +286,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
     let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
     // The first page has the audit entry.
     let mut page = match cx.call(request.clone()).await {
-        Err(error) if error.may_retry(Retry::Soon) => retry(|| cx.call_unaudited(request.clone())).await?,
+        Err(error) if error.may_retry(RetryHorizon::Soon) => retry(|| cx.call_unaudited(request.clone())).await?,
         page => page?,
     };
     let mut changed = 0;

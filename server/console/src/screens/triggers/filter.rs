@@ -2,7 +2,7 @@
 
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
 use node::error::Error;
-use node::validate::RESERVED;
+use node::validate::RESERVED_PREFIX;
 use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState};
 
 use crate::context::Cx;
@@ -121,7 +121,7 @@ pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
     // A bulk change covers neither all pending work of a namespace nor a topic of the server.
     let is_narrow = param_value(params, "state") == DEAD_LETTERED
         || ["topic", "label", "from", "to"].iter().any(|name| !param_value(params, name).is_empty());
-    cx.link(text, "bulk", params).filter(|_| is_offered && is_narrow && !topic.starts_with(RESERVED))
+    cx.link(text, "bulk", params).filter(|_| is_offered && is_narrow && !topic.starts_with(RESERVED_PREFIX))
 }
 
 /// Returns the links that requeue and drop all dead letters with these parameters.

@@ -5,7 +5,7 @@
 
 use futures::future::join_all;
 use node::error::Error;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use proto::v1::Trigger;
 
 use super::actions::TriggerAction;
@@ -161,7 +161,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     if results.iter().all(Result::is_ok) {
         return Ok(cx.redirect_with_notice(summary, list_screen(cx), &list_params(cx)));
     }
-    let is_outcome_unknown = |error: &Error| error.may_retry(Retry::Soon);
+    let is_outcome_unknown = |error: &Error| error.may_retry(RetryHorizon::Soon);
     let row = |((id, _), result): (&SelectedRow<'_>, &Result<(), Error>)| {
         let outcome = match result {
             Ok(()) => cx.badge(Tone::Good, "변경됨", "Changed"),

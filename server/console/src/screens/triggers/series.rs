@@ -3,7 +3,7 @@
 use input::number::grouped;
 use node::call::Call;
 use node::error::Error;
-use node::peers::series_revision::{self, Revision};
+use node::peers::series_revision::{self, SeriesRevision};
 use proto::series::v1::{ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, Series, SeriesState};
 
 use super::pager;
@@ -82,9 +82,9 @@ fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, cx.t("경고", "Warnings"), lines).into())
 }
 
-async fn revision(cx: &Cx) -> Result<Option<Revision>, Error> {
+async fn revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
     let node = cx.node();
-    series_revision::find(node, &cx.namespace, cx.param("id"), Call::within(node.config().call_timeout)).await
+    series_revision::find(node, &cx.namespace, cx.param("id"), Call::with_timeout(node.config().call_timeout)).await
 }
 
 /// The form carries the revision that it showed, so that a late repeat does not undo a later change.
@@ -119,7 +119,7 @@ pub async fn change(cx: &Cx) -> ScreenResult {
     let id = cx.required_text("id")?;
     let wants_pause = cx.param("action") == "pause";
     let undoes_later_change =
-        |current: Revision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");
+        |current: SeriesRevision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");
     if cx.has_param("seen") && revision(cx).await?.is_some_and(undoes_later_change) {
         let text = cx.t(
             "이 화면을 연 뒤에 시리즈가 변경되어 적용하지 않았습니다. 그래도 적용하려면 다시 누르세요.",

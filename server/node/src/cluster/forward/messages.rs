@@ -15,7 +15,7 @@ pub const CALLS_MAX: usize = 16_384;
 
 /// A forwarded call, or its cancellation.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Item {
+pub struct ForwardedCall {
     /// The number of the call. Calls are sent in ascending order, from 1.
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -38,7 +38,7 @@ pub struct Item {
 
 /// The result of a forwarded call, a part of it, or the notice that the stream is closing.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Reply {
+pub struct ForwardedReply {
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(bytes = "bytes", tag = "2")]
@@ -53,20 +53,22 @@ pub struct Reply {
     pub is_closing: bool,
 }
 
-impl Reply {
+impl ForwardedReply {
     /// Returns the reply with the whole result of a call.
-    pub fn new(id: u64, result: Result<Bytes, Status>) -> Reply {
+    pub fn new(id: u64, result: Result<Bytes, Status>) -> ForwardedReply {
         match result {
-            Ok(response) => Reply { id, response, ..Reply::default() },
-            Err(error) => {
-                Reply { id, error: Some(status::rpc_status(Error::Passed(Box::new(error)))), ..Reply::default() }
-            }
+            Ok(response) => ForwardedReply { id, response, ..ForwardedReply::default() },
+            Err(error) => ForwardedReply {
+                id,
+                error: Some(status::rpc_status(Error::Remote(Box::new(error)))),
+                ..ForwardedReply::default()
+            },
         }
     }
 
     /// Removes and returns the first part of the response, unless the rest fits into one part.
-    pub fn split_part(&mut self) -> Option<Reply> {
+    pub fn split_part(&mut self) -> Option<ForwardedReply> {
         let response: Bytes = (self.response.len() > PART_BYTES_MAX).then(|| self.response.split_to(PART_BYTES_MAX))?;
-        Some(Reply { id: self.id, response, has_more: true, ..Reply::default() })
+        Some(ForwardedReply { id: self.id, response, has_more: true, ..ForwardedReply::default() })
     }
 }

@@ -22,14 +22,14 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-pub use messages::{CALLS_MAX, Item, Reply};
+pub use messages::{CALLS_MAX, ForwardedCall, ForwardedReply};
 pub use stream::CallStream;
 
 use crate::error::Error;
-use crate::replica::machine::Adapter;
-use crate::security::api_keys::{Credential, Keys};
+use crate::replica::machine::PartitionMachine;
+use crate::security::api_keys::{ApiKeys, NodeCredential};
 use crate::security::tls::Tls;
-use stream::Phase;
+use stream::StreamPhase;
 
 /// The metadata that marks a forwarded call. Its receiver does not forward it again.
 const MARKER: &str = "bosingak-forwarded";
@@ -38,7 +38,7 @@ const MARKER: &str = "bosingak-forwarded";
 pub const KEY_ID: &str = "bosingak-key-id";
 
 /// The size limit of another node's response. It is above the largest response that a node sends.
-pub const ANSWER_BYTES_MAX: usize = 80 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 80 << 20;
 
 /// The shortest time between two attempts to open a stream to one node.
 const OPEN_EVERY: Duration = Duration::from_millis(250);
@@ -46,42 +46,44 @@ const OPEN_EVERY: Duration = Duration::from_millis(250);
 /// Connections to the client ports of other nodes, opened when needed.
 pub struct Forwarder {
     tls: Arc<Tls>,
-    raft: raft::Node<Adapter>,
-    peers: Mutex<HashMap<String, Peer>>,
-    keys: Keys,
+    raft: raft::Node<PartitionMachine>,
+    peers: Mutex<HashMap<String, PeerConnection>>,
+    keys: ApiKeys,
 }
 
 /// The connection to one address.
-struct Peer {
-    channel: Passage,
+struct PeerConnection {
+    channel: PeerChannel,
     /// The newest stream on the connection, and the time when it began to open.
     stream: Option<(Arc<CallStream>, Instant)>,
 }
 
 /// A channel that adds this node's credential to each call.
-pub(crate) type Passage = InterceptedService<Channel, Credential>;
+pub(crate) type PeerChannel = InterceptedService<Channel, NodeCredential>;
 
 impl Forwarder {
-    pub fn new(keys: Keys, tls: Arc<Tls>, raft: raft::Node<Adapter>) -> Forwarder {
+    pub fn new(keys: ApiKeys, tls: Arc<Tls>, raft: raft::Node<PartitionMachine>) -> Forwarder {
         Forwarder { tls, raft, peers: Mutex::default(), keys }
     }
 
     /// Returns the channel to a node. Fails if the address is invalid.
-    pub fn channel(&self, endpoint: &str) -> Result<Passage, Error> {
+    pub fn channel(&self, endpoint: &str) -> Result<PeerChannel, Error> {
         self.with_peer(endpoint, |peer| peer.channel.clone())
     }
 
     /// Returns the stream to a node if it is open. Otherwise it starts to open one for later calls.
     pub fn stream(&self, endpoint: &str) -> Option<Arc<CallStream>> {
-        self.with_peer(endpoint, Peer::stream).ok()?
+        self.with_peer(endpoint, PeerConnection::stream).ok()?
     }
 
-    fn with_peer<T>(&self, endpoint: &str, use_peer: impl FnOnce(&mut Peer) -> T) -> Result<T, Error> {
+    fn with_peer<T>(&self, endpoint: &str, use_peer: impl FnOnce(&mut PeerConnection) -> T) -> Result<T, Error> {
         let mut peers = self.peers.lock();
         if let Some(peer) = peers.get_mut(endpoint) {
             return Ok(use_peer(peer));
         }
-        let (tls, raft, address) = (self.tls.clone(), self.raft.clone(), endpoint.to_owned());
+        let tls = self.tls.clone();
+        let raft = self.raft.clone();
+        let address = endpoint.to_owned();
         let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
         let channel = Endpoint::from_shared(format!("http://{endpoint}"))
             .map_err(|error| Error::Internal(format!("invalid node address {endpoint:?}: {error}")))?
@@ -89,17 +91,17 @@ impl Forwarder {
             .http2_keep_alive_interval(timeouts::PING_INTERVAL)
             .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .connect_with_connector_lazy(connector);
-        let channel: Passage = InterceptedService::new(channel, Credential(self.keys.clone()));
-        Ok(use_peer(peers.entry(endpoint.to_owned()).or_insert(Peer { channel, stream: None })))
+        let channel: PeerChannel = InterceptedService::new(channel, NodeCredential(self.keys.clone()));
+        Ok(use_peer(peers.entry(endpoint.to_owned()).or_insert(PeerConnection { channel, stream: None })))
     }
 }
 
-impl Peer {
+impl PeerConnection {
     fn stream(&mut self) -> Option<Arc<CallStream>> {
-        if let Some((stream, began)) = &self.stream {
+        if let Some((stream, opened_at)) = &self.stream {
             match stream.phase() {
-                Phase::Open => return Some(stream.clone()),
-                Phase::Closing | Phase::Ended if began.elapsed() >= OPEN_EVERY => {}
+                StreamPhase::Open => return Some(stream.clone()),
+                StreamPhase::Closing | StreamPhase::Ended if opened_at.elapsed() >= OPEN_EVERY => {}
                 _ => return None,
             }
         }
@@ -108,7 +110,7 @@ impl Peer {
     }
 }
 
-impl Drop for Peer {
+impl Drop for PeerConnection {
     fn drop(&mut self) {
         if let Some((stream, _)) = &self.stream {
             stream.end("this node has stopped");
@@ -141,12 +143,12 @@ pub fn is_forwarded(metadata: &MetadataMap) -> bool {
 
 /// Builds a forwarded request without a timeout, for a stream.
 pub fn forwarded_stream<T>(messages: T) -> Request<T> {
-    crate::metrics::count(crate::metrics::FORWARDED);
-    marked(messages)
+    crate::metrics::increment(crate::metrics::FORWARDED);
+    mark_as_forwarded(messages)
 }
 
 /// Builds a request that its receiver does not forward. The metrics do not count it.
-pub(crate) fn marked<T>(message: T) -> Request<T> {
+pub(crate) fn mark_as_forwarded<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert(MARKER, tonic::metadata::MetadataValue::from_static("1"));
     request
@@ -154,15 +156,15 @@ pub(crate) fn marked<T>(message: T) -> Request<T> {
 
 /// Converts the failure of a forwarded call. After a connection error the outcome is unknown, because the request may
 /// or may not have arrived. The caller then retries with the same ids.
-pub fn failed(status: Status) -> Error {
+pub fn error_from_status(status: Status) -> Error {
     if crate::wire::status::reason_of(&status).is_some() {
-        return Error::Passed(Box::new(status));
+        return Error::Remote(Box::new(status));
     }
     match status.code() {
         tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::DeadlineExceeded | tonic::Code::Unknown => {
-            unanswered(status.message())
+            no_response_error(status.message())
         }
-        _ => Error::Passed(Box::new(status)),
+        _ => Error::Remote(Box::new(status)),
     }
 }
 
@@ -176,14 +178,14 @@ fn causes(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'st
     std::iter::successors(std::error::Error::source(status), |cause| cause.source())
 }
 
-pub(crate) fn unanswered(reason: &str) -> Error {
+pub(crate) fn no_response_error(reason: &str) -> Error {
     Error::OutcomeUnknown { reason: format!("the leader's node did not answer: {reason}") }
 }
 
-/// Returns the timeout of a call: the caller's `grpc-timeout`, but at most `cap`.
-pub fn time_left(metadata: &MetadataMap, cap: Duration) -> Duration {
-    let given = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(parse_timeout);
-    given.map_or(cap, |given| given.min(cap))
+/// Returns the timeout of a call: the caller's `grpc-timeout`, but at most `timeout_max`.
+pub fn call_timeout(metadata: &MetadataMap, timeout_max: Duration) -> Duration {
+    let requested = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(parse_timeout);
+    requested.map_or(timeout_max, |requested| requested.min(timeout_max))
 }
 
 /// Parses up to eight digits and a unit, as in `5S`, `100m` or `20u`.
@@ -206,16 +208,16 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 
 /// Makes a unary call with an encoded request, and returns the encoded response. The request is built and sent a second
 /// time if its connection was closing, and did not take it.
-pub(crate) async fn pass_on(
-    channel: Passage,
+pub(crate) async fn send_with_retry(
+    channel: PeerChannel,
     path: &'static str,
     request: impl Fn() -> Request<Bytes>,
 ) -> Result<Bytes, Error> {
-    let result: Result<Bytes, Status> = match send(channel.clone(), path, request()).await {
-        Err(status) if was_not_sent(&status) => send(channel, path, request()).await,
+    let result: Result<Bytes, Status> = match send_once(channel.clone(), path, request()).await {
+        Err(status) if was_not_sent(&status) => send_once(channel, path, request()).await,
         result => result,
     };
-    result.map_err(failed)
+    result.map_err(error_from_status)
 }
 
 fn was_not_sent(status: &Status) -> bool {
@@ -223,32 +225,36 @@ fn was_not_sent(status: &Status) -> bool {
 }
 
 /// Makes a unary call once, and returns a failure unchanged.
-pub(crate) async fn send(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Status> {
-    let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+pub(crate) async fn send_once(
+    channel: PeerChannel,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> Result<Bytes, Status> {
+    let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
     leader.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    leader.unary(request, PathAndQuery::from_static(path), AsBytes).await.map(Response::into_inner)
+    leader.unary(request, PathAndQuery::from_static(path), BytesCodec).await.map(Response::into_inner)
 }
 
 /// A codec that leaves messages encoded.
 #[derive(Clone, Copy, Debug)]
-pub struct AsBytes;
+pub struct BytesCodec;
 
-impl Codec for AsBytes {
+impl Codec for BytesCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = AsBytes;
-    type Decoder = AsBytes;
+    type Encoder = BytesCodec;
+    type Decoder = BytesCodec;
 
-    fn encoder(&mut self) -> AsBytes {
-        AsBytes
+    fn encoder(&mut self) -> BytesCodec {
+        BytesCodec
     }
 
-    fn decoder(&mut self) -> AsBytes {
-        AsBytes
+    fn decoder(&mut self) -> BytesCodec {
+        BytesCodec
     }
 }
 
-impl Encoder for AsBytes {
+impl Encoder for BytesCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -258,7 +264,7 @@ impl Encoder for AsBytes {
     }
 }
 
-impl Decoder for AsBytes {
+impl Decoder for BytesCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -275,13 +281,13 @@ mod tests {
     fn the_shorter_time_counts() {
         let mut metadata = MetadataMap::new();
         let cap = Duration::from_secs(10);
-        assert_eq!(time_left(&metadata, cap), cap);
+        assert_eq!(call_timeout(&metadata, cap), cap);
         for (text, expected) in
             [("100m", 100), ("2S", 2_000), ("1H", 10_000), ("x", 10_000), ("5é", 10_000), ("", 10_000)]
         {
             let value = tonic::metadata::MetadataValue::try_from(text.as_bytes()).expect("bytes");
             metadata.insert("grpc-timeout", value);
-            assert_eq!(time_left(&metadata, cap), Duration::from_millis(expected), "{text}");
+            assert_eq!(call_timeout(&metadata, cap), Duration::from_millis(expected), "{text}");
         }
     }
 

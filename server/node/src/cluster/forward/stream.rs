@@ -14,25 +14,25 @@ use prost::Message;
 use tokio::sync::{Notify, oneshot};
 use tonic::Status;
 
-use super::messages::{CALLS_MAX, Item, PART_BYTES_MAX, Reply};
-use super::{ANSWER_BYTES_MAX, AsBytes, Passage, failed, marked, unanswered};
+use super::messages::{CALLS_MAX, ForwardedCall, ForwardedReply, PART_BYTES_MAX};
+use super::{BytesCodec, PeerChannel, RESPONSE_BYTES_MAX, error_from_status, mark_as_forwarded, no_response_error};
 use crate::error::Error;
 use crate::ports::FORWARD_PATH;
 use crate::wire::status;
 
 /// The result of a call, or `None` if the other node has certainly not started it.
-type Outcome = Option<Result<Bytes, Error>>;
+type CallOutcome = Option<Result<Bytes, Error>>;
 
 /// The calls that this node forwards to one other node.
 #[derive(Default)]
 pub struct CallStream {
-    state: Mutex<State>,
+    state: Mutex<StreamState>,
     /// Wakes the writer.
     queued: Notify,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum StreamPhase {
     #[default]
     Opening,
     Open,
@@ -42,32 +42,32 @@ pub(super) enum Phase {
 }
 
 #[derive(Default)]
-struct State {
-    phase: Phase,
+struct StreamState {
+    phase: StreamPhase,
     last_id: u64,
-    waiting: HashMap<u64, Waiter>,
+    waiting: HashMap<u64, WaitingCaller>,
     /// The waiting calls that the connection has not taken yet.
-    unsent: BTreeMap<u64, Item>,
+    unsent: BTreeMap<u64, ForwardedCall>,
     /// The calls that were sent, and whose cancellation has not been.
     cancelled: Vec<u64>,
     is_writer_idle: bool,
 }
 
-struct Waiter {
-    caller: oneshot::Sender<Outcome>,
+struct WaitingCaller {
+    caller: oneshot::Sender<CallOutcome>,
     /// The parts of a large response that have arrived.
     parts: Vec<u8>,
 }
 
 /// Withdraws or cancels a call when its caller stops waiting.
-struct Pending<'a> {
+struct CancelOnDrop<'a> {
     stream: &'a CallStream,
     id: u64,
 }
 
 impl CallStream {
     /// Opens a stream in the background.
-    pub(super) fn open(channel: Passage) -> Arc<CallStream> {
+    pub(super) fn open(channel: PeerChannel) -> Arc<CallStream> {
         let stream: Arc<CallStream> = Arc::default();
         let running: Arc<CallStream> = stream.clone();
         tokio::spawn(async move {
@@ -77,7 +77,7 @@ impl CallStream {
         stream
     }
 
-    pub(super) fn phase(&self) -> Phase {
+    pub(super) fn phase(&self) -> StreamPhase {
         self.state.lock().phase
     }
 
@@ -85,70 +85,73 @@ impl CallStream {
     ///
     /// Returns `None` if the other node has not started the call and never will: the request is too large, or the
     /// stream is full or closing. The caller may then send it in another way.
-    pub async fn call(&self, mut item: Item) -> Option<Result<Bytes, Error>> {
+    pub async fn call(&self, mut item: ForwardedCall) -> Option<Result<Bytes, Error>> {
         let timeout: Duration = Duration::from_micros(item.timeout_us);
-        let (caller, outcome) = oneshot::channel::<Outcome>();
-        let _pending: Pending<'_> = {
+        let (caller, outcome) = oneshot::channel::<CallOutcome>();
+        let _pending: CancelOnDrop<'_> = {
             let mut state = self.state.lock();
-            if state.phase != Phase::Open || state.waiting.len() >= CALLS_MAX || item.request.len() > PART_BYTES_MAX {
+            if state.phase != StreamPhase::Open
+                || state.waiting.len() >= CALLS_MAX
+                || item.request.len() > PART_BYTES_MAX
+            {
                 return None;
             }
             state.last_id += 1;
             let id: u64 = state.last_id;
             item.id = id;
-            state.waiting.insert(id, Waiter { caller, parts: Vec::new() });
+            state.waiting.insert(id, WaitingCaller { caller, parts: Vec::new() });
             state.unsent.insert(id, item);
             self.wake_writer(state);
-            Pending { stream: self, id }
+            CancelOnDrop { stream: self, id }
         };
         match tokio::time::timeout(timeout, outcome).await {
             Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) | Err(_) => Some(Err(unanswered("the timeout expired"))),
+            Ok(Err(_)) | Err(_) => Some(Err(no_response_error("the timeout expired"))),
         }
     }
 
     /// Ends the stream. The outcome of each call that was sent is unknown.
     pub(super) fn end(&self, reason: &str) {
         let mut state = self.state.lock();
-        state.phase = Phase::Ended;
-        let unsent: BTreeMap<u64, Item> = std::mem::take(&mut state.unsent);
+        state.phase = StreamPhase::Ended;
+        let unsent: BTreeMap<u64, ForwardedCall> = std::mem::take(&mut state.unsent);
         for (id, waiter) in state.waiting.drain() {
-            let _ = waiter.caller.send((!unsent.contains_key(&id)).then(|| Err(unanswered(reason))));
+            let _ = waiter.caller.send((!unsent.contains_key(&id)).then(|| Err(no_response_error(reason))));
         }
         self.wake_writer(state);
     }
 
-    async fn run(self: Arc<Self>, channel: Passage) -> Result<(), Status> {
+    async fn run(self: Arc<Self>, channel: PeerChannel) -> Result<(), Status> {
         let items = stream::unfold(self.clone(), |stream: Arc<CallStream>| async move {
-            let item: Item = stream.next_item().await?;
+            let item: ForwardedCall = stream.next_item().await?;
             Some((Bytes::from(item.encode_to_vec()), stream))
         });
         let mut grpc = tonic::client::Grpc::new(channel);
         grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let path: PathAndQuery = PathAndQuery::from_static(FORWARD_PATH);
-        let mut replies = grpc.streaming(marked(items), path, AsBytes).boxed().await?.into_inner();
+        let mut replies = grpc.streaming(mark_as_forwarded(items), path, BytesCodec).boxed().await?.into_inner();
         {
             let mut state = self.state.lock();
-            if state.phase == Phase::Opening {
-                state.phase = Phase::Open;
+            if state.phase == StreamPhase::Opening {
+                state.phase = StreamPhase::Open;
             }
         }
         while let Some(reply) = replies.message().await? {
-            self.receive(Reply::decode(reply).map_err(|error| Status::internal(error.to_string()))?)?;
+            self.receive(ForwardedReply::decode(reply).map_err(|error| Status::internal(error.to_string()))?)?;
         }
         Ok(())
     }
 
     /// Returns the next message to send, or `None` when the stream has ended.
-    async fn next_item(&self) -> Option<Item> {
+    async fn next_item(&self) -> Option<ForwardedCall> {
         loop {
             {
                 let mut state = self.state.lock();
-                if state.phase == Phase::Ended {
+                if state.phase == StreamPhase::Ended {
                     return None;
                 }
                 if let Some(id) = state.cancelled.pop() {
-                    return Some(Item { id, is_cancelled: true, ..Item::default() });
+                    return Some(ForwardedCall { id, is_cancelled: true, ..ForwardedCall::default() });
                 }
                 if let Some((_, item)) = state.unsent.pop_first() {
                     return Some(item);
@@ -161,7 +164,7 @@ impl CallStream {
         }
     }
 
-    fn wake_writer(&self, mut state: MutexGuard<'_, State>) {
+    fn wake_writer(&self, mut state: MutexGuard<'_, StreamState>) {
         let was_idle: bool = std::mem::take(&mut state.is_writer_idle);
         drop(state);
         if was_idle {
@@ -169,11 +172,11 @@ impl CallStream {
         }
     }
 
-    fn receive(&self, reply: Reply) -> Result<(), Status> {
+    fn receive(&self, reply: ForwardedReply) -> Result<(), Status> {
         let mut state = self.state.lock();
         if reply.is_closing {
-            if state.phase == Phase::Open {
-                state.phase = Phase::Closing;
+            if state.phase == StreamPhase::Open {
+                state.phase = StreamPhase::Closing;
             }
             state.unsent.clear();
             for (_, waiter) in state.waiting.extract_if(|id, _| *id > reply.id) {
@@ -181,14 +184,14 @@ impl CallStream {
             }
         } else if reply.has_more {
             let Some(waiter) = state.waiting.get_mut(&reply.id) else { return Ok(()) };
-            if waiter.parts.len() >= ANSWER_BYTES_MAX {
-                return Err(Status::internal(format!("a response has more than {ANSWER_BYTES_MAX} bytes")));
+            if waiter.parts.len() >= RESPONSE_BYTES_MAX {
+                return Err(Status::internal(format!("a response has more than {RESPONSE_BYTES_MAX} bytes")));
             }
             waiter.parts.extend_from_slice(&reply.response);
-        } else if let Some(Waiter { caller, mut parts }) = state.waiting.remove(&reply.id) {
+        } else if let Some(WaitingCaller { caller, mut parts }) = state.waiting.remove(&reply.id) {
             drop(state);
             let _ = caller.send(Some(match reply.error {
-                Some(error) => Err(failed(status::from_message(error))),
+                Some(error) => Err(error_from_status(status::from_message(error))),
                 None if parts.is_empty() => Ok(reply.response),
                 None => {
                     parts.extend_from_slice(&reply.response);
@@ -200,7 +203,7 @@ impl CallStream {
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         let mut state = self.stream.state.lock();
         if state.waiting.remove(&self.id).is_some() && state.unsent.remove(&self.id).is_none() {
@@ -219,16 +222,16 @@ mod tests {
 
     fn open() -> CallStream {
         let stream = CallStream::default();
-        stream.state.lock().phase = Phase::Open;
+        stream.state.lock().phase = StreamPhase::Open;
         stream
     }
 
-    fn item() -> Item {
-        Item { timeout_us: 3_600_000_000, ..Item::default() }
+    fn item() -> ForwardedCall {
+        ForwardedCall { timeout_us: 3_600_000_000, ..ForwardedCall::default() }
     }
 
     /// Queues a call.
-    fn begin(stream: &CallStream) -> BoxFuture<'_, Outcome> {
+    fn begin(stream: &CallStream) -> BoxFuture<'_, CallOutcome> {
         let mut call = tokio::task::unconstrained(stream.call(item())).boxed();
         assert!((&mut call).now_or_never().is_none());
         call
@@ -239,22 +242,24 @@ mod tests {
         std::iter::from_fn(|| stream.next_item().now_or_never()?).map(|item| (item.id, item.is_cancelled)).collect()
     }
 
-    fn is_unknown(outcome: Outcome) -> bool {
+    fn is_unknown(outcome: CallOutcome) -> bool {
         matches!(outcome, Some(Err(Error::OutcomeUnknown { .. })))
     }
 
     #[tokio::test]
     async fn a_small_response_overtakes_a_large_one_and_errors_keep_their_reason() {
         let stream = open();
-        let (mut large, small, rejected) = (begin(&stream), begin(&stream), begin(&stream));
+        let mut large = begin(&stream);
+        let small = begin(&stream);
+        let rejected = begin(&stream);
         assert_eq!(send(&stream), [(1, false), (2, false), (3, false)]);
         let response: Bytes = (0..2 * PART_BYTES_MAX + 1).map(|place| (place % 251) as u8).collect();
-        let mut rest = Reply::new(1, Ok(response.clone()));
+        let mut rest = ForwardedReply::new(1, Ok(response.clone()));
         stream.receive(rest.split_part().expect("large")).expect("valid");
-        stream.receive(Reply::new(3, Err(Error::ShuttingDown.into()))).expect("valid");
-        stream.receive(Reply::new(2, Ok("small".into()))).expect("valid");
+        stream.receive(ForwardedReply::new(3, Err(Error::ShuttingDown.into()))).expect("valid");
+        stream.receive(ForwardedReply::new(2, Ok("small".into()))).expect("valid");
         assert_eq!(small.await.expect("started").expect("answered"), "small");
-        assert!(Reason::ShuttingDown.is_of(&rejected.await.expect("started").expect_err("rejected")));
+        assert!(Reason::ShuttingDown.matches(&rejected.await.expect("started").expect_err("rejected")));
         assert!((&mut large).now_or_never().is_none());
         stream.receive(rest.split_part().expect("large")).expect("valid");
         assert_eq!(rest.split_part(), None);
@@ -265,7 +270,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_abandoned_call_is_withdrawn_or_cancelled() {
         let stream = open();
-        let (dropped, expired) = (begin(&stream), begin(&stream));
+        let dropped = begin(&stream);
+        let expired = begin(&stream);
         send(&stream);
         drop((dropped, begin(&stream)));
         assert_eq!(send(&stream), [(1, true)]);
@@ -278,13 +284,14 @@ mod tests {
     #[tokio::test]
     async fn only_a_call_that_was_not_started_is_handed_back() {
         let stream = open();
-        let (started, ignored) = (begin(&stream), begin(&stream));
+        let started = begin(&stream);
+        let ignored = begin(&stream);
         send(&stream);
         let unsent = begin(&stream);
-        stream.receive(Reply { id: 1, is_closing: true, ..Reply::default() }).expect("valid");
+        stream.receive(ForwardedReply { id: 1, is_closing: true, ..ForwardedReply::default() }).expect("valid");
         assert!(ignored.await.is_none() && unsent.await.is_none() && stream.call(item()).await.is_none());
         assert_eq!(send(&stream), []);
-        stream.receive(Reply::new(1, Ok(Bytes::new()))).expect("valid");
+        stream.receive(ForwardedReply::new(1, Ok(Bytes::new()))).expect("valid");
         assert!(matches!(started.await, Some(Ok(_))));
 
         let stream = open();
@@ -298,7 +305,7 @@ mod tests {
     #[tokio::test]
     async fn the_size_and_the_number_of_calls_are_limited() {
         let stream = open();
-        assert!(stream.call(Item { request: vec![0; PART_BYTES_MAX + 1].into(), ..item() }).await.is_none());
+        assert!(stream.call(ForwardedCall { request: vec![0; PART_BYTES_MAX + 1].into(), ..item() }).await.is_none());
         let _calls: Vec<_> = (0..CALLS_MAX).map(|_| begin(&stream)).collect();
         assert!(stream.call(item()).await.is_none());
     }

@@ -1,4 +1,5 @@
-//! The bodies of the requests and responses that have an opcode. Those that are not Protobuf implement [`Wire`] here.
+//! The bodies of the requests and responses that have an opcode. Those that are not Protobuf implement [`WireFormat`]
+//! here.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +10,12 @@ use scheduler::shares;
 use scheduler::time::Timestamp;
 
 /// The encoding of a body.
-pub trait Wire: Sized {
+pub trait WireFormat: Sized {
     fn to_bytes(&self) -> Vec<u8>;
     fn from_bytes(bytes: &[u8]) -> Result<Self, String>;
 }
 
-impl<M: Message + Default> Wire for M {
+impl<M: Message + Default> WireFormat for M {
     fn to_bytes(&self) -> Vec<u8> {
         self.encode_to_vec()
     }
@@ -26,7 +27,7 @@ impl<M: Message + Default> Wire for M {
 
 /// The health of a node: the facts that only the node itself knows.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Report {
+pub struct HealthReport {
     /// The alarms that only this node can detect.
     #[prost(string, repeated, tag = "1")]
     pub alarms: Vec<String>,
@@ -52,7 +53,7 @@ pub struct Report {
     pub zone: String,
     #[prost(message, optional, tag = "10")]
     pub replica_count: Option<ReplicaCount>,
-    /// The copies that it makes as a leader.
+    /// The snapshots that it is sending to new replicas, as a leader.
     #[prost(message, repeated, tag = "75")]
     pub copies: Vec<proto::admin::v1::ReplicaCopy>,
     /// Its free disk space above `storage.free_space_min`. It is sent even if it is 0, because release
@@ -88,6 +89,7 @@ pub struct ReplicaReport {
     /// The entries that each replica lacks. Empty unless the node leads.
     #[prost(btree_map = "uint64, uint64", tag = "4")]
     pub lag: BTreeMap<u64, u64>,
+    /// The leader's clock alarm, or empty.
     #[prost(string, tag = "5")]
     pub clock_hold: String,
     #[prost(uint64, tag = "6")]
@@ -155,6 +157,7 @@ pub struct QuotaReport {
     pub namespaces: Vec<NamespaceUse>,
 }
 
+/// The `count` schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
 #[derive(Clone, PartialEq, Message)]
 pub struct NamespaceUse {
     #[prost(string, tag = "1")]
@@ -166,7 +169,7 @@ pub struct NamespaceUse {
 }
 
 #[derive(Message)]
-pub struct ReportBatch {
+pub struct ShareReportBatch {
     #[prost(message, repeated, tag = "1")]
     pub reports: Vec<shares::Report>,
     /// The term of partition 0 that the sender knows. It does not repeat the reports in that term.
@@ -193,7 +196,7 @@ pub struct Pin {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PinTable(pub BTreeMap<u32, Pin>);
 
-impl Wire for PinTable {
+impl WireFormat for PinTable {
     fn to_bytes(&self) -> Vec<u8> {
         let line = |(partition, pin): (&u32, &Pin)| format!("{partition} {} {} {}\n", pin.term, pin.sequence, pin.node);
         self.0.iter().map(line).collect::<String>().into()
@@ -222,7 +225,7 @@ pub struct ClockReport {
     pub drained: bool,
 }
 
-impl Wire for ClockReport {
+impl WireFormat for ClockReport {
     fn to_bytes(&self) -> Vec<u8> {
         let millis = |age: &Duration| u32::try_from(age.as_millis()).unwrap_or(u32::MAX);
         let canaries = self.canaries.iter().flat_map(|(partition, age)| [*partition, millis(age)]);
@@ -242,43 +245,43 @@ impl Wire for ClockReport {
 }
 
 /// The feature level of a build, in four bytes.
-pub struct Level(pub u32);
+pub struct BuildLevel(pub u32);
 
-impl Wire for Level {
+impl WireFormat for BuildLevel {
     fn to_bytes(&self) -> Vec<u8> {
         self.0.to_be_bytes().into()
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let level = bytes.try_into().map(u32::from_be_bytes);
-        level.map(Level).map_err(|_| format!("a feature level of {} bytes", bytes.len()))
+        level.map(BuildLevel).map_err(|_| format!("a feature level of {} bytes", bytes.len()))
     }
 }
 
 /// A log index for each partition, in eight bytes each.
-pub struct Indexes(pub Vec<u64>);
+pub struct AppliedIndexes(pub Vec<u64>);
 
-impl Wire for Indexes {
+impl WireFormat for AppliedIndexes {
     fn to_bytes(&self) -> Vec<u8> {
         self.0.iter().flat_map(|index| index.to_be_bytes()).collect()
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
-        Ok(Indexes(bytes.as_chunks::<8>().0.iter().copied().map(u64::from_be_bytes).collect()))
+        Ok(AppliedIndexes(bytes.as_chunks::<8>().0.iter().copied().map(u64::from_be_bytes).collect()))
     }
 }
 
 /// A partition, in four bytes, and a command for it.
-pub struct Proposal<C>(pub u32, pub C);
+pub struct PartitionCommand<C>(pub u32, pub C);
 
-impl<C: Wire> Wire for Proposal<C> {
+impl<C: WireFormat> WireFormat for PartitionCommand<C> {
     fn to_bytes(&self) -> Vec<u8> {
         [self.0.to_be_bytes().to_vec(), self.1.to_bytes()].concat()
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let (partition, command) = bytes.split_first_chunk::<4>().ok_or("too short")?;
-        Ok(Proposal(u32::from_be_bytes(*partition), C::from_bytes(command)?))
+        Ok(PartitionCommand(u32::from_be_bytes(*partition), C::from_bytes(command)?))
     }
 }
 
@@ -300,7 +303,7 @@ mod tests {
             learners: vec![2],
             behind: None,
         };
-        let report = Report {
+        let report = HealthReport {
             alarms: vec!["a".into()],
             replicas: vec![replica],
             unreachable: vec![3],
@@ -310,7 +313,7 @@ mod tests {
             node: 4,
             zone: "z".into(),
             replica_count: Some(ReplicaCount { term: 1, sequence: 2, replicas: 3 }),
-            ..Report::default()
+            ..HealthReport::default()
         };
         let bytes = b"\x0a\x01a\x12\x17\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\
                       \x30\x05\x3a\x01\x01\x42\x01\x02\x1a\x01\x03\x20\x01\x2a\x01u\x32\x01g\

@@ -1,5 +1,5 @@
 //! The queries to a node that earlier releases know by an opcode, their first byte. The list is closed: a new request
-//! is a [`Query`](super::at::Query) or a [`NodeQuery`](super::at::NodeQuery).
+//! is a [`Query`](super::queries::Query) or a [`NodeQuery`](super::queries::NodeQuery).
 //!
 //! They share a connection with Raft's heartbeats, so they must be small, and their handlers must not block.
 
@@ -12,31 +12,31 @@ use bytes::Bytes;
 use raft::{CallError, Member, fitness};
 use scheduler::command::{SetNamespace, SetTopic};
 
-use crate::replica::machine::Adapter;
+use crate::replica::machine::PartitionMachine;
 pub use messages::*;
 
 pub(crate) const CLOCK: Opcode<(), ClockReport> = opcode(b'c');
 pub(crate) const WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
 /// Every release answers it, and every connection begins with it.
-pub(crate) const LEVEL: Opcode<(), Level> = opcode(b'l');
+pub(crate) const LEVEL: Opcode<(), BuildLevel> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
-pub(crate) const APPLIED: Opcode<(), Indexes> = opcode(b'a');
+pub(crate) const APPLIED: Opcode<(), AppliedIndexes> = opcode(b'a');
 /// The one exception to the closed list: this probe must measure the connection of the heartbeats.
 pub(crate) const FITNESS: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
-pub const HEALTH: Opcode<(), Report> = opcode(b's');
+pub const HEALTH: Opcode<(), HealthReport> = opcode(b's');
 pub const BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.
-pub(crate) const SET_TOPIC: Opcode<Proposal<SetTopic>, ()> = opcode(b't');
-pub(crate) const SET_NAMESPACE: Opcode<Proposal<SetNamespace>, ()> = opcode(b'n');
+pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
+pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opcode(b'n');
 pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
 pub(crate) const PINS: Opcode<PinTable, ()> = opcode(b'p');
 pub(crate) const REPLICA_COUNT: Opcode<ReplicaCount, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.
-pub(crate) const SHARE_REPORTS: Opcode<ReportBatch, ()> = opcode(b'w');
+pub(crate) const SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');
 /// Changes to shares of limits, for the leaders of their partitions.
 pub(crate) const SHARE_ASSIGNMENTS: Opcode<AssignmentBatch, ()> = opcode(b'o');
 
-type Raft = raft::Node<Adapter>;
+type Raft = raft::Node<PartitionMachine>;
 
 /// A query with the body `Q` and the response `R`. A response that cannot be decoded is [`CallError::Refused`].
 pub struct Opcode<Q, R>(u8, PhantomData<fn(Q) -> R>);
@@ -45,33 +45,33 @@ const fn opcode<Q, R>(byte: u8) -> Opcode<Q, R> {
     Opcode(byte, PhantomData)
 }
 
-impl<Q: Wire, R: Wire> Opcode<Q, R> {
+impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
     /// Sends the query to another member.
-    pub(crate) async fn ask(&self, raft: &Raft, node: u64, body: &Q, within: Duration) -> Result<R, CallError> {
-        R::from_bytes(&raft.call(node, self.encode(body), within).await?).map_err(CallError::Refused)
+    pub(crate) async fn ask(&self, raft: &Raft, node: u64, body: &Q, timeout: Duration) -> Result<R, CallError> {
+        R::from_bytes(&raft.call(node, self.encode(body), timeout).await?).map_err(CallError::Refused)
     }
 
     /// Sends the query to a node that need not be a member yet.
-    pub async fn ask_at(&self, raft: &Raft, to: &Member, body: &Q, within: Duration) -> Result<R, CallError> {
-        R::from_bytes(&raft.call_at(to, self.encode(body), within).await?).map_err(CallError::Refused)
+    pub async fn ask_at(&self, raft: &Raft, member: &Member, body: &Q, timeout: Duration) -> Result<R, CallError> {
+        R::from_bytes(&raft.call_at(member, self.encode(body), timeout).await?).map_err(CallError::Refused)
     }
 
     /// Sends the query to all other members at once, and returns the responses that arrive in time.
-    pub(crate) async fn ask_others(&self, raft: &Raft, body: &Q, within: Duration) -> Vec<(u64, R)> {
+    pub(crate) async fn ask_others(&self, raft: &Raft, body: &Q, timeout: Duration) -> Vec<(u64, R)> {
         let others = raft.members().into_iter().map(|member| member.node).filter(|id| *id != raft.id());
-        let asked: Vec<_> =
-            others.map(|id| async move { Some((id, self.ask(raft, id, body, within).await.ok()?)) }).collect();
-        futures::future::join_all(asked).await.into_iter().flatten().collect()
+        let requests: Vec<_> =
+            others.map(|id| async move { Some((id, self.ask(raft, id, body, timeout).await.ok()?)) }).collect();
+        futures::future::join_all(requests).await.into_iter().flatten().collect()
     }
 
-    /// Answers an encoded request with `run`. Returns `None` if it has another opcode.
+    /// Answers an encoded request with `handler`. Returns `None` if it has another opcode.
     pub(crate) fn answer(
         &self,
         request: &[u8],
-        run: impl FnOnce(Q) -> Result<R, String>,
+        handler: impl FnOnce(Q) -> Result<R, String>,
     ) -> Option<Result<Bytes, String>> {
         let body = request.strip_prefix(&[self.0])?;
-        Some(Q::from_bytes(body).and_then(run).map(|response| response.to_bytes().into()))
+        Some(Q::from_bytes(body).and_then(handler).map(|response| response.to_bytes().into()))
     }
 
     pub(crate) fn encode(&self, body: &Q) -> Bytes {
@@ -79,9 +79,9 @@ impl<Q: Wire, R: Wire> Opcode<Q, R> {
     }
 }
 
-impl<Q: Wire> Opcode<Q, ()> {
+impl<Q: WireFormat> Opcode<Q, ()> {
     /// Like [`answer`](Self::answer), for a handler that cannot fail.
-    pub(crate) fn receive(&self, request: &[u8], run: impl FnOnce(Q)) -> Option<Result<Bytes, String>> {
-        Some(Q::from_bytes(request.strip_prefix(&[self.0])?).map(run).map(|()| Bytes::new()))
+    pub(crate) fn receive(&self, request: &[u8], handler: impl FnOnce(Q)) -> Option<Result<Bytes, String>> {
+        Some(Q::from_bytes(request.strip_prefix(&[self.0])?).map(handler).map(|()| Bytes::new()))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::error::Exceeded;
+use crate::error::ExceededQuota;
 
 /// How often a node reports its admitted triggers to the other nodes.
 pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
@@ -10,7 +10,7 @@ pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
 const PERIODS: usize = 5;
 
 #[derive(Default)]
-pub(super) struct Meter {
+pub(super) struct QuotaMeter {
     /// The triggers of calls that are in flight, or that wait for the counts of the other nodes.
     in_flight: u64,
     /// The rate of the token bucket. A change of rate refills the bucket, so an excess under the old rate is forgotten.
@@ -21,11 +21,11 @@ pub(super) struct Meter {
     /// The tokens taken on this node since the last report.
     unreported: u64,
     /// The tokens taken on all nodes in the current period. `periods` has those of earlier periods.
-    current: u64,
+    current_period: u64,
     periods: [u64; PERIODS],
 }
 
-impl Meter {
+impl QuotaMeter {
     /// Returns the triggers that calls on this node have reserved.
     pub fn in_flight(&self) -> u64 {
         self.in_flight
@@ -37,17 +37,17 @@ impl Meter {
     }
 
     /// Takes the tokens for `count` triggers. A rate of 0 is unlimited.
-    pub fn take(&mut self, rate: u32, count: u64, now: Duration) -> Result<(), Exceeded> {
+    pub fn take_tokens(&mut self, rate: u32, count: u64, now: Duration) -> Result<(), ExceededQuota> {
         if rate == 0 {
             return Ok(());
         }
-        self.fill(rate, now);
+        self.refill(rate, now);
         // One token admits a call of any size. Otherwise a call that is larger than the rate would never pass.
         if self.tokens < 1.0 {
             let rate = f64::from(self.rate);
             let retry_after = Duration::from_millis(((1.0 - self.tokens) * 1_000.0 / rate).ceil() as u64);
             let used = (rate - self.tokens).ceil() as u64;
-            return Err(Exceeded::Rate { limit: self.rate.into(), used, retry_after });
+            return Err(ExceededQuota::Rate { limit: self.rate.into(), used, retry_after });
         }
         self.spend(count);
         self.unreported += count;
@@ -55,20 +55,20 @@ impl Meter {
     }
 
     /// Releases the reservation of a finished call.
-    pub fn answered(&mut self, count: u64) {
+    pub fn release(&mut self, count: u64) {
         self.in_flight -= count;
     }
 
     /// Records that another node admitted `count` triggers under this rate.
-    pub fn taken_elsewhere(&mut self, rate: u32, count: u64, now: Duration) {
-        self.fill(rate, now);
+    pub fn record_remote_use(&mut self, rate: u32, count: u64, now: Duration) {
+        self.refill(rate, now);
         self.spend(count);
     }
 
     /// Ends a report period. Returns the rate, and the tokens that this node took in the period.
     pub fn end_period(&mut self) -> (u32, u64) {
         self.periods.rotate_right(1);
-        self.periods[0] = std::mem::take(&mut self.current);
+        self.periods[0] = std::mem::take(&mut self.current_period);
         (self.rate, std::mem::take(&mut self.unreported))
     }
 
@@ -78,16 +78,17 @@ impl Meter {
         (self.periods.iter().sum::<u64>() as f64 / seconds).ceil() as u32
     }
 
-    fn fill(&mut self, rate: u32, now: Duration) {
-        let full = f64::from(rate);
-        let filled = self.tokens + full * now.saturating_sub(self.filled_at).as_secs_f64();
-        self.tokens = if rate == self.rate { filled.min(full) } else { full };
-        (self.rate, self.filled_at) = (rate, now.max(self.filled_at));
+    fn refill(&mut self, rate: u32, now: Duration) {
+        let capacity = f64::from(rate);
+        let filled = self.tokens + capacity * now.saturating_sub(self.filled_at).as_secs_f64();
+        self.tokens = if rate == self.rate { filled.min(capacity) } else { capacity };
+        self.rate = rate;
+        self.filled_at = now.max(self.filled_at);
     }
 
     fn spend(&mut self, count: u64) {
         self.tokens -= count as f64;
-        self.current = self.current.saturating_add(count);
+        self.current_period = self.current_period.saturating_add(count);
     }
 }
 
@@ -98,15 +99,15 @@ mod tests {
     /// Fails if reports are ignored or an excess is forgotten: three nodes would admit up to three times the rate.
     #[test]
     fn three_busy_nodes_keep_the_rate_on_average() {
-        let mut nodes: [Meter; 3] = Default::default();
+        let mut nodes: [QuotaMeter; 3] = Default::default();
         let mut admitted = 0;
         for ms in 0..100_000 {
             let now = Duration::from_millis(ms);
             for node in 0..3 {
-                admitted += u32::from(nodes[node].take(100, 1, now).is_ok());
+                admitted += u32::from(nodes[node].take_tokens(100, 1, now).is_ok());
                 if (ms + 250 * node as u64).is_multiple_of(800) {
                     let (rate, count) = nodes[node].end_period();
-                    [1, 2].into_iter().for_each(|other| nodes[(node + other) % 3].taken_elsewhere(rate, count, now));
+                    [1, 2].into_iter().for_each(|other| nodes[(node + other) % 3].record_remote_use(rate, count, now));
                 }
             }
         }
@@ -115,10 +116,10 @@ mod tests {
 
     #[test]
     fn a_large_call_passes_and_is_paid_off_until_the_rate_changes() {
-        let mut meter = Meter::default();
-        assert_eq!(meter.take(10, 1_000, Duration::ZERO), Ok(()));
-        let exceeded = Exceeded::Rate { limit: 10, used: 990, retry_after: Duration::from_millis(98_100) };
-        assert_eq!(meter.take(10, 1, Duration::from_secs(1)), Err(exceeded));
-        assert_eq!(meter.take(5, 1, Duration::from_secs(1)), Ok(()));
+        let mut meter = QuotaMeter::default();
+        assert_eq!(meter.take_tokens(10, 1_000, Duration::ZERO), Ok(()));
+        let exceeded = ExceededQuota::Rate { limit: 10, used: 990, retry_after: Duration::from_millis(98_100) };
+        assert_eq!(meter.take_tokens(10, 1, Duration::from_secs(1)), Err(exceeded));
+        assert_eq!(meter.take_tokens(5, 1, Duration::from_secs(1)), Ok(()));
     }
 }

@@ -3,6 +3,13 @@
 //! A leader checks both before it proposes. It first reserves a call's triggers, and then checks that they fit beside
 //! the pending triggers of all partitions and the reservations of all nodes, which `pending` counts. For the rate,
 //! every node keeps a token bucket for the whole cluster and reports its use to the other nodes.
+//!
+//! ```text
+//! pending_max = 100, and 90 triggers are pending:
+//!   a call with 20                          rejected: it can never fit
+//!   a call with 6                           admitted, and reserves 6 until its command has a reply
+//!   another call with 6, at the same time   undecided: it waits, because the first call may still fail
+//! ```
 
 mod meter;
 mod pending;
@@ -17,52 +24,52 @@ use scheduler::store::{Read, StoreError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::at::Queries;
 use super::protocol::{self, NamespaceUse, QuotaReport};
-use crate::error::{Error, Exceeded};
+use super::queries::QueryRouter;
+use crate::error::{Error, ExceededQuota};
 use crate::partition::{Partition, Replica};
-use crate::replica::machine::Adapter;
+use crate::replica::machine::PartitionMachine;
 use crate::time::clock::Clock;
-use meter::{Meter, REPORT_EVERY};
-use pending::Counts;
+use meter::{QuotaMeter, REPORT_EVERY};
+use pending::PendingCounts;
 
-pub(crate) use pending::LeaderQuery;
+pub(crate) use pending::LeaderUsageQuery;
 pub use pending::PendingQuery;
 
 /// How long a call at the limit waits to learn whether the calls before it leave room.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
 /// How often the first waiting call asks whether the calls on other nodes have left room.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const RECOUNT_EVERY: Duration = Duration::from_millis(5);
 
 /// The quota usage of each namespace, as far as this node knows. Clones share it.
 #[derive(Clone, Default)]
-pub struct Quotas(Arc<Mutex<BTreeMap<String, Arc<Usage>>>>);
+pub struct Quotas(Arc<Mutex<BTreeMap<String, Arc<NamespaceUsage>>>>);
 
 /// The usage of one namespace.
 #[derive(Default)]
-struct Usage {
-    meter: Mutex<Meter>,
+struct NamespaceUsage {
+    meter: Mutex<QuotaMeter>,
     /// Notified when an admitted call finishes.
-    answered: Notify,
-    /// Queues the calls that wait for `answered`, so that a notification wakes only the first.
-    line: tokio::sync::Mutex<()>,
+    call_finished: Notify,
+    /// Queues the calls that wait for `call_finished`, so that a notification wakes only the first.
+    wait_queue: tokio::sync::Mutex<()>,
     /// Locked while the partitions are asked, so that the calls that wait share the next round.
-    asking: tokio::sync::Mutex<()>,
+    count_lock: tokio::sync::Mutex<()>,
     /// The result of the latest round.
-    counts: Mutex<Option<Arc<Counts>>>,
+    counts: Mutex<Option<Arc<PendingCounts>>>,
 }
 
 /// The quota reserved for one call's triggers, until they count as pending or turn out not to be new.
 #[derive(Default)]
 #[must_use = "the reserved quota is released when this is dropped"]
-pub struct Admission(Option<(Arc<Usage>, u64)>);
+pub struct QuotaReservation(Option<(Arc<NamespaceUsage>, u64)>);
 
 /// The inputs of a quota check.
 pub(crate) struct QuotaCheck<'a> {
     /// The id of this node.
     pub node: u64,
     pub quotas: &'a Quotas,
-    pub queries: &'a Queries,
+    pub queries: &'a QueryRouter,
     pub clock: &'a Clock,
     pub partitions: &'a [Partition],
     pub partition: &'a Replica,
@@ -80,12 +87,16 @@ impl Quotas {
 
     /// Applies the report of another node.
     pub(crate) fn receive(&self, report: QuotaReport, now: Duration) {
-        for taken in report.namespaces {
-            self.usage(&taken.namespace).meter.lock().taken_elsewhere(taken.schedules_per_second, taken.count, now);
+        for remote_use in report.namespaces {
+            self.usage(&remote_use.namespace).meter.lock().record_remote_use(
+                remote_use.schedules_per_second,
+                remote_use.count,
+                now,
+            );
         }
     }
 
-    fn report(&self) -> QuotaReport {
+    fn take_report(&self) -> QuotaReport {
         let mut report = QuotaReport::default();
         for (namespace, usage) in self.0.lock().iter() {
             let (schedules_per_second, count) = usage.meter.lock().end_period();
@@ -96,10 +107,10 @@ impl Quotas {
         report
     }
 
-    fn usage(&self, namespace: &str) -> Arc<Usage> {
-        let mut all = self.0.lock();
-        let known = all.get(namespace).cloned();
-        known.unwrap_or_else(|| all.entry(namespace.to_owned()).or_default().clone())
+    fn usage(&self, namespace: &str) -> Arc<NamespaceUsage> {
+        let mut by_namespace = self.0.lock();
+        let known = by_namespace.get(namespace).cloned();
+        known.unwrap_or_else(|| by_namespace.entry(namespace.to_owned()).or_default().clone())
     }
 }
 
@@ -110,67 +121,74 @@ impl QuotaCheck<'_> {
         &self,
         schedules_max: u64,
         count_new: &(impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync),
-    ) -> Result<Admission, Error> {
+    ) -> Result<QuotaReservation, Error> {
         if self.settings.pending_max == 0 && self.settings.schedules_per_second == 0 {
-            return Ok(Admission::default());
+            return Ok(QuotaReservation::default());
         }
         let usage = self.quotas.usage(self.namespace);
-        let (mut count, mut place_in_line) = (self.partition.find_local(count_new)?, None);
+        let mut count = self.partition.find_local(count_new)?;
+        let mut queue_head = None;
         let arrived = Instant::now();
         let deadline = arrived + DECIDED_WITHIN;
         while count > 0 {
-            let answered = usage.answered.notified();
+            let call_finished = usage.call_finished.notified();
             let counts = usage.counts.lock().clone();
             let exceeded = match self.reserve(&usage, counts.as_deref(), count) {
-                Ok((admission, earlier)) => {
-                    place_in_line = None;
-                    let fits = self.confirm(&usage, earlier, count, deadline).await?;
-                    let (rate, schedules) = (self.settings.schedules_per_second, count.min(schedules_max));
-                    match fits.and_then(|()| usage.meter.lock().take(rate, schedules, self.clock.mono())) {
-                        Ok(()) => return Ok(admission),
+                Ok((reservation, reserved_earlier)) => {
+                    queue_head = None;
+                    let fits = self.confirm(&usage, reserved_earlier, count, deadline).await?;
+                    let rate = self.settings.schedules_per_second;
+                    let schedules = count.min(schedules_max);
+                    match fits.and_then(|()| usage.meter.lock().take_tokens(rate, schedules, self.clock.mono())) {
+                        Ok(()) => return Ok(reservation),
                         Err(exceeded) => exceeded,
                     }
                 }
                 Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.is_exact_since(arrived)) => exceeded,
                 Err(_) => {
-                    self.counts(&usage, arrived, count).await?;
+                    self.recent_counts(&usage, arrived, count).await?;
                     continue;
                 }
             };
-            let may_wait = matches!(exceeded, Exceeded::Undecided { .. }) && Instant::now() < deadline;
+            let may_wait = matches!(exceeded, ExceededQuota::Undecided { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
-            let new = if may_wait {
+            let recounted = if may_wait {
                 self.partition.find_local(count_new)?
             } else {
-                place_in_line = None;
+                queue_head = None;
                 self.partition.find(count_new).await?
             };
-            if new < count {
-                count = new;
+            if recounted < count {
+                count = recounted;
             } else if !may_wait {
                 return Err(Error::QuotaExceeded { namespace: self.namespace.to_owned(), exceeded });
-            } else if place_in_line.is_none() {
-                place_in_line = timeout_at(deadline, usage.line.lock()).await.ok();
+            } else if queue_head.is_none() {
+                queue_head = timeout_at(deadline, usage.wait_queue.lock()).await.ok();
             } else {
-                let _ = timeout(LOOK_EVERY, answered).await;
-                self.counts(&usage, Instant::now(), count).await?;
+                let _ = timeout(RECOUNT_EVERY, call_finished).await;
+                self.recent_counts(&usage, Instant::now(), count).await?;
             }
         }
-        Ok(Admission::default())
+        Ok(QuotaReservation::default())
     }
 
     /// Reserves `count` triggers, unless the latest counts leave no room for them. Also returns the triggers that
     /// earlier calls on this node have reserved.
-    fn reserve(&self, usage: &Arc<Usage>, counts: Option<&Counts>, count: u64) -> Result<(Admission, u64), Exceeded> {
+    fn reserve(
+        &self,
+        usage: &Arc<NamespaceUsage>,
+        counts: Option<&PendingCounts>,
+        count: u64,
+    ) -> Result<(QuotaReservation, u64), ExceededQuota> {
         // Count under the lock. A trigger becomes pending before its admission ends, so at least one of the two numbers
         // includes it.
         let mut meter = usage.meter.lock();
-        let earlier = meter.in_flight();
+        let reserved_earlier = meter.in_flight();
         if let Some(counts) = counts {
-            self.check(self.pending(counts), counts.reserved_ahead + earlier, count)?;
+            self.check_fits(self.pending(counts), counts.reserved_ahead + reserved_earlier, count)?;
         }
         meter.reserve(count);
-        Ok((Admission(Some((usage.clone(), count))), earlier))
+        Ok((QuotaReservation(Some((usage.clone(), count))), reserved_earlier))
     }
 
     /// Checks a reservation against counts that are newer than it. So of two calls on different nodes, at least one
@@ -178,72 +196,81 @@ impl QuotaCheck<'_> {
     /// release its own.
     async fn confirm(
         &self,
-        usage: &Usage,
-        earlier: u64,
+        usage: &NamespaceUsage,
+        reserved_earlier: u64,
         count: u64,
         deadline: Instant,
-    ) -> Result<Result<(), Exceeded>, Error> {
+    ) -> Result<Result<(), ExceededQuota>, Error> {
         if self.settings.pending_max == 0 {
             return Ok(Ok(()));
         }
         loop {
-            let counts = self.counts(usage, Instant::now(), 0).await?;
+            let counts = self.recent_counts(usage, Instant::now(), 0).await?;
             let (pending, ahead) = {
                 let meter = usage.meter.lock();
-                (self.pending(&counts), counts.reserved_ahead + earlier.min(meter.in_flight() - count))
+                (self.pending(&counts), counts.reserved_ahead + reserved_earlier.min(meter.in_flight() - count))
             };
-            let fits = self.check(pending, ahead + counts.reserved_behind, count);
-            if fits.is_ok() || self.check(pending, ahead, count).is_err() || Instant::now() >= deadline {
+            let fits = self.check_fits(pending, ahead + counts.reserved_behind, count);
+            if fits.is_ok() || self.check_fits(pending, ahead, count).is_err() || Instant::now() >= deadline {
                 return Ok(fits);
             }
         }
     }
 
     /// Returns counts that are recent enough to decide about the reservations at `since`, and `count` more triggers.
-    async fn counts(&self, usage: &Usage, since: Instant, count: u64) -> Result<Arc<Counts>, Error> {
-        let _asking = usage.asking.lock().await;
+    async fn recent_counts(
+        &self,
+        usage: &NamespaceUsage,
+        since: Instant,
+        count: u64,
+    ) -> Result<Arc<PendingCounts>, Error> {
+        let _counting = usage.count_lock.lock().await;
         loop {
             let latest = usage.counts.lock().clone();
-            let known = latest.as_deref().map_or(0, |it| self.pending(it) + it.reserved_ahead + it.reserved_behind);
-            let headroom = self.settings.pending_max.saturating_sub(known + usage.meter.lock().in_flight() + count);
-            if let Some(counts) = latest.as_ref().filter(|counts| counts.suffice(since, headroom)) {
+            let used = latest
+                .as_deref()
+                .map_or(0, |counts| self.pending(counts) + counts.reserved_ahead + counts.reserved_behind);
+            let headroom = self.settings.pending_max.saturating_sub(used + usage.meter.lock().in_flight() + count);
+            if let Some(counts) = latest.as_ref().filter(|counts| counts.are_recent_enough(since, headroom)) {
                 return Ok(counts.clone());
             }
-            let counts = Counts::ask(self, headroom, latest.as_deref()).await?;
+            let counts = PendingCounts::collect(self, headroom, latest.as_deref()).await?;
             *usage.counts.lock() = Some(Arc::new(counts));
         }
     }
 
-    fn pending(&self, counts: &Counts) -> u64 {
+    fn pending(&self, counts: &PendingCounts) -> u64 {
         counts.total(self.partitions, self.namespace)
     }
 
     /// Checks that `count` triggers fit beside the pending and the reserved ones.
-    fn check(&self, pending: u64, reserved: u64, count: u64) -> Result<(), Exceeded> {
+    fn check_fits(&self, pending: u64, reserved: u64, count: u64) -> Result<(), ExceededQuota> {
         match self.settings.pending_max {
             0 => Ok(()),
-            limit if pending + count > limit => Err(Exceeded::Pending { limit, used: pending }),
-            limit if pending + reserved + count > limit => Err(Exceeded::Undecided { limit, used: pending + reserved }),
+            limit if pending + count > limit => Err(ExceededQuota::Pending { limit, used: pending }),
+            limit if pending + reserved + count > limit => {
+                Err(ExceededQuota::Undecided { limit, used: pending + reserved })
+            }
             _ => Ok(()),
         }
     }
 }
 
-impl Drop for Admission {
+impl Drop for QuotaReservation {
     fn drop(&mut self) {
         if let Some((usage, count)) = &self.0 {
-            usage.meter.lock().answered(*count);
-            usage.answered.notify_waiters();
+            usage.meter.lock().release(*count);
+            usage.call_finished.notify_waiters();
         }
     }
 }
 
 /// Reports this node's admitted triggers to the other nodes, until dropped. Sends nothing while no namespace uses a
 /// rate quota.
-pub async fn report(quotas: Quotas, raft: raft::Node<Adapter>) {
+pub async fn send_reports(quotas: Quotas, raft: raft::Node<PartitionMachine>) {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
-        let report = quotas.report();
+        let report = quotas.take_report();
         if report.namespaces.is_empty() {
             continue;
         }

@@ -22,12 +22,12 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::{QuotaCheck, Quotas};
-use crate::cluster::at::{NodeQuery, Query};
+use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::partition::{Partition, Replica};
 
 /// A namespace is near its limit if it has room for fewer triggers than this.
-const NEAR: u64 = 20_000;
+const NEAR_LIMIT_HEADROOM: u64 = 20_000;
 /// The longest time for which counts are reused.
 const AGE_MAX: Duration = Duration::from_millis(500);
 /// Counts are reused for as long as a namespace that grows by this many triggers per millisecond stays in its quota.
@@ -54,7 +54,7 @@ impl Query for PendingQuery {
 
 /// Asks a node for its use of a namespace's `pending_max`.
 #[derive(prost::Message)]
-pub(crate) struct LeaderQuery {
+pub(crate) struct LeaderUsageQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
@@ -68,7 +68,7 @@ pub(crate) struct LeaderUsage {
     reserved: u64,
 }
 
-impl NodeQuery for LeaderQuery {
+impl NodeQuery for LeaderUsageQuery {
     const NAME: &'static str = "quota.leader";
     type Response = LeaderUsage;
     type State = (Quotas, Vec<Partition>);
@@ -78,15 +78,16 @@ impl NodeQuery for LeaderQuery {
         // Read the reservations first, because a trigger becomes pending before its reservation ends.
         let reserved = quotas.usage(&self.namespace).meter.lock().in_flight();
         let led = partitions.iter().filter(|partition| partition.leads() && partition.has_caught_up());
-        let pending = led.filter_map(|it| Some((it.number(), it.pending(&self.namespace)?))).collect();
+        let pending =
+            led.filter_map(|partition| Some((partition.number(), partition.pending(&self.namespace)?))).collect();
         Ok(LeaderUsage { pending, reserved })
     }
 }
 
 /// The counts of one namespace in each partition, from one round of queries.
-pub(super) struct Counts {
-    begun: Instant,
-    parts: Vec<Part>,
+pub(super) struct PendingCounts {
+    started_at: Instant,
+    by_partition: Vec<PartitionCount>,
     /// Whether the other leaders were asked.
     is_exact: bool,
     /// The reservations of the nodes with lower ids than this one.
@@ -96,90 +97,102 @@ pub(super) struct Counts {
 }
 
 #[derive(Clone, Copy)]
-struct Part {
+struct PartitionCount {
     pending: u64,
     /// Whether the count comes from a complete replica on this node.
     is_here: bool,
 }
 
-impl Counts {
-    /// Asks all partitions. One that does not respond keeps its count from `before`, and is an error without one.
+impl PendingCounts {
+    /// Asks all partitions. One that does not respond keeps its count from `previous`, and is an error without one.
     /// `headroom` is the estimated number of triggers that the quota still allows.
-    pub async fn ask(asked: &QuotaCheck<'_>, headroom: u64, before: Option<&Counts>) -> Result<Counts, Error> {
-        let QuotaCheck { node, queries, partitions, namespace, .. } = *asked;
-        if let Some(next) = before.filter(|before| !before.is_all_here()).map(|before| before.begun + ROUND_EVERY_MIN)
+    pub async fn collect(
+        check: &QuotaCheck<'_>,
+        headroom: u64,
+        previous: Option<&PendingCounts>,
+    ) -> Result<PendingCounts, Error> {
+        let QuotaCheck { node, queries, partitions, namespace, .. } = *check;
+        if let Some(next) =
+            previous.filter(|previous| !previous.is_all_here()).map(|previous| previous.started_at + ROUND_EVERY_MIN)
             && next > Instant::now()
         {
             tokio::time::sleep_until(next).await;
         }
-        let (begun, is_exact) = (Instant::now(), headroom < NEAR);
-        let (mut reported, mut reserved_ahead, mut reserved_behind) = (BTreeMap::new(), 0, 0);
+        let started_at = Instant::now();
+        let is_exact = headroom < NEAR_LIMIT_HEADROOM;
+        let mut reported = BTreeMap::new();
+        let mut reserved_ahead = 0;
+        let mut reserved_behind = 0;
         if is_exact {
-            for (leader, usage) in ask_leaders(asked).await {
+            for (leader, usage) in ask_leaders(check).await {
                 *(if leader < node { &mut reserved_ahead } else { &mut reserved_behind }) += usage.reserved;
                 reported.extend(usage.pending);
             }
         }
-        let (query, mut parts) = (&PendingQuery { namespace: namespace.to_owned() }, Vec::new());
+        let query = &PendingQuery { namespace: namespace.to_owned() };
+        let mut by_partition = Vec::new();
         for partition in partitions {
             let reported = reported.get(&partition.number()).copied();
-            let is_here = reported.is_none() && partition.complete().is_some();
-            let earlier = before.map(|before| before.parts[partition.number() as usize].pending);
+            let is_here = reported.is_none() && partition.complete_replica().is_some();
+            let previous_count = previous.map(|previous| previous.by_partition[partition.number() as usize].pending);
             // A replica that has halted here still has its last count.
-            let known = earlier.or_else(|| partition.pending(namespace));
-            let within = ANSWER_WITHIN.saturating_sub(known.map_or(Duration::ZERO, |_| begun.elapsed()));
-            parts.push(async move {
-                let pending = match (reported, known) {
+            let last_known = previous_count.or_else(|| partition.pending(namespace));
+            let time_left = ANSWER_WITHIN.saturating_sub(last_known.map_or(Duration::ZERO, |_| started_at.elapsed()));
+            by_partition.push(async move {
+                let pending = match (reported, last_known) {
                     (Some(reported), _) => reported,
-                    (None, Some(known)) if !is_here && !partition.has_leader() => known,
-                    _ => queries.at(partition, query, within).await.or_else(|error| known.ok_or(error))?,
+                    (None, Some(last_known)) if !is_here && !partition.has_leader() => last_known,
+                    _ => queries
+                        .query_partition(partition, query, time_left)
+                        .await
+                        .or_else(|error| last_known.ok_or(error))?,
                 };
-                Ok::<_, Error>(Part { pending, is_here })
+                Ok::<_, Error>(PartitionCount { pending, is_here })
             });
         }
-        let parts = futures::future::try_join_all(parts).await?;
-        Ok(Counts { begun, parts, is_exact, reserved_ahead, reserved_behind })
+        let by_partition = futures::future::try_join_all(by_partition).await?;
+        Ok(PendingCounts { started_at, by_partition, is_exact, reserved_ahead, reserved_behind })
     }
 
     /// Returns whether the other leaders were asked after `since`.
     pub fn is_exact_since(&self, since: Instant) -> bool {
-        self.is_exact && self.begun >= since
+        self.is_exact && self.started_at >= since
     }
 
     /// Returns whether the counts suffice to decide about the reservations at `since`. `headroom` is the number of
     /// triggers that the quota allows beyond them.
-    pub fn suffice(&self, since: Instant, headroom: u64) -> bool {
-        if headroom < NEAR {
+    pub fn are_recent_enough(&self, since: Instant, headroom: u64) -> bool {
+        if headroom < NEAR_LIMIT_HEADROOM {
             return self.is_exact_since(since);
         }
         let age_max = if self.is_all_here() { AGE_MAX } else { Duration::from_millis(headroom / GROWTH_PER_MS) };
-        self.begun + age_max.min(AGE_MAX) >= since
+        self.started_at + age_max.min(AGE_MAX) >= since
     }
 
     /// Returns the total, with the current counts of the replicas on this node.
     pub fn total(&self, partitions: &[Partition], namespace: &str) -> u64 {
-        let count = |(partition, part): (&Partition, &Part)| {
+        let count = |(partition, part): (&Partition, &PartitionCount)| {
             let current = if part.is_here || partition.leads() { partition.pending(namespace) } else { None };
             current.unwrap_or(part.pending)
         };
-        partitions.iter().zip(&self.parts).map(count).sum()
+        partitions.iter().zip(&self.by_partition).map(count).sum()
     }
 
     fn is_all_here(&self) -> bool {
-        self.parts.iter().all(|part| part.is_here)
+        self.by_partition.iter().all(|part| part.is_here)
     }
 }
 
 /// Returns the usage of each other node that leads a partition. Leaves out a node that does not respond, or whose
 /// release lacks the query.
-async fn ask_leaders(asked: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
+async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
     let mut leaders: BTreeSet<u64> =
-        asked.partitions.iter().filter(|it| it.has_leader()).filter_map(Partition::leader).collect();
-    leaders.remove(&asked.node);
+        check.partitions.iter().filter(|partition| partition.has_leader()).filter_map(Partition::leader).collect();
+    leaders.remove(&check.node);
     let mut answers = Vec::new();
     for leader in leaders {
-        let query = LeaderQuery { namespace: asked.namespace.to_owned() };
-        let answer = timeout(ANSWER_WITHIN, asked.queries.at_node(leader, asked.partition, query));
+        let query = LeaderUsageQuery { namespace: check.namespace.to_owned() };
+        let answer = timeout(ANSWER_WITHIN, check.queries.query_node(leader, check.partition, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });
     }
     futures::future::join_all(answers).await.into_iter().flatten().collect()

@@ -2,6 +2,9 @@
 //!
 //! Dispatchers count by minute, and hand their minutes over on request and at the end of their term. The sum over all
 //! nodes therefore does not depend on changes of leaders.
+//!
+//! A topic's **evidence** is the few minutes that show its speed and its latest outcomes. They outlast the retention,
+//! so the speed of a topic that runs once a night is still known the next night.
 
 mod summary;
 #[cfg(test)]
@@ -15,17 +18,17 @@ use scheduler::dispatcher::{MinuteActivity, Topic};
 use scheduler::time::{Delay, Timestamp};
 
 use super::canary;
-pub use summary::{Recent, Speed, Summary};
+pub use summary::{ActivitySummary, ExecutorSpeed, RecentActivity};
 
 /// How long every minute is kept, with its errors.
-pub const KEPT: Delay = Delay::from_secs(6 * 3_600);
+pub const RETENTION: Delay = Delay::from_secs(6 * 3_600);
 /// The interval between the samples of waiting triggers.
 pub const SAMPLE_MS: u64 = 10_000;
 
 /// The limits for all topics together. The minutes that are a topic's evidence come on top.
-const LIMITS: Limits = Limits { topics: 20_000, minutes: 131_072, errors: 20_000 };
+const LIMITS: HistoryLimits = HistoryLimits { topics: 20_000, minutes: 131_072, errors: 20_000 };
 
-struct Limits {
+struct HistoryLimits {
     topics: usize,
     minutes: usize,
     errors: usize,
@@ -33,13 +36,13 @@ struct Limits {
 
 /// The minutes of all topics. Clones share them.
 #[derive(Clone, Debug)]
-pub struct History {
+pub struct ActivityHistory {
     began: Timestamp,
-    topics: Arc<Mutex<BTreeMap<Name, TopicHistory>>>,
+    topics: Arc<Mutex<BTreeMap<TopicName, TopicHistory>>>,
 }
 
 /// A namespace and a topic.
-type Name = (Arc<str>, Arc<str>);
+type TopicName = (Arc<str>, Arc<str>);
 
 #[derive(Debug, Default)]
 struct TopicHistory {
@@ -49,9 +52,9 @@ struct TopicHistory {
     complete_from_ms: u64,
 }
 
-impl History {
-    pub fn new(began: Timestamp) -> History {
-        History { began, topics: Arc::default() }
+impl ActivityHistory {
+    pub fn new(began: Timestamp) -> ActivityHistory {
+        ActivityHistory { began, topics: Arc::default() }
     }
 
     /// Adds the minutes of a dispatcher.
@@ -74,16 +77,17 @@ impl History {
             return;
         }
         let mut topics = self.topics.lock();
-        let known = &mut topics.entry((namespace, topic)).or_default().minutes;
-        minutes.into_iter().for_each(|minute| insert(known, minute));
+        let stored = &mut topics.entry((namespace, topic)).or_default().minutes;
+        minutes.into_iter().for_each(|minute| insert_minute(stored, minute));
     }
 
     /// Returns the time from which a topic's minutes are complete, and those minutes.
     pub fn minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<MinuteActivity>) {
         let topics = self.topics.lock();
-        let found = topics.get(&(namespace.into(), topic.into()));
-        let from_ms = start_before(now, KEPT).max(found.map_or(0, |found| found.complete_from_ms));
-        let minutes = found.into_iter().flat_map(|found| &found.minutes).filter(|minute| minute.start_ms >= from_ms);
+        let history = topics.get(&(namespace.into(), topic.into()));
+        let from_ms = start_before(now, RETENTION).max(history.map_or(0, |history| history.complete_from_ms));
+        let minutes =
+            history.into_iter().flat_map(|history| &history.minutes).filter(|minute| minute.start_ms >= from_ms);
         (Timestamp::from_millis(from_ms), minutes.cloned().collect())
     }
 
@@ -93,10 +97,12 @@ impl History {
     }
 
     /// Returns a summary of each topic in the wanted namespaces.
-    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<Summary> {
+    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<ActivitySummary> {
         let topics = self.topics.lock();
         let wanted = topics.iter().filter(|((namespace, _), _)| is_wanted(namespace));
-        wanted.map(|((namespace, topic), history)| Summary::of(namespace, topic, &history.minutes)).collect()
+        wanted
+            .map(|((namespace, topic), history)| ActivitySummary::from_minutes(namespace, topic, &history.minutes))
+            .collect()
     }
 
     /// Drops what is too old, and then the oldest figures of the topics that exceed an equal share of the limits.
@@ -104,20 +110,21 @@ impl History {
         self.trim_to(now, &LIMITS);
     }
 
-    fn trim_to(&self, now: Timestamp, limits: &Limits) {
-        let (mut topics, kept_ms) = (self.topics.lock(), start_before(now, KEPT));
+    fn trim_to(&self, now: Timestamp, limits: &HistoryLimits) {
+        let mut topics = self.topics.lock();
+        let retained_from_ms = start_before(now, RETENTION);
         if topics.len() > limits.topics {
-            let last = |(name, history): (&Name, &TopicHistory)| {
+            let by_last_minute = |(name, history): (&TopicName, &TopicHistory)| {
                 (history.minutes.last().map(|minute| minute.start_ms), name.clone())
             };
-            let mut by_age: Vec<_> = topics.iter().map(last).collect();
+            let mut by_age: Vec<_> = topics.iter().map(by_last_minute).collect();
             by_age.sort_unstable();
             by_age[..by_age.len() - limits.topics].iter().for_each(|(_, name)| _ = topics.remove(name));
         }
-        let kept = || topics.values().map(|history| from(&history.minutes, kept_ms));
-        let minutes_max = share(kept().map(<[MinuteActivity]>::len).collect(), limits.minutes);
+        let kept = || topics.values().map(|history| minutes_since(&history.minutes, retained_from_ms));
+        let minutes_max = fair_size_limit(kept().map(<[MinuteActivity]>::len).collect(), limits.minutes);
         let errors = |minutes: &[MinuteActivity]| minutes.iter().map(|minute| minute.errors.len()).sum();
-        let errors_max = share(kept().map(errors).collect(), limits.errors);
+        let errors_max = fair_size_limit(kept().map(errors).collect(), limits.errors);
         topics.retain(|_, history| {
             history.trim(now, minutes_max, errors_max);
             !history.minutes.is_empty()
@@ -127,13 +134,13 @@ impl History {
 
 impl TopicHistory {
     fn trim(&mut self, now: Timestamp, minutes_max: usize, mut errors_left: usize) {
-        let kept = from(&self.minutes, start_before(now, KEPT));
+        let kept = minutes_since(&self.minutes, start_before(now, RETENTION));
         if let Some(dropped) = kept.iter().rev().nth(minutes_max) {
             self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + MinuteActivity::MS);
         }
-        let from_ms = start_before(now, KEPT).max(self.complete_from_ms);
+        let from_ms = start_before(now, RETENTION).max(self.complete_from_ms);
         if self.minutes.first().is_some_and(|first| first.start_ms < from_ms) {
-            let evidence = summary::evidence(&self.minutes);
+            let evidence = summary::evidence_starts(&self.minutes);
             self.minutes.retain(|minute| minute.start_ms >= from_ms || evidence.contains(&minute.start_ms));
         }
         self.minutes.shrink_to(self.minutes.len() + self.minutes.len() / 4);
@@ -150,10 +157,10 @@ impl TopicHistory {
 }
 
 /// Adds a minute to a list that is in order.
-pub fn insert(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) {
-    match minutes.binary_search_by_key(&minute.start_ms, |known| known.start_ms) {
-        Ok(place) => minutes[place].add(minute),
-        Err(place) => minutes.insert(place, minute),
+pub fn insert_minute(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) {
+    match minutes.binary_search_by_key(&minute.start_ms, |stored| stored.start_ms) {
+        Ok(index) => minutes[index].add(minute),
+        Err(index) => minutes.insert(index, minute),
     }
 }
 
@@ -162,15 +169,15 @@ fn start_before(now: Timestamp, age: Delay) -> u64 {
     now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(MinuteActivity::MS)
 }
 
-fn from(minutes: &[MinuteActivity], start_ms: u64) -> &[MinuteActivity] {
+fn minutes_since(minutes: &[MinuteActivity], start_ms: u64) -> &[MinuteActivity] {
     &minutes[minutes.partition_point(|minute| minute.start_ms < start_ms)..]
 }
 
 /// Returns the largest size to which all `sizes` can be cut so that their sum is at most `total`.
-fn share(mut sizes: Vec<usize>, mut total: usize) -> usize {
+fn fair_size_limit(mut sizes: Vec<usize>, mut total: usize) -> usize {
     sizes.sort_unstable();
-    for (place, size) in sizes.iter().enumerate() {
-        let share = total / (sizes.len() - place);
+    for (index, size) in sizes.iter().enumerate() {
+        let share = total / (sizes.len() - index);
         if *size > share {
             return share;
         }

@@ -1,13 +1,15 @@
 //! Derives a topic's speed, run time and failures from its minutes.
 //!
-//! Evidence lasts until newer evidence replaces it, so every period ends at the topic's latest attempt, and not now.
+//! A topic may be idle for a day, and its figures must still be known then. So every period ends at the topic's latest
+//! attempt, and not now. A minute is **saturated** if the executors were full for at least half of its attempts. Only
+//! such minutes show the executors' top speed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 
-/// The period of [`Recent::completed`] and [`Recent::failed`].
+/// The period of [`RecentActivity::completed`] and [`RecentActivity::failed`].
 const OUTCOMES_MS: u64 = 15 * MinuteActivity::MS;
 /// The period that shows the speed: two nights.
 const SPEED_MS: u64 = 50 * 60 * MinuteActivity::MS;
@@ -29,7 +31,7 @@ const ERRORS_MAX: usize = 8;
 
 /// The recent work of a topic in the whole cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Recent {
+pub struct RecentActivity {
     /// The latest attempts that ended, and the sum of their times from dispatch to outcome.
     pub ended: u64,
     pub run_ms: u64,
@@ -38,12 +40,12 @@ pub struct Recent {
     pub failed: u64,
     /// The most frequent error of those attempts, or empty.
     pub error: String,
-    pub speed: Option<Speed>,
+    pub speed: Option<ExecutorSpeed>,
 }
 
 /// The speed that the executors of a topic have shown together.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Speed {
+pub struct ExecutorSpeed {
     /// Attempts per second in which any was in flight.
     pub per_second: f64,
     /// True if work waited for the executors meanwhile. Otherwise they may be able to go faster.
@@ -52,9 +54,9 @@ pub struct Speed {
     pub handlers: u32,
 }
 
-/// One node's part of a [`Recent`]. Nodes exchange it.
+/// One node's part of a [`RecentActivity`]. Nodes exchange it.
 #[derive(Clone, prost::Message)]
-pub struct Summary {
+pub struct ActivitySummary {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -75,9 +77,10 @@ pub struct Summary {
     evidence: Vec<MinuteActivity>,
 }
 
-impl Summary {
-    pub(super) fn of(namespace: &str, topic: &str, minutes: &[MinuteActivity]) -> Summary {
-        let mut summary = Summary { namespace: namespace.into(), topic: topic.into(), ..Summary::default() };
+impl ActivitySummary {
+    pub(super) fn from_minutes(namespace: &str, topic: &str, minutes: &[MinuteActivity]) -> ActivitySummary {
+        let mut summary =
+            ActivitySummary { namespace: namespace.into(), topic: topic.into(), ..ActivitySummary::default() };
         for minute in minutes.iter().rev() {
             if summary.ended < RUN_TIME_ATTEMPTS {
                 summary.ended += minute.ended;
@@ -89,47 +92,50 @@ impl Summary {
             summary.failed += minute.failed;
             minute.errors.iter().for_each(|error| error.clone().add_to(&mut summary.errors, ERRORS_MAX));
         }
-        let evidence = evidence(minutes);
-        let bare = |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), waiting: Vec::new(), ..*minute };
-        summary.evidence = minutes.iter().filter(|minute| evidence.contains(&minute.start_ms)).map(bare).collect();
+        let evidence = evidence_starts(minutes);
+        let without_details =
+            |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), waiting: Vec::new(), ..*minute };
+        summary.evidence =
+            minutes.iter().filter(|minute| evidence.contains(&minute.start_ms)).map(without_details).collect();
         summary
     }
 
     /// Adds the summary of another node.
-    pub fn add(&mut self, other: Summary) {
+    pub fn add(&mut self, other: ActivitySummary) {
         self.ended += other.ended;
         self.run_ms += other.run_ms;
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, usize::MAX));
-        other.evidence.into_iter().for_each(|minute| super::insert(&mut self.evidence, minute));
+        other.evidence.into_iter().for_each(|minute| super::insert_minute(&mut self.evidence, minute));
     }
 
-    pub fn into_recent(self) -> Recent {
+    pub fn into_recent(self) -> RecentActivity {
         let mut latest = MinuteActivity::default();
         latest_outcomes(&self.evidence).for_each(|minute| latest.add(minute.clone()));
         let is_slower =
             latest.ended >= REPLACED_AFTER && latest.run_ms / latest.ended > self.run_ms / self.ended.max(1);
         let (ended, run_ms) = if is_slower { (latest.ended, latest.run_ms) } else { (self.ended, self.run_ms) };
         let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_ms));
-        Recent {
+        RecentActivity {
             ended,
             run_ms,
             completed: if has_begun_to_fail(&self.evidence) { 0 } else { latest.completed },
             failed: latest.failed,
             error: error.unwrap_or_default().error,
-            speed: speed(period(&self.evidence, SPEED_MS), run_ms as f64 / ended.max(1) as f64),
+            speed: estimate_speed(latest_period(&self.evidence, SPEED_MS), run_ms as f64 / ended.max(1) as f64),
         }
     }
 }
 
 /// Returns the minutes from `length_ms` before the latest attempt on.
-fn period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
+fn latest_period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
     let latest = minutes.iter().rfind(|minute| minute.ended + minute.completed + minute.failed > 0);
-    super::from(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
+    super::minutes_since(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
 }
 
 /// Returns the minutes whose outcomes have not been replaced, newest first.
 fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
-    let minutes = period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
+    let minutes =
+        latest_period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
     let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= REPLACED_AFTER;
     minutes.take_while(move |minute| !has_recovered || minute.failed == 0)
@@ -138,16 +144,17 @@ fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteAc
 /// Returns whether the failures since the last success are too many to be the retries of a few bad triggers.
 fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
     let has_no_success = |minute: &&MinuteActivity| minute.completed == 0;
-    let since: u64 = latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
-    let before: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
-    since >= (before + REPLACED_AFTER) * FAILURES_PER_TRIGGER
+    let failures_since_success: u64 =
+        latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
+    let earlier_failures: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
+    failures_since_success >= (earlier_failures + REPLACED_AFTER) * FAILURES_PER_TRIGGER
 }
 
 /// Returns the starts of the minutes that are evidence: the busiest ones, the latest ones with full executors, and
 /// those of the latest outcomes.
-pub(super) fn evidence(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
+pub(super) fn evidence_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
     let mut latest: Vec<&MinuteActivity> =
-        period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
+        latest_period(minutes, SPEED_MS).iter().rev().filter(|minute| minute.ended > 0).collect();
     let saturated = latest.iter().copied().filter(|minute| is_saturated(minute)).take(SATURATED_MINUTES + 1);
     let mut starts: BTreeSet<u64> = saturated.chain(latest_outcomes(minutes)).map(|minute| minute.start_ms).collect();
     latest.sort_by_key(|minute| Reverse(minute.ended));
@@ -161,42 +168,47 @@ fn is_saturated(minute: &MinuteActivity) -> bool {
 
 /// Returns the speed of the latest minutes with full executors, unless a later minute was faster. Without such minutes,
 /// it is that of the fastest minute. `run_ms` is the mean of the latest run times.
-fn speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<Speed> {
+fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpeed> {
     let saturated: Vec<&MinuteActivity> = minutes.iter().filter(|minute| is_saturated(minute)).collect();
     // Speeds of different capacities are not averaged.
     let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
-    let limit = measure(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
+    let limit = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
         .filter(|_| saturated.iter().map(|minute| minute.ended).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
-    // A few attempts say too little to overrule a limit.
+    // A few attempts are not enough to overrule a limit.
     let may_overrule = |minute: &&MinuteActivity| {
         limit
             .and(saturated.last())
             .is_none_or(|last| minute.last_ms > last.last_ms && minute.ended >= SATURATED_ATTEMPTS_MIN)
     };
-    let others = minutes.iter().filter(may_overrule).filter_map(|minute| measure(&[minute], 0, run_ms, false));
+    let others = minutes.iter().filter(may_overrule).filter_map(|minute| measure_speed(&[minute], 0, run_ms, false));
     others.chain(limit).max_by(|one, other| one.per_second.total_cmp(&other.per_second))
 }
 
-/// Returns the speed of some minutes. The time until `counted_ms` belongs to earlier attempts.
-fn measure(minutes: &[&MinuteActivity], mut counted_ms: u64, recent_run_ms: f64, is_limit: bool) -> Option<Speed> {
+/// Returns the speed of some minutes. The time until `counted_until_ms` belongs to earlier attempts.
+fn measure_speed(
+    minutes: &[&MinuteActivity],
+    mut counted_until_ms: u64,
+    recent_run_ms: f64,
+    is_limit: bool,
+) -> Option<ExecutorSpeed> {
     let attempts: u64 = minutes.iter().map(|minute| minute.ended).sum();
     let run_ms: u64 = minutes.iter().map(|minute| minute.run_ms).sum();
     let handlers = minutes.last()?.handlers;
     let mut busy_ms = 0;
     for minute in minutes {
-        let first_ms = minute.first_ms.max(counted_ms);
+        let first_ms = minute.first_ms.max(counted_until_ms);
         // Both are upper bounds: one includes the gaps between attempts, and the other rounds up to seconds.
         let by_seconds = minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_seconds.count_ones()) * 1_000;
         busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
-        counted_ms = minute.last_ms;
+        counted_until_ms = minute.last_ms;
     }
     let per_second = attempts as f64 * 1_000.0 / busy_ms.max(1) as f64;
-    let speed = Speed { per_second, is_limit, handlers };
+    let speed = ExecutorSpeed { per_second, is_limit, handlers };
     let run_ms = (run_ms as f64 / attempts.max(1) as f64).max(1.0);
     (attempts > 0).then(|| match recent_run_ms > RUN_MS_MIN.max(run_ms * 2.0) {
         // The handlers have become slower since, so only the speed of one is known.
-        true => Speed { per_second: 1_000.0 / recent_run_ms, is_limit: false, ..speed },
+        true => ExecutorSpeed { per_second: 1_000.0 / recent_run_ms, is_limit: false, ..speed },
         false => speed,
     })
 }

@@ -11,7 +11,7 @@ fn at(ms: u64) -> Timestamp {
 }
 
 /// Records attempts that `handlers` run back to back from `from_ms` on, and deals them out to the nodes.
-fn burst(nodes: &[History], from_ms: u64, count: u64, (handlers, run_ms): (u64, u64), is_saturated: bool) {
+fn burst(nodes: &[ActivityHistory], from_ms: u64, count: u64, (handlers, run_ms): (u64, u64), is_saturated: bool) {
     for number in 0..count {
         let began = from_ms + number / handlers * run_ms + number % handlers * run_ms / handlers;
         let mut minute =
@@ -21,13 +21,13 @@ fn burst(nodes: &[History], from_ms: u64, count: u64, (handlers, run_ms): (u64, 
     }
 }
 
-fn fail(history: &History, topic: &str, ms: u64, error: &str) {
+fn fail(history: &ActivityHistory, topic: &str, ms: u64, error: &str) {
     let errors = vec![ErrorCount { error: error.into(), count: 1, ..ErrorCount::default() }];
     history.add("shop".into(), topic.into(), [MinuteActivity { failed: 1, errors, ..MinuteActivity::at(at(ms)) }]);
 }
 
-fn recent(nodes: &[History], ms: u64) -> Recent {
-    let mut sum = Summary::default();
+fn recent(nodes: &[ActivityHistory], ms: u64) -> RecentActivity {
+    let mut sum = ActivitySummary::default();
     for node in nodes {
         node.trim(at(ms));
         node.summaries(|_| true).into_iter().for_each(|summary| sum.add(summary));
@@ -35,12 +35,12 @@ fn recent(nodes: &[History], ms: u64) -> Recent {
     sum.into_recent()
 }
 
-fn nodes() -> [History; 3] {
-    std::array::from_fn(|_| History::new(at(0)))
+fn nodes() -> [ActivityHistory; 3] {
+    std::array::from_fn(|_| ActivityHistory::new(at(0)))
 }
 
 #[track_caller]
-fn assert_speed(nodes: &[History], ms: u64, per_second: f64, is_limit: bool) {
+fn assert_speed(nodes: &[ActivityHistory], ms: u64, per_second: f64, is_limit: bool) {
     let speed = recent(nodes, ms).speed.expect("a speed");
     let is_close = (0.9..=1.01).contains(&(speed.per_second / per_second));
     assert!(is_close && speed.is_limit == is_limit, "expected {per_second}, got {speed:?}");
@@ -124,7 +124,7 @@ fn failures_replace_successes_unless_they_can_be_retries() {
 
 #[test]
 fn a_frequent_error_is_found_among_different_ones_and_expires() {
-    let nodes = [History::new(at(0))];
+    let nodes = [ActivityHistory::new(at(0))];
     burst(&nodes, 0, 10, (1, 10), true);
     for number in 0..1_000 {
         fail(&nodes[0], "mail", 0, &if number > 500 && number % 5 == 0 { "full".into() } else { number.to_string() });
@@ -137,14 +137,14 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
 
 #[test]
 fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
-    let history = History::new(at(0));
+    let history = ActivityHistory::new(at(0));
     fail(&history, "gone", 0, "old");
     fail(&history, "quiet", MinuteActivity::MS, "rare");
     for (minute, topic) in (0..100).flat_map(|minute| (0..10).map(move |topic| (minute, topic))) {
         (0..20).for_each(|error| fail(&history, &format!("t{topic}"), minute * MinuteActivity::MS, &error.to_string()));
     }
     let now = at(100 * MinuteActivity::MS);
-    history.trim_to(now, &Limits { topics: 11, minutes: 201, errors: 101 });
+    history.trim_to(now, &HistoryLimits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
         let (since, minutes) = history.minutes("shop", topic, now);
         (since.max(at(0)), minutes.len(), minutes.iter().map(|minute| minute.errors.len()).sum::<usize>())
@@ -159,10 +159,14 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
 /// Fails if a backlog that moves to another node within a minute is counted twice.
 #[test]
 fn only_simultaneous_samples_add_up() {
-    let (nodes, mut sum) = (nodes(), Vec::new());
+    let nodes = nodes();
+    let mut sum = Vec::new();
     for (node, ms, count) in [(0, 1_000, 70), (1, 1_004, 5), (2, 21_000, 60)] {
         nodes[node].record_waiting("shop", "mail", at(ms), count);
     }
-    nodes.iter().flat_map(|node| node.minutes("shop", "mail", at(HOUR)).1).for_each(|minute| insert(&mut sum, minute));
+    nodes
+        .iter()
+        .flat_map(|node| node.minutes("shop", "mail", at(HOUR)).1)
+        .for_each(|minute| insert_minute(&mut sum, minute));
     assert_eq!(sum[0].waiting, [75, 0, 60]);
 }

@@ -9,41 +9,41 @@ use leader::dues::AppliedEntry;
 use scheduler::dispatcher::Decision;
 use tokio::sync::mpsc;
 
-use super::Event;
+use super::DispatchEvent;
 use crate::replica::dispatcher_queue;
 
 /// The most events that are handled before the dispatcher delivers again.
 const EVENTS_AT_ONCE: usize = 256;
 
 /// The proposals in flight.
-pub type Decisions = FuturesUnordered<Pin<Box<dyn Future<Output = Decided> + Send>>>;
+pub type PendingProposals = FuturesUnordered<Pin<Box<dyn Future<Output = DecidedProposal> + Send>>>;
 
 /// A proposal and its result.
-pub struct Decided {
+pub struct DecidedProposal {
     pub proposal: Proposal,
     pub decision: Decision,
 }
 
 /// The channels that a dispatcher reads.
-pub struct Inputs {
+pub struct InputChannels {
     pub(super) entries: dispatcher_queue::Receiver,
-    pub decisions: Decisions,
-    pub events: mpsc::Receiver<Event>,
+    pub decisions: PendingProposals,
+    pub events: mpsc::Receiver<DispatchEvent>,
 }
 
 /// One batch of inputs. Handle the fields in this order.
 #[derive(Default)]
-pub struct Batch {
+pub struct InputBatch {
     pub entries: Vec<AppliedEntry>,
-    pub decisions: Vec<Decided>,
-    pub events: Vec<Event>,
+    pub decisions: Vec<DecidedProposal>,
+    pub events: Vec<DispatchEvent>,
 }
 
-impl Inputs {
+impl InputChannels {
     /// Waits for an input or for `wake`, then takes the available inputs of every kind, so that no kind starves under
     /// load. Fails with the reason when a channel has closed.
-    pub async fn next(&mut self, wake: impl Future<Output = ()>) -> Result<Batch, String> {
-        let mut batch = Batch::default();
+    pub async fn next(&mut self, wake: impl Future<Output = ()>) -> Result<InputBatch, String> {
+        let mut batch = InputBatch::default();
         tokio::select! {
             biased;
             woken = self.entries.woken() => woken.map_err(|_| "the partition's rows were replaced")?,
@@ -82,14 +82,15 @@ mod tests {
     async fn events_and_decisions_are_received_during_endless_entries() {
         let (mut feed, entries) = dispatcher_queue::channel();
         let (tell, events) = mpsc::channel(1_024);
-        let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
+        let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
             let proposal = Proposal::of(ProposalTicket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
-            let decided = Decided { proposal, decision: Decision::Again };
+            let decided = DecidedProposal { proposal, decision: Decision::Again };
             inputs.decisions.push(Box::pin(async { decided }));
-            tell.try_send(Event::Credit(SessionId(1), 1)).expect("there is room");
+            tell.try_send(DispatchEvent::Credit(SessionId(1), 1)).expect("there is room");
         }
-        let (mut decisions, mut events) = (0, 0);
+        let mut decisions = 0;
+        let mut events = 0;
         for _ in 0..4 {
             assert!(feed.send(entry(), true));
             let batch = inputs.next(std::future::pending()).await.expect("it goes on");

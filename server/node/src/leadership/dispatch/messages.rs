@@ -13,12 +13,12 @@ use scheduler::shares::{Assignment, Report};
 use scheduler::time::Uptime;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Activity, Outbox, PollerName, PollingWorker, Standing, TakenWork, Waiter};
+use super::{DispatchStatus, Outbox, PollerActivity, PollerName, PollingWorker, ReadinessWaiter, TakenWork};
 use crate::error::Error;
 
 /// A message from the dispatcher to an executor's session.
 #[derive(Debug)]
-pub enum Outbound {
+pub enum SessionMessage {
     Deliveries(Vec<Delivery>),
     /// The verdicts on outcomes that the executor reported.
     Results(Vec<OutcomeResult>),
@@ -41,7 +41,7 @@ pub enum Outbound {
 }
 
 /// A message from a session or a call to the dispatcher.
-pub enum Event {
+pub enum DispatchEvent {
     /// Opens a session for an executor.
     Open { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
@@ -60,7 +60,7 @@ pub enum Event {
     /// The session has ended.
     Close(SessionId),
     /// A poll takes the work that is waiting now.
-    Take(Hello, oneshot::Sender<TakenWork>),
+    TakeWork(Hello, oneshot::Sender<TakenWork>),
     /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
     Abandon(SessionId),
     /// Extends the leases of a session.
@@ -82,13 +82,13 @@ pub enum Event {
         reply: oneshot::Sender<ExtendResult>,
     },
     /// A polling worker made a call, which may not have reached this partition.
-    Seen(PollerName, Activity),
+    PollerSeen(PollerName, PollerActivity),
     /// Waits for a change in the readiness of topics, and reports the workers that poll them.
-    Await(Waiter, Vec<PollingWorker>),
+    AwaitReadiness(ReadinessWaiter, Vec<PollingWorker>),
     /// An executor reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// An executor reports outcomes without a stream.
-    Call {
+    ReportByCall {
         executor: Arc<str>,
         outcomes: Vec<Outcome>,
         /// Whether its workers are so idle that a later response delays no job.
@@ -105,7 +105,7 @@ pub enum Event {
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
     /// Requests the dispatcher's status.
-    Status(oneshot::Sender<Standing>),
+    Status(oneshot::Sender<DispatchStatus>),
     /// Requests figures for the history of topics.
     Activity(ActivityRequest),
     /// Requests `all` reports on the shares of topic limits at once, or else the next ones that change.
@@ -113,28 +113,31 @@ pub enum Event {
     /// The coordinator changes shares of topic limits.
     ShareAssignments(Vec<Assignment>),
     /// Asks which of these rows are in flight.
-    Holds {
+    DeliveryStates {
         rows: Vec<(LaneId, Position)>,
         /// One value for each row, in order.
-        reply: oneshot::Sender<Vec<Holding>>,
+        reply: oneshot::Sender<Vec<DeliveryState>>,
     },
 }
 
-/// A call of the dispatcher's method with the matching name.
+/// A request for the figures that a dispatcher keeps about its topics.
 pub enum ActivityRequest {
+    /// Takes the minutes that were counted since the last request.
     TakeActivity(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
+    /// Takes the topics with triggers that are in flight or have become due, each with its number in flight.
     TakeDueTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
+    /// Counts the deliveries of a topic that each executor holds.
     Holders { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
 }
 
-/// The response to [`Event::Holds`] for one row.
+/// The response to [`DispatchEvent::DeliveryStates`] for one row.
 #[derive(Default)]
-pub struct Holding {
+pub struct DeliveryState {
     pub is_held: bool,
     pub progress: Option<v1::Progress>,
 }
 
-/// The response to [`Event::ShareReports`].
+/// The response to [`DispatchEvent::ShareReports`].
 pub struct ShareReports {
     pub reports: Vec<Report>,
     /// When a share or a report may change without an event.
@@ -143,29 +146,29 @@ pub struct ShareReports {
 
 /// Sends events to the dispatcher of one partition and term. Cheap to clone.
 #[derive(Clone)]
-pub struct Handle(mpsc::Sender<Event>);
+pub struct DispatcherHandle(mpsc::Sender<DispatchEvent>);
 
-impl Handle {
+impl DispatcherHandle {
     /// Returns a handle, and the receiver of its events.
-    pub fn new(events_max: usize) -> (Handle, mpsc::Receiver<Event>) {
+    pub fn new(events_max: usize) -> (DispatcherHandle, mpsc::Receiver<DispatchEvent>) {
         let (events, inbox) = mpsc::channel(events_max);
-        (Handle(events), inbox)
+        (DispatcherHandle(events), inbox)
     }
 
     /// Sends an event, and waits if the channel is full. Fails with [`Error::NotLeader`] if the term has ended.
-    pub async fn send(&self, partition: u32, event: Event) -> Result<(), Error> {
+    pub async fn send(&self, partition: u32, event: DispatchEvent) -> Result<(), Error> {
         self.0.send(event).await.map_err(|_| Error::NotLeader { partition, leader: None })
     }
 
     /// Sends an event that may be lost, without waiting for room.
-    pub fn offer(&self, event: Event) {
+    pub fn send_or_drop(&self, event: DispatchEvent) {
         let _ = self.0.try_send(event);
     }
 
     /// Sends an event that has a reply, and waits for that. Returns `None` if the term has ended.
-    pub async fn ask<T>(&self, partition: u32, event: impl FnOnce(oneshot::Sender<T>) -> Event) -> Option<T> {
-        let (reply, replied) = oneshot::channel();
+    pub async fn ask<T>(&self, partition: u32, event: impl FnOnce(oneshot::Sender<T>) -> DispatchEvent) -> Option<T> {
+        let (reply, response) = oneshot::channel();
         self.send(partition, event(reply)).await.ok()?;
-        replied.await.ok()
+        response.await.ok()
     }
 }

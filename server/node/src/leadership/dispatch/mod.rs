@@ -2,12 +2,23 @@
 //!
 //! It delivers only in its own term, and only during a leader lease that a majority has acknowledged. A paused leader
 //! that resumes after another was elected finds its lease expired, and delivers nothing.
+//!
+//! The decisions are those of `scheduler::dispatcher`. This module connects it to the node:
+//!
+//! ```text
+//! applied entries -------------+                   +--> deliveries and verdicts, to each session's Outbox
+//! results of its proposals ----+--> DispatchLoop --+
+//! events (DispatcherHandle) ---+                   +--> commands, to the Proposer
+//! ```
+//!
+//! A **session** is an executor's stream. A **poll** is one call for work, which has a session only while it is served.
+//! A **verdict** is the response to an outcome that an executor has reported.
 
 mod inputs;
 mod messages;
 pub mod outbox;
 pub(crate) mod pollers;
-mod standing;
+mod status;
 mod take;
 mod unseal;
 mod waiters;
@@ -23,7 +34,8 @@ use leader::dues::AppliedEntry;
 use leader::rows::StoreRows;
 use scheduler::command::Kind;
 use scheduler::dispatcher::{
-    Action, Config, Decision, ExtendResult, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
+    Action, Config, Decision, ExtendResult, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Welcome,
+    Withdrawal,
 };
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
@@ -33,27 +45,27 @@ use scheduler::time::{Delay, Now, Timestamp, Uptime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-pub use messages::{ActivityRequest, Event, Handle, Holding, Outbound, ShareReports};
-pub use outbox::{Outbox, Unread, encoding_outbox, outbox};
-pub use pollers::{Activity, PollerName, is_poller};
-pub use standing::Standing;
+pub use messages::{ActivityRequest, DeliveryState, DispatchEvent, DispatcherHandle, SessionMessage, ShareReports};
+pub use outbox::{Outbox, OutboxReceiver, encoding_outbox, outbox};
+pub use pollers::{PollerActivity, PollerName, is_poller};
+pub use status::DispatchStatus;
 pub use take::TakenWork;
-pub use waiters::{PollingWorker, Waiter};
+pub use waiters::{PollingWorker, ReadinessWaiter};
 pub use waiting_polls::{WaitingPolls, Wakeup};
 
-use super::activity::History;
+use super::activity::ActivityHistory;
 use super::canary;
 use super::late_triggers::LateTriggers;
 use super::leader_clock::LeaderClock;
 use super::proposer::Proposer;
-use super::targets::Targets;
+use super::targets::LatenessTargets;
 use crate::error::Error;
-use crate::metrics::lateness::Lateness;
-use crate::replica::feed::Feed;
-use crate::replica::machine::{Adapter, Rows};
+use crate::metrics::lateness::LatenessHistogram;
+use crate::replica::feed::ReplicaFeed;
+use crate::replica::machine::{PartitionMachine, RaftRows};
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::{delay, sleep_until_some};
-use inputs::{Decided, Decisions, Inputs};
+use inputs::{DecidedProposal, InputChannels, PendingProposals};
 use pollers::Pollers;
 
 /// The capacity of the event channel. When it is full, the executors' streams wait.
@@ -63,47 +75,47 @@ const EVENTS_MAX: usize = 1_024;
 const TERM_OVER: &str = "another node leads the partition";
 
 /// The dependencies of a dispatcher.
-pub struct Context {
+pub struct DispatchContext {
     pub partition: u32,
     /// The term, and the log position at which it starts.
     pub term: Term,
-    pub group: raft::Group<Adapter>,
-    pub feed: Arc<Feed>,
+    pub group: raft::Group<PartitionMachine>,
+    pub feed: Arc<ReplicaFeed>,
     pub clock: Arc<LeaderClock>,
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
     pub late_bound: Duration,
     pub default_target: Duration,
-    pub late: LateTriggers,
-    pub activity: History,
+    pub late_triggers: LateTriggers,
+    pub activity: ActivityHistory,
     /// Decrypts sealed payloads.
     pub keyring: Keyring,
 }
 
 /// A running dispatcher. Dropping it stops it.
-pub struct Running {
-    handle: Handle,
+pub struct DispatcherThread {
+    handle: DispatcherHandle,
     stop: oneshot::Sender<Option<String>>,
     /// Closed when the thread has ended.
     ended: oneshot::Receiver<()>,
 }
 
-impl Running {
+impl DispatcherThread {
     /// Starts the dispatcher's thread.
-    pub fn start(context: Context) -> std::io::Result<Running> {
-        let (handle, inbox) = Handle::new(EVENTS_MAX);
+    pub fn start(context: DispatchContext) -> std::io::Result<DispatcherThread> {
+        let (handle, inbox) = DispatcherHandle::new(EVENTS_MAX);
         let (stop, stopped) = oneshot::channel();
         let (alive, ended) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let own_handle = handle.clone();
         std::thread::Builder::new().name(format!("dispatch-{}", context.partition)).spawn(move || {
             let _alive: oneshot::Sender<()> = alive;
-            runtime.block_on(Runner::new(context, own_handle).run(inbox, stopped));
+            runtime.block_on(DispatchLoop::new(context, own_handle).run(inbox, stopped));
         })?;
-        Ok(Running { handle, stop, ended })
+        Ok(DispatcherThread { handle, stop, ended })
     }
 
-    pub fn handle(&self) -> Handle {
+    pub fn handle(&self) -> DispatcherHandle {
         self.handle.clone()
     }
 
@@ -118,9 +130,10 @@ impl Running {
     }
 }
 
-struct Runner {
-    context: Context,
-    handle: Handle,
+/// The state of the dispatcher's thread.
+struct DispatchLoop {
+    context: DispatchContext,
+    handle: DispatcherHandle,
     driver: Driver,
     /// Whether the dispatcher has more to do without an event.
     has_more_work: bool,
@@ -128,81 +141,83 @@ struct Runner {
     began: Instant,
     sessions: HashMap<SessionId, Outbox>,
     /// The session that completes canaries. The metrics of other triggers leave it out.
-    canary: Option<SessionId>,
-    calls: HashMap<u64, Call>,
+    canary_session: Option<SessionId>,
+    calls: HashMap<u64, PendingCall>,
     calls_made: u64,
     /// Whether the latest report may be [deferred](leader::rounds), until the next proposal.
     may_defer: bool,
-    lateness: Lateness,
-    targets: Targets,
+    lateness: LatenessHistogram,
+    targets: LatenessTargets,
     actions: Vec<Action>,
     /// The last log index that the driver has seen.
-    index: u64,
+    applied_index: u64,
     pollers: Pollers,
-    waiters: Vec<Waiter>,
+    waiters: Vec<ReadinessWaiter>,
     /// Polls that ask for work. They are served after the streams.
-    takes: Vec<(Hello, oneshot::Sender<TakenWork>)>,
+    work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
+    /// The number of calls that have renewed a lease without a stream.
     renewals: u64,
     /// On a virtual clock: lanes that the grace period held back at their last poll, and until when that is certain.
-    held_back: HashMap<LaneId, Uptime>,
+    lanes_in_grace: HashMap<LaneId, Uptime>,
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
-    status_requests: Vec<oneshot::Sender<Standing>>,
+    status_requests: Vec<oneshot::Sender<DispatchStatus>>,
     /// Requests for reports on shares, each with whether it wants all of them.
     share_requests: Vec<(bool, oneshot::Sender<ShareReports>)>,
 }
 
-struct Call {
+/// A call without a stream that waits for its verdicts.
+struct PendingCall {
     /// False for an abort, which the metrics of outcomes do not count.
     is_report: bool,
-    missing: usize,
+    missing_results: usize,
     results: Vec<OutcomeResult>,
     reply: oneshot::Sender<Vec<OutcomeResult>>,
 }
 
-impl Runner {
-    fn new(context: Context, handle: Handle) -> Runner {
+impl DispatchLoop {
+    fn new(context: DispatchContext, handle: DispatcherHandle) -> DispatchLoop {
         let config = Config {
             late_bound: delay(context.late_bound),
             late_except: Some(canary::NAMESPACE.into()),
             partition: context.partition,
             // The first leader has no leases to wait for. On a standing virtual clock, that wait would never end.
             grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
-            key_grace: if context.clock.clock().is_virtual() { Delay::ZERO } else { delay(timeouts::SILENCE_MAX) },
+            key_grace: if context.clock.node_clock().is_virtual() { Delay::ZERO } else { delay(timeouts::SILENCE_MAX) },
             // The rows of one poll are encoded afterwards, and should still be in the processor's cache.
             poll_rows_max: 1_024,
             ..Config::default()
         };
         let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);
-        Runner {
+        DispatchLoop {
             context,
             handle,
             driver,
             has_more_work: false,
             began: Instant::now(),
             sessions: HashMap::new(),
-            canary: None,
+            canary_session: None,
             calls: HashMap::new(),
             calls_made: 0,
             may_defer: false,
-            lateness: Lateness::default(),
-            targets: Targets::default(),
+            lateness: LatenessHistogram::default(),
+            targets: LatenessTargets::default(),
             actions: Vec::new(),
-            index: 0,
+            applied_index: 0,
             pollers: Pollers::default(),
             waiters: Vec::new(),
-            takes: Vec::new(),
+            work_requests: Vec::new(),
             renewals: 0,
-            held_back: HashMap::new(),
+            lanes_in_grace: HashMap::new(),
             status_requests: Vec::new(),
             share_requests: Vec::new(),
         }
     }
 
-    async fn run(mut self, inbox: mpsc::Receiver<Event>, mut stopped: oneshot::Receiver<Option<String>>) {
+    async fn run(mut self, inbox: mpsc::Receiver<DispatchEvent>, mut stopped: oneshot::Receiver<Option<String>>) {
         let ended = tokio::select! {
             biased;
             leader = &mut stopped => Ok(leader),
-            error = self.work(inbox) => Err(error),
+            error = self.run_until_error(inbox) => Err(error),
         };
         self.context.activity.record(self.driver.dispatcher.take_activity());
         let (reason, leader) = match ended {
@@ -216,36 +231,36 @@ impl Runner {
         };
         let leader = leader.ok().flatten();
         for session in self.sessions.into_values() {
-            session.send(Outbound::GoAway { reason: reason.clone(), leader: leader.clone() });
+            session.send(SessionMessage::GoAway { reason: reason.clone(), leader: leader.clone() });
         }
     }
 
     /// Runs until an error occurs, and returns it.
-    async fn work(&mut self, events: mpsc::Receiver<Event>) -> String {
-        let (progress, entries) = self.context.feed.follow();
-        self.index = progress.index;
-        if let Err(error) = self.begin(progress.watermark.max(self.context.term.watermark)) {
-            return self.unreadable(error).await;
+    async fn run_until_error(&mut self, events: mpsc::Receiver<DispatchEvent>) -> String {
+        let (progress, entries) = self.context.feed.subscribe_dispatcher();
+        self.applied_index = progress.index;
+        if let Err(error) = self.load_topics(progress.watermark.max(self.context.term.watermark)) {
+            return self.halt_after_read_error(error).await;
         }
-        let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
+        let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
         loop {
             let may_send = self.may_send();
-            let readiness_changes = match self.serve_executors(&mut inputs.decisions) {
+            let readiness_changes_at = match self.serve_executors(&mut inputs.decisions) {
                 Ok(at) => at,
-                Err(error) => return self.unreadable(error).await,
+                Err(error) => return self.halt_after_read_error(error).await,
             };
-            let again = std::mem::take(&mut self.has_more_work);
+            let has_more_work = std::mem::take(&mut self.has_more_work);
             self.report_shares();
             for reply in std::mem::take(&mut self.status_requests) {
-                let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
+                let _ = reply.send(self.status(!inputs.decisions.is_empty()));
             }
-            let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes).min();
-            let floors = self.driver.floors_at().map(|at| self.began + at);
-            let clock = self.context.clock.clock().clone();
+            let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes_at).min();
+            let raise_floors_at = self.driver.floors_at().map(|at| self.began + at);
+            let clock = self.context.clock.node_clock().clone();
             let wake = async {
                 match wake {
                     _ if !may_send => tokio::time::sleep(LEADER_LEASE_RECHECK).await,
-                    _ if again => {}
+                    _ if has_more_work => {}
                     Some(at) => clock.sleep_until_mono(Duration::from_millis(at.as_millis())).await,
                     None => std::future::pending().await,
                 }
@@ -253,23 +268,24 @@ impl Runner {
             let wake = async {
                 tokio::select! {
                     () = wake => {}
-                    () = sleep_until_some(floors) => {}
+                    () = sleep_until_some(raise_floors_at) => {}
                 }
             };
             let batch = match inputs.next(wake).await {
                 Ok(batch) => batch,
-                Err(why) => return why,
+                Err(reason) => return reason,
             };
-            if let Err(error) = self.take_in(batch.entries) {
-                return self.unreadable(error).await;
+            if let Err(error) = self.handle_entries(batch.entries) {
+                return self.halt_after_read_error(error).await;
             }
-            let (now, elapsed) = (self.now(), self.began.elapsed());
-            for Decided { proposal, decision } in batch.decisions {
+            let now = self.now();
+            let elapsed = self.began.elapsed();
+            for DecidedProposal { proposal, decision } in batch.decisions {
                 self.driver.decided(now, elapsed, proposal, decision);
             }
             for event in batch.events {
-                if let Err(error) = self.hear(event) {
-                    return self.unreadable(error).await;
+                if let Err(error) = self.handle_event(event) {
+                    return self.halt_after_read_error(error).await;
                 }
             }
             let level = self.context.feed.progress().borrow().level;
@@ -278,16 +294,22 @@ impl Runner {
     }
 
     /// Delivers to streams, and then to polls. Returns when the readiness of polled topics changes without an event.
-    fn serve_executors(&mut self, decisions: &mut Decisions) -> Result<Option<Uptime>, StoreError> {
+    fn serve_executors(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
         self.dispatch(decisions, None)?;
-        for (hello, reply) in std::mem::take(&mut self.takes).into_iter().filter(|(_, reply)| !reply.is_closed()) {
-            let _ = reply.send(self.take(hello, decisions)?);
+        for (hello, reply) in
+            std::mem::take(&mut self.work_requests).into_iter().filter(|(_, reply)| !reply.is_closed())
+        {
+            let _ = reply.send(self.take_work(hello, decisions)?);
         }
         self.notify_waiters(decisions)
     }
 
     /// Performs the dispatcher's next actions, if this node certainly leads. `taken` collects the deliveries of a poll.
-    fn dispatch(&mut self, decisions: &mut Decisions, mut taken: Option<&mut TakenWork>) -> Result<(), StoreError> {
+    fn dispatch(
+        &mut self,
+        decisions: &mut PendingProposals,
+        mut taken: Option<&mut TakenWork>,
+    ) -> Result<(), StoreError> {
         if !self.may_send() {
             self.has_more_work = true;
             return Ok(());
@@ -297,9 +319,9 @@ impl Runner {
             self.has_more_work |= self.unseal(&mut action);
             self.perform(action, decisions, taken.as_deref_mut());
         }
-        if let Some(noted) = self.driver.dispatcher.take_lateness_events() {
-            crate::metrics::noted(&noted);
-            self.context.late.remember(self.context.partition, noted.late);
+        if let Some(lateness_events) = self.driver.dispatcher.take_lateness_events() {
+            crate::metrics::record_lateness_events(&lateness_events);
+            self.context.late_triggers.remember(self.context.partition, lateness_events.late);
         }
         Ok(())
     }
@@ -322,7 +344,7 @@ impl Runner {
 
     /// Halts the replica after a read error, so that another replica takes over. Otherwise this one would lead and
     /// deliver nothing.
-    async fn unreadable(&self, error: StoreError) -> String {
+    async fn halt_after_read_error(&self, error: StoreError) -> String {
         let reason = error.to_string();
         // A replica that was being reopened may be open by now, and is healthy.
         if error.0 != NOT_OPEN {
@@ -349,35 +371,39 @@ impl Runner {
     fn poll(&mut self) -> Result<bool, StoreError> {
         let store = self.store()?;
         // Close disconnected sessions first, including those that sent no `Close` event.
-        let gone = self.sessions.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
-        for session in gone.collect::<Vec<_>>() {
+        let disconnected = self.sessions.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
+        for session in disconnected.collect::<Vec<_>>() {
             self.close(session);
         }
         let now = self.now();
-        self.driver.dispatcher.poll(now, &StoreRows(&Rows(&store)), &mut self.actions)
+        self.driver.dispatcher.poll(now, &StoreRows(&RaftRows(&store)), &mut self.actions)
     }
 
-    fn perform(&mut self, action: Action, decisions: &mut Decisions, taken: Option<&mut TakenWork>) {
+    fn perform(&mut self, action: Action, decisions: &mut PendingProposals, taken: Option<&mut TakenWork>) {
         match action {
             // None of the payloads could be decrypted.
             Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
             Action::Deliver { session, deliveries } => {
                 let now = self.context.clock.now();
-                if self.canary == Some(session) {
-                    crate::metrics::canaries_delivered(now, &deliveries);
+                if self.canary_session == Some(session) {
+                    crate::metrics::record_canary_deliveries(now, &deliveries);
                 } else {
-                    crate::metrics::delivered(now, &deliveries);
+                    crate::metrics::record_deliveries(now, &deliveries);
                     self.lateness.add(now, &deliveries);
-                    crate::metrics::targets(self.context.partition, self.targets.count(&deliveries, now));
+                    crate::metrics::record_target_results(
+                        self.context.partition,
+                        self.targets.count_met_and_missed(&deliveries, now),
+                    );
                 }
                 if let Some(taken) = taken.filter(|taken| taken.session == session) {
                     return taken.deliveries.extend(deliveries);
                 }
-                self.pollers.forget(&deliveries);
-                self.send(session, Outbound::Deliveries(deliveries));
+                self.pollers.forget_deliveries(&deliveries);
+                self.send(session, SessionMessage::Deliveries(deliveries));
             }
-            // In a later term of this node, another dispatcher may have delivered what this one withheld, or may use
-            // the share that this one gives away.
+            // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
+            // node. These commands are unsafe there: the next dispatcher may have delivered a trigger that this one
+            // withheld, or may use the share that this one gives away.
             Action::Propose { command, .. }
                 if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
                     && !self.is_in_term() => {}
@@ -388,40 +414,45 @@ impl Runner {
                 } else {
                     self.context.proposer.propose_internal(command)
                 };
-                decisions.push(Box::pin(async move { Decided { proposal, decision: decision(proposed).await } }));
+                decisions.push(Box::pin(async move {
+                    DecidedProposal { proposal, decision: await_decision(proposed).await }
+                }));
             }
             Action::Results { to: Origin::Session(session), results } => {
-                if self.canary == Some(session) {
-                    crate::metrics::canaries_completed(&results);
+                if self.canary_session == Some(session) {
+                    crate::metrics::record_canary_completions(&results);
                 } else {
-                    crate::metrics::outcomes(&results);
+                    crate::metrics::record_outcomes(&results);
                 }
-                self.send(session, Outbound::Results(results));
+                self.send(session, SessionMessage::Results(results));
             }
-            Action::Results { to: Origin::Call(number), results } => {
-                if self.calls.get(&number).is_none_or(|call| call.is_report) {
-                    crate::metrics::outcomes(&results);
-                }
-                let Some(mut call) = self.calls.remove(&number) else { return };
-                call.missing = call.missing.saturating_sub(results.len());
-                call.results.extend(results);
-                if call.missing == 0 {
-                    let _ = call.reply.send(call.results);
-                } else {
-                    self.calls.insert(number, call);
-                }
-            }
+            Action::Results { to: Origin::Call(number), results } => self.add_call_results(number, results),
             Action::Revoke { session, lease } => {
-                self.send(session, Outbound::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }));
+                self.send(session, SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }));
             }
             Action::Assigned { session, topic, owned, version } => {
-                self.send(session, Outbound::Assigned { topic, owned, version });
+                self.send(session, SessionMessage::Assigned { topic, owned, version });
             }
         }
     }
 
+    /// Collects verdicts for a call, and responds when it has all of them.
+    fn add_call_results(&mut self, number: u64, results: Vec<OutcomeResult>) {
+        if self.calls.get(&number).is_none_or(|call| call.is_report) {
+            crate::metrics::record_outcomes(&results);
+        }
+        let Some(mut call) = self.calls.remove(&number) else { return };
+        call.missing_results = call.missing_results.saturating_sub(results.len());
+        call.results.extend(results);
+        if call.missing_results == 0 {
+            let _ = call.reply.send(call.results);
+        } else {
+            self.calls.insert(number, call);
+        }
+    }
+
     /// Sends a message to a session. Closes a session that has disconnected or does not read; its leases then expire.
-    fn send(&mut self, session: SessionId, outbound: Outbound) {
+    fn send(&mut self, session: SessionId, outbound: SessionMessage) {
         if self.sessions.get(&session).is_some_and(|outbox| !outbox.send(outbound)) {
             self.close(session);
         }
@@ -432,92 +463,128 @@ impl Runner {
         self.driver.dispatcher.close(session);
     }
 
-    fn hear(&mut self, event: Event) -> Result<(), StoreError> {
+    fn handle_event(&mut self, event: DispatchEvent) -> Result<(), StoreError> {
         let now = self.now();
         match event {
             // The caller has given up and may be retrying, so do not read the rows of its leases.
-            Event::Open { reply, .. } if reply.is_closed() => {}
-            Event::Open { hello, outbound, reply } => {
-                let is_canary = *hello.executor == *canary::EXECUTOR;
-                let rows = self.store()?.snapshot();
-                let welcome = self.driver.dispatcher.open(now, hello, &StoreRows(&Rows(&rows)))?;
-                if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
-                    let reason = "a newer stream of this executor took over".to_string();
-                    old.send(Outbound::GoAway { reason, leader: None });
-                }
-                let session = welcome.session;
-                self.sessions.insert(session, outbound);
-                if is_canary {
-                    self.canary = Some(session);
-                }
-                if reply.send(welcome).is_err() {
-                    self.close(session);
-                }
-            }
-            Event::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
-            Event::Resize { session, in_flight_max, withdrawn, credit } => {
+            DispatchEvent::Open { reply, .. } if reply.is_closed() => {}
+            DispatchEvent::Open { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
+            DispatchEvent::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            DispatchEvent::Resize { session, in_flight_max, withdrawn, credit } => {
                 self.driver.dispatcher.resize(session, in_flight_max, withdrawn);
                 self.driver.dispatcher.credit(now, session, credit);
             }
-            Event::Drain(session) => self.driver.dispatcher.drain(session),
-            Event::Close(session) => self.close(session),
-            Event::Take(hello, reply) => self.takes.push((hello, reply)),
-            Event::Abandon(session) => self.driver.dispatcher.abandon(now, session),
-            Event::Extend { session, leases, not_started } => {
-                if not_started {
-                    self.driver.dispatcher.not_started(now, &leases);
-                } else {
-                    self.driver.dispatcher.claim(now, &leases);
-                }
+            DispatchEvent::Drain(session) => self.driver.dispatcher.drain(session),
+            DispatchEvent::Close(session) => self.close(session),
+            DispatchEvent::TakeWork(hello, reply) => self.work_requests.push((hello, reply)),
+            DispatchEvent::Abandon(session) => self.driver.dispatcher.abandon(now, session),
+            DispatchEvent::Extend { session, leases, not_started } => {
+                self.record_handler_state(now, &leases, not_started);
                 let extended = self.driver.dispatcher.extend(now, leases);
-                self.send(session, Outbound::Extended(extended));
+                self.send(session, SessionMessage::Extended(extended));
             }
-            Event::ExtendByCall { executor, namespace, leases, not_started, reply } => {
-                if not_started {
-                    self.driver.dispatcher.not_started(now, &leases);
-                } else {
-                    self.driver.dispatcher.claim(now, &leases);
-                }
+            DispatchEvent::ExtendByCall { executor, namespace, leases, not_started, reply } => {
+                self.record_handler_state(now, &leases, not_started);
                 let rows = self.store()?.snapshot();
-                let answer = self.driver.extend_by_call(now, executor, namespace, leases, not_started, &Rows(&rows))?;
+                let answer =
+                    self.driver.extend_by_call(now, executor, namespace, leases, not_started, &RaftRows(&rows))?;
                 self.renewals += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
-            Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
-            Event::Await(waiter, workers) => self.add_waiter(waiter, workers),
-            Event::Report(session, executor, outcomes) => {
+            DispatchEvent::PollerSeen(name, activity) => {
+                self.pollers.record_activity(Instant::now().into_std(), name, activity)
+            }
+            DispatchEvent::AwaitReadiness(waiter, workers) => self.add_waiter(waiter, workers),
+            DispatchEvent::Report(session, executor, outcomes) => {
                 if *executor == *domain::triggers::INTERNAL {
                     self.withdraw_payments(&outcomes)?;
                 }
                 self.plan_deferral(now, Origin::Session(session), &outcomes, true)?;
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
-            Event::Call { executor, outcomes, can_wait, reply } => {
-                if self.driver.dispatcher.has_unknown_leases() {
-                    let rows = self.store()?.snapshot();
-                    self.driver.adopt_reported(now, &executor, &outcomes, &Rows(&rows))?;
-                }
-                let origin =
-                    self.begin_call(Call { is_report: true, missing: outcomes.len(), results: Vec::new(), reply });
-                self.plan_deferral(now, origin, &outcomes, can_wait)?;
-                self.driver.dispatcher.report(now, origin, &executor, outcomes);
+            DispatchEvent::ReportByCall { executor, outcomes, can_wait, reply } => {
+                self.report_by_call(now, executor, outcomes, can_wait, reply)?
             }
-            Event::Abort { command, generation, reply } => {
-                let origin = self.begin_call(Call { is_report: false, missing: 1, results: Vec::new(), reply });
+            DispatchEvent::Abort { command, generation, reply } => {
+                let origin = self.register_call(PendingCall {
+                    is_report: false,
+                    missing_results: 1,
+                    results: Vec::new(),
+                    reply,
+                });
                 let rows = self.store()?.snapshot();
-                self.driver.dispatcher.abort(origin, command, generation, &StoreRows(&Rows(&rows)))?;
+                self.driver.dispatcher.abort(origin, command, generation, &StoreRows(&RaftRows(&rows)))?;
             }
-            Event::Activity(request) => self.answer_activity(request),
-            Event::Status(reply) => self.status_requests.push(reply),
-            Event::ShareReports { all, reply } => self.share_requests.push((all, reply)),
-            Event::ShareAssignments(assignments) => {
-                assignments.into_iter().for_each(|it| self.driver.dispatcher.assign_share(it))
+            DispatchEvent::Activity(request) => self.answer_activity(request),
+            DispatchEvent::Status(reply) => self.status_requests.push(reply),
+            DispatchEvent::ShareReports { all, reply } => self.share_requests.push((all, reply)),
+            DispatchEvent::ShareAssignments(assignments) => {
+                assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
             }
-            Event::Holds { rows, reply } => {
-                let held = rows.into_iter().map(|(lane, position)| self.holding(lane, position));
+            DispatchEvent::DeliveryStates { rows, reply } => {
+                let held = rows.into_iter().map(|(lane, position)| self.delivery_state(lane, position));
                 let _ = reply.send(held.collect());
             }
         }
+        Ok(())
+    }
+
+    /// Opens the session of a stream, and ends an older session that it replaces.
+    fn open_session(
+        &mut self,
+        now: Now,
+        hello: Hello,
+        outbound: Outbox,
+        reply: oneshot::Sender<Welcome>,
+    ) -> Result<(), StoreError> {
+        let is_canary = *hello.executor == *canary::EXECUTOR;
+        let rows = self.store()?.snapshot();
+        let welcome = self.driver.dispatcher.open(now, hello, &StoreRows(&RaftRows(&rows)))?;
+        if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
+            let reason = "a newer stream of this executor took over".to_string();
+            old.send(SessionMessage::GoAway { reason, leader: None });
+        }
+        let session = welcome.session;
+        self.sessions.insert(session, outbound);
+        if is_canary {
+            self.canary_session = Some(session);
+        }
+        if reply.send(welcome).is_err() {
+            self.close(session);
+        }
+        Ok(())
+    }
+
+    /// Records whether the handlers of these leases have started.
+    fn record_handler_state(&mut self, now: Now, leases: &[HeldLease], not_started: bool) {
+        if not_started {
+            self.driver.dispatcher.not_started(now, leases);
+        } else {
+            self.driver.dispatcher.claim(now, leases);
+        }
+    }
+
+    /// Takes the outcomes of an executor without a stream. `reply` receives the verdicts when all are known.
+    fn report_by_call(
+        &mut self,
+        now: Now,
+        executor: Arc<str>,
+        outcomes: Vec<Outcome>,
+        can_wait: bool,
+        reply: oneshot::Sender<Vec<OutcomeResult>>,
+    ) -> Result<(), StoreError> {
+        if self.driver.dispatcher.has_unknown_leases() {
+            let rows = self.store()?.snapshot();
+            self.driver.adopt_reported(now, &executor, &outcomes, &RaftRows(&rows))?;
+        }
+        let origin = self.register_call(PendingCall {
+            is_report: true,
+            missing_results: outcomes.len(),
+            results: Vec::new(),
+            reply,
+        });
+        self.plan_deferral(now, origin, &outcomes, can_wait)?;
+        self.driver.dispatcher.report(now, origin, &executor, outcomes);
         Ok(())
     }
 
@@ -529,24 +596,25 @@ impl Runner {
         outcomes: &[Outcome],
         can_wait: bool,
     ) -> Result<(), StoreError> {
-        let Context { proposer, feed, clock, .. } = &self.context;
+        let DispatchContext { proposer, feed, clock, .. } = &self.context;
         // A lane has one run in flight, so these outcomes could queue behind a deferred one.
         if self.driver.dispatcher.has_undecided() {
             proposer.rounds().end_deferral();
         }
-        let has_waiting_caller = !feed.triggers().is_empty();
+        let has_waiting_caller = !feed.trigger_watchers().is_empty();
         self.may_defer = can_wait
             && !has_waiting_caller
-            && !clock.clock().is_virtual()
+            && !clock.node_clock().is_virtual()
             && proposer.rounds().fires_soon(now.time)
-            && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&Rows(&self.store()?)))?;
+            && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
         Ok(())
     }
 
-    /// Withdraws the undelivered payments of orders whose holds these internal triggers end.
+    /// Handles the internal triggers that end the hold of an order: withdraws the order's payment, if no executor has
+    /// received it.
     fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();
-        let rows = Rows(&snapshot);
+        let rows = RaftRows(&snapshot);
         for Outcome { lease, .. } in outcomes {
             if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
                 self.driver.dispatcher.withdraw(withdrawal, &StoreRows(&rows))?;
@@ -555,34 +623,35 @@ impl Runner {
         Ok(())
     }
 
-    fn begin_call(&mut self, call: Call) -> Origin {
+    fn register_call(&mut self, call: PendingCall) -> Origin {
         self.calls_made += 1;
         self.calls.retain(|_, call| !call.reply.is_closed());
         self.calls.insert(self.calls_made, call);
         Origin::Call(self.calls_made)
     }
 
-    fn begin(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
-        let (now, topics) = (self.now(), read::topics(&Rows(&self.store()?.snapshot()))?);
+    fn load_topics(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
+        let now = self.now();
+        let topics = read::topics(&RaftRows(&self.store()?.snapshot()))?;
         topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.default_target));
         self.driver.begin(now, watermark, topics);
         Ok(())
     }
 
-    fn take_in(&mut self, entries: Vec<AppliedEntry>) -> Result<(), StoreError> {
+    fn handle_entries(&mut self, entries: Vec<AppliedEntry>) -> Result<(), StoreError> {
         let now = self.now();
-        for fed in entries {
-            self.index = fed.index;
-            for effect in &fed.effects {
+        for entry in entries {
+            self.applied_index = entry.index;
+            for effect in &entry.effects {
                 if let Effect::Inserted { lane, .. } = effect
                     && lane.class() == Class::Dead
                     && let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize)
                 {
-                    crate::alerts::dead_letter(topic);
+                    crate::alerts::raise_for_dead_letter(topic);
                 }
             }
-            self.driver.handle_entry(now, fed, |id| {
-                let topic = read::topic(&Rows(&store_of(&self.context)?.snapshot()), id)?;
+            self.driver.handle_entry(now, entry, |id| {
+                let topic = read::topic(&RaftRows(&store_of(&self.context)?.snapshot()), id)?;
                 Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.default_target)))
             })?;
         }
@@ -594,7 +663,7 @@ impl Runner {
     }
 }
 
-fn store_of(context: &Context) -> Result<raft::Store, StoreError> {
+fn store_of(context: &DispatchContext) -> Result<raft::Store, StoreError> {
     context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
 }
 
@@ -602,13 +671,13 @@ fn store_of(context: &Context) -> Result<raft::Store, StoreError> {
 const NOT_OPEN: &str = "the partition is not open on this node";
 
 fn now(clock: &LeaderClock) -> Now {
-    let up = u64::try_from(clock.clock().mono().as_millis()).unwrap_or(u64::MAX);
+    let up = u64::try_from(clock.node_clock().mono().as_millis()).unwrap_or(u64::MAX);
     Now { time: clock.now(), up: Uptime::from_millis(up) }
 }
 
-async fn decision(proposed: Result<super::proposer::Awaited, Error>) -> Decision {
+async fn await_decision(proposed: Result<super::proposer::PendingReply, Error>) -> Decision {
     let answer = match proposed {
-        Ok(awaited) => awaited.answer().await,
+        Ok(pending) => pending.answer().await,
         Err(error) => Err(error),
     };
     match answer {
@@ -631,7 +700,7 @@ mod tests {
     /// Fails if a command that is too large for an entry is retried: it would be retried forever.
     #[tokio::test]
     async fn an_oversized_command_is_rejected_once() {
-        let refused = |error| decision(Err(propose_error(0, error)));
+        let refused = |error| await_decision(Err(propose_error(0, error)));
         let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
         assert!(matches!(too_large, Decision::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
         assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::Again);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::mpsc;
 
-use super::Outbound;
+use super::SessionMessage;
 
 /// The limit of unread deliveries, verdicts and leases. It is several times what an executor may hold at once, and
 /// stops an executor that keeps requesting work but never reads.
@@ -14,38 +14,38 @@ const UNREAD_MAX: usize = 262_144;
 /// The dispatcher's end of the queue.
 pub struct Outbox {
     /// Queues a message with its number of items, and returns whether the session is connected.
-    queue: Box<dyn Fn(Outbound, usize) -> bool + Send + Sync>,
+    queue: Box<dyn Fn(SessionMessage, usize) -> bool + Send + Sync>,
     unread: Weak<AtomicUsize>,
 }
 
 /// The session's end of the queue. Dropping it disconnects the session.
-pub struct Unread<T = Outbound> {
+pub struct OutboxReceiver<T = SessionMessage> {
     receiver: mpsc::UnboundedReceiver<(T, usize)>,
     unread: Arc<AtomicUsize>,
 }
 
 /// Creates the queue of one session.
-pub fn outbox() -> (Outbox, Unread) {
-    encoding_outbox(|outbound| outbound)
+pub fn outbox() -> (Outbox, OutboxReceiver) {
+    encoding_outbox(|message| message)
 }
 
 /// Creates a queue of encoded messages. The dispatcher calls `encode` while the rows are in the processor's cache, and
 /// then uses their memory for the next rows.
 pub fn encoding_outbox<T: Send + 'static>(
-    encode: impl Fn(Outbound) -> T + Send + Sync + 'static,
-) -> (Outbox, Unread<T>) {
+    encode: impl Fn(SessionMessage) -> T + Send + Sync + 'static,
+) -> (Outbox, OutboxReceiver<T>) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::new(AtomicUsize::new(0));
-    let queue = Box::new(move |outbound: Outbound, count: usize| sender.send((encode(outbound), count)).is_ok());
-    (Outbox { queue, unread: Arc::downgrade(&unread) }, Unread { receiver, unread })
+    let queue = Box::new(move |message: SessionMessage, count: usize| sender.send((encode(message), count)).is_ok());
+    (Outbox { queue, unread: Arc::downgrade(&unread) }, OutboxReceiver { receiver, unread })
 }
 
 impl Outbox {
     /// Queues a message. Returns false if the session has disconnected or reads too slowly.
-    pub fn send(&self, outbound: Outbound) -> bool {
-        let count = items(&outbound);
+    pub fn send(&self, message: SessionMessage) -> bool {
+        let count = item_count(&message);
         let unread = self.unread.upgrade().map(|unread| unread.fetch_add(count, Ordering::Relaxed));
-        unread.is_some_and(|unread| unread <= UNREAD_MAX) && (self.queue)(outbound, count)
+        unread.is_some_and(|unread| unread <= UNREAD_MAX) && (self.queue)(message, count)
     }
 
     pub fn is_closed(&self) -> bool {
@@ -53,7 +53,7 @@ impl Outbox {
     }
 }
 
-impl<T> Unread<T> {
+impl<T> OutboxReceiver<T> {
     /// Returns the next message, or `None` when the session has ended.
     pub async fn recv(&mut self) -> Option<T> {
         let (message, count) = self.receiver.recv().await?;
@@ -62,12 +62,12 @@ impl<T> Unread<T> {
     }
 }
 
-fn items(outbound: &Outbound) -> usize {
-    match outbound {
-        Outbound::Deliveries(deliveries) => deliveries.len(),
-        Outbound::Results(results) => results.len(),
-        Outbound::Extended(extended) => extended.extended.len() + extended.lost.len(),
-        Outbound::Assigned { .. } | Outbound::GoAway { .. } => 1,
+fn item_count(message: &SessionMessage) -> usize {
+    match message {
+        SessionMessage::Deliveries(deliveries) => deliveries.len(),
+        SessionMessage::Results(results) => results.len(),
+        SessionMessage::Extended(extended) => extended.extended.len() + extended.lost.len(),
+        SessionMessage::Assigned { .. } | SessionMessage::GoAway { .. } => 1,
     }
 }
 
@@ -75,8 +75,8 @@ fn items(outbound: &Outbound) -> usize {
 mod tests {
     use super::*;
 
-    fn message() -> Outbound {
-        Outbound::Assigned { topic: "t".into(), owned: 1, version: 1 }
+    fn message() -> SessionMessage {
+        SessionMessage::Assigned { topic: "t".into(), owned: 1, version: 1 }
     }
 
     #[tokio::test]

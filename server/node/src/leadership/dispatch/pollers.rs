@@ -43,7 +43,7 @@ pub type TopicName = (Arc<str>, Arc<str>);
 
 /// A call that shows that a worker is alive.
 #[derive(Clone, Debug)]
-pub enum Activity {
+pub enum PollerActivity {
     /// It has polled for these topics.
     Poll(Vec<Arc<str>>),
     /// It has renewed a lease, of this topic if that is known. The topics of its last polls stay valid.
@@ -53,7 +53,7 @@ pub enum Activity {
 /// The polling workers of one partition and term.
 #[derive(Debug, Default)]
 pub(super) struct Pollers {
-    known: BTreeMap<PollerName, Poller>,
+    workers: BTreeMap<PollerName, Poller>,
     /// The worker that received each row. The row may have ended since.
     delivered: HashMap<(LaneId, Position), PollerName>,
     prune_at: usize,
@@ -63,20 +63,29 @@ pub(super) struct Pollers {
 
 #[derive(Debug)]
 struct Poller {
-    seen: Instant,
-    /// Each topic with the time of its last poll, and its handlers. Threads that share a name may poll different
+    last_seen: Instant,
+    /// Each topic has its own time, because threads that share a name may poll different
     /// topics.
-    topics: BTreeMap<Arc<str>, (Instant, u32)>,
+    topics: BTreeMap<Arc<str>, LastPoll>,
+}
+
+#[derive(Debug)]
+struct LastPoll {
+    at: Instant,
+    /// The number of the worker's handlers for the topic.
+    handlers: u32,
 }
 
 impl Poller {
     fn add_topics(&mut self, now: Instant, topics: &[Arc<str>], handlers: u32) {
         for topic in topics {
-            if let Some((polled, known)) = self.topics.get_mut(topic) {
-                *polled = now;
-                *known = if handlers > 0 { handlers } else { *known };
+            if let Some(poll) = self.topics.get_mut(topic) {
+                poll.at = now;
+                if handlers > 0 {
+                    poll.handlers = handlers;
+                }
             } else if self.topics.len() < TOPICS_MAX {
-                self.topics.insert(topic.clone(), (now, handlers.max(1)));
+                self.topics.insert(topic.clone(), LastPoll { at: now, handlers: handlers.max(1) });
             }
         }
     }
@@ -84,13 +93,13 @@ impl Poller {
 
 impl Pollers {
     /// Records a poll or a renewal, in this partition or another one.
-    pub fn see(&mut self, now: Instant, name: PollerName, activity: Activity) {
+    pub fn record_activity(&mut self, now: Instant, name: PollerName, activity: PollerActivity) {
         match activity {
-            Activity::Poll(topics) => {
+            PollerActivity::Poll(topics) => {
                 self.mark_served(now, &name.namespace, &topics);
                 self.record_poll(now, name, &topics, 0);
             }
-            Activity::Renewal(topic) => {
+            PollerActivity::Renewal(topic) => {
                 self.mark_served(now, &name.namespace, topic.as_slice());
                 self.connect(now, name).add_topics(now, topic.as_slice(), 0);
             }
@@ -100,19 +109,20 @@ impl Pollers {
     /// Records a worker's topics and its number of handlers. 0 keeps the known number.
     pub fn record_poll(&mut self, now: Instant, name: PollerName, topics: &[Arc<str>], handlers: u32) {
         let poller = self.connect(now, name);
-        poller.topics.retain(|topic, (polled, _)| is_recent(*polled, now) || topics.contains(topic));
+        poller.topics.retain(|topic, poll| is_recent(poll.at, now) || topics.contains(topic));
         poller.add_topics(now, topics, handlers);
     }
 
     fn connect(&mut self, now: Instant, name: PollerName) -> &mut Poller {
-        if self.known.len() >= POLLERS_MAX
-            && !self.known.contains_key(&name)
-            && let Some(oldest) = self.known.iter().min_by_key(|(_, poller)| poller.seen).map(|(name, _)| name.clone())
+        if self.workers.len() >= POLLERS_MAX
+            && !self.workers.contains_key(&name)
+            && let Some(oldest) =
+                self.workers.iter().min_by_key(|(_, poller)| poller.last_seen).map(|(name, _)| name.clone())
         {
-            self.known.remove(&oldest);
+            self.workers.remove(&oldest);
         }
-        let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
-        poller.seen = poller.seen.max(now);
+        let poller = self.workers.entry(name).or_insert_with(|| Poller { last_seen: now, topics: BTreeMap::new() });
+        poller.last_seen = poller.last_seen.max(now);
         poller
     }
 
@@ -127,27 +137,32 @@ impl Pollers {
     }
 
     /// Returns the topics that were polled in the last ten minutes, and forgets the others.
-    pub fn served(&mut self, now: Instant) -> Vec<TopicName> {
-        self.served.retain(|_, polled| now.saturating_duration_since(*polled) < SERVED_FOR);
+    pub fn served_topics(&mut self, now: Instant) -> Vec<TopicName> {
+        self.served.retain(|_, polled_at| now.saturating_duration_since(*polled_at) < SERVED_FOR);
         self.served.keys().cloned().collect()
     }
 
     /// Returns the handlers of the workers that may have run a topic's work since the last sample of its activity.
     pub fn handlers(&self, topic: &Topic) -> u32 {
-        let workers = self.known.iter().filter(|(name, _)| name.namespace == topic.namespace);
+        let workers = self.workers.iter().filter(|(name, _)| name.namespace == topic.namespace);
         let polls = workers.filter_map(|(_, poller)| poller.topics.get(&topic.name));
-        polls.filter(|(polled, _)| polled.elapsed() < Duration::from_millis(SAMPLE_MS)).map(|(_, count)| count).sum()
+        polls.filter(|poll| poll.at.elapsed() < Duration::from_millis(SAMPLE_MS)).map(|poll| poll.handlers).sum()
     }
 
     /// Forgets rows that a stream has received. A polling worker may have released them.
-    pub fn forget(&mut self, deliveries: &[Delivery]) {
+    pub fn forget_deliveries(&mut self, deliveries: &[Delivery]) {
         if !self.delivered.is_empty() {
             deliveries.iter().for_each(|delivery| _ = self.delivered.remove(&(delivery.lane, delivery.row.position)));
         }
     }
 
     /// Records deliveries to a worker. `is_held` returns whether a row is still in flight.
-    pub fn deliver(&mut self, name: &PollerName, deliveries: &[Delivery], is_held: impl Fn(LaneId, Position) -> bool) {
+    pub fn record_deliveries(
+        &mut self,
+        name: &PollerName,
+        deliveries: &[Delivery],
+        is_held: impl Fn(LaneId, Position) -> bool,
+    ) {
         let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
         self.delivered.extend(rows.map(|row| (row, name.clone())));
         if self.delivered.len() >= self.prune_at.max(PRUNE_FROM) {
@@ -163,11 +178,11 @@ impl Pollers {
 
     /// Adds a session for each connected worker, and marks lanes that wait for such a worker as waiting for credit.
     /// `exists` returns whether a namespace has a topic in this partition.
-    pub fn add_to(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
+    pub fn add_to_status(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
         self.delivered.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
         let mut served: HashSet<(&str, &str)> = HashSet::new();
-        for (name, poller) in self.known.iter().filter(|(_, poller)| is_recent(poller.seen, now)) {
+        for (name, poller) in self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now)) {
             served.extend(poller.topics.keys().map(|topic| (&*name.namespace, &**topic)));
             let in_flight = in_flight.get(name).copied().unwrap_or(0);
             status.sessions.push(SessionStatus {
@@ -178,7 +193,7 @@ impl Pollers {
                 subscribed: poller.topics.keys().cloned().collect(),
                 in_flight,
                 in_flight_max: in_flight,
-                handlers: poller.topics.values().map(|(_, handlers)| *handlers).collect(),
+                handlers: poller.topics.values().map(|poll| poll.handlers).collect(),
                 credit: 0,
                 draining: false,
                 stalled: false,
@@ -225,36 +240,38 @@ mod tests {
         PollerName { namespace: "shop".into(), executor: executor.into() }
     }
 
-    fn poll(topics: &[&str]) -> Activity {
-        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect())
+    fn poll(topics: &[&str]) -> PollerActivity {
+        PollerActivity::Poll(topics.iter().map(|&topic| topic.into()).collect())
     }
 
     /// Returns each connected worker as its name and its topics.
     fn connected(pollers: &Pollers, now: Instant) -> Vec<String> {
         let mut status = idle_status();
-        pollers.add_to(&mut status, now, |_, _| true);
+        pollers.add_to_status(&mut status, now, |_, _| true);
         status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed.join(","))).collect()
     }
 
     #[test]
     fn a_worker_is_connected_for_five_seconds_after_a_poll_or_a_renewal() {
-        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        let start = Instant::now();
+        let mut pollers = Pollers::default();
         let at = |ms| start + Duration::from_millis(ms);
-        pollers.see(at(0), name("w"), poll(&["a"]));
-        pollers.see(at(0), name("w"), poll(&["b"]));
+        pollers.record_activity(at(0), name("w"), poll(&["a"]));
+        pollers.record_activity(at(0), name("w"), poll(&["b"]));
         assert_eq!(connected(&pollers, at(4_999)), ["w a,b"]);
         assert_eq!(connected(&pollers, at(5_000)), [""; 0]);
-        pollers.see(at(60_000), name("w"), Activity::Renewal(None));
+        pollers.record_activity(at(60_000), name("w"), PollerActivity::Renewal(None));
         assert_eq!(connected(&pollers, at(64_999)), ["w a,b"]);
-        pollers.see(at(90_000), name("w"), poll(&["c"]));
+        pollers.record_activity(at(90_000), name("w"), poll(&["c"]));
         assert_eq!(connected(&pollers, at(94_999)), ["w c"]);
     }
 
     /// The alert for work without an executor counts lanes by this cause.
     #[test]
     fn work_of_a_connected_worker_waits_for_credit() {
-        let (now, mut pollers) = (Instant::now(), Pollers::default());
-        pollers.see(now, name("w"), poll(&["mail"]));
+        let now = Instant::now();
+        let mut pollers = Pollers::default();
+        pollers.record_activity(now, name("w"), poll(&["mail"]));
         let lane = |(namespace, topic): (&str, &str)| LaneStatus {
             lane: LaneId::default(),
             namespace: namespace.into(),
@@ -269,36 +286,38 @@ mod tests {
         };
         let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
         let mut status = Status { lanes, ..idle_status() };
-        pollers.add_to(&mut status, now, |_, _| true);
+        pollers.add_to_status(&mut status, now, |_, _| true);
         let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
         assert_eq!(causes, [WaitCause::NoCredit, WaitCause::NoExecutor, WaitCause::NoExecutor]);
     }
 
     #[test]
     fn a_topic_is_served_for_ten_minutes_after_a_poll() {
-        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        let start = Instant::now();
+        let mut pollers = Pollers::default();
         let at = |seconds| start + Duration::from_secs(seconds);
-        pollers.see(at(0), name("w"), poll(&["a"]));
-        pollers.see(at(60), name("w"), poll(&["b"]));
-        assert_eq!(pollers.served(at(599)).len(), 2);
+        pollers.record_activity(at(0), name("w"), poll(&["a"]));
+        pollers.record_activity(at(60), name("w"), poll(&["b"]));
+        assert_eq!(pollers.served_topics(at(599)).len(), 2);
         let only_b: TopicName = ("shop".into(), "b".into());
-        assert_eq!(pollers.served(at(600)), [only_b]);
+        assert_eq!(pollers.served_topics(at(600)), [only_b]);
         for number in 0..2 * SERVED_MAX {
-            pollers.see(at(601), name("w"), poll(&[&format!("topic-{number}")]));
+            pollers.record_activity(at(601), name("w"), poll(&[&format!("topic-{number}")]));
         }
-        assert_eq!(pollers.served(at(601)).len(), SERVED_MAX);
+        assert_eq!(pollers.served_topics(at(601)).len(), SERVED_MAX);
     }
 
     #[test]
     fn workers_and_their_topics_are_bounded() {
-        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        let start = Instant::now();
+        let mut pollers = Pollers::default();
         for number in 0..2 * POLLERS_MAX {
             let now = start + Duration::from_micros(number as u64);
-            pollers.see(now, name(&format!("once-{number}")), poll(&["a"]));
-            pollers.see(now, name("steady"), poll(&[&format!("topic-{number}")]));
+            pollers.record_activity(now, name(&format!("once-{number}")), poll(&["a"]));
+            pollers.record_activity(now, name("steady"), poll(&[&format!("topic-{number}")]));
         }
-        assert_eq!(pollers.known.len(), POLLERS_MAX);
-        assert_eq!(pollers.known[&name("steady")].topics.len(), TOPICS_MAX);
-        assert!(!pollers.known.contains_key(&name("once-0")));
+        assert_eq!(pollers.workers.len(), POLLERS_MAX);
+        assert_eq!(pollers.workers[&name("steady")].topics.len(), TOPICS_MAX);
+        assert!(!pollers.workers.contains_key(&name("once-0")));
     }
 }

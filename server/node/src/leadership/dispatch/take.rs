@@ -6,9 +6,9 @@ use leader::rows::StoreRows;
 use scheduler::dispatcher::{Delivery, Hello, SessionId};
 use scheduler::store::StoreError;
 
-use super::inputs::Decisions;
-use super::{Activity, Event, Handle, PollerName, Runner};
-use crate::replica::machine::Rows;
+use super::inputs::PendingProposals;
+use super::{DispatchEvent, DispatchLoop, DispatcherHandle, PollerActivity, PollerName};
+use crate::replica::machine::RaftRows;
 
 /// The work that a poll has taken. Unless it is confirmed, dropping it returns the work without using an attempt.
 pub struct TakenWork {
@@ -16,7 +16,7 @@ pub struct TakenWork {
     pub deliveries: Vec<Delivery>,
     pub(super) session: SessionId,
     /// `None` if there is nothing to return.
-    return_to: Option<Handle>,
+    return_to: Option<DispatcherHandle>,
 }
 
 impl TakenWork {
@@ -33,25 +33,30 @@ impl Drop for TakenWork {
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             // This fails only if the term has ended, which also ends the leases.
-            runtime.spawn(async move { dispatcher.send(partition, Event::Abandon(session)).await });
+            runtime.spawn(async move { dispatcher.send(partition, DispatchEvent::Abandon(session)).await });
         }
     }
 }
 
-impl Runner {
+impl DispatchLoop {
     /// Dispatches once with a session for the poll. Streams must have had their turn before.
-    pub(super) fn take(&mut self, mut hello: Hello, decisions: &mut Decisions) -> Result<TakenWork, StoreError> {
+    pub(super) fn take_work(
+        &mut self,
+        mut hello: Hello,
+        decisions: &mut PendingProposals,
+    ) -> Result<TakenWork, StoreError> {
         let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
-        self.pollers.see(Instant::now(), name.clone(), Activity::Poll(hello.topics.clone()));
+        self.pollers.record_activity(Instant::now(), name.clone(), PollerActivity::Poll(hello.topics.clone()));
         self.driver.dispatcher.omit_idle_topics(&mut hello);
         let store = self.store()?;
-        let session = self.driver.dispatcher.open(self.now(), hello, &StoreRows(&Rows(&store)))?.session;
+        let session = self.driver.dispatcher.open(self.now(), hello, &StoreRows(&RaftRows(&store)))?.session;
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;
         self.remember_grace();
         self.driver.dispatcher.close(session);
-        self.pollers.deliver(&name, &work.deliveries, |lane, position| self.driver.dispatcher.holds(lane, position));
+        self.pollers
+            .record_deliveries(&name, &work.deliveries, |lane, position| self.driver.dispatcher.holds(lane, position));
         work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
         // The poll's shards have returned to the streams.
         self.dispatch(decisions, None)?;
@@ -66,12 +71,12 @@ mod tests {
     /// The work would otherwise wait for its lease to expire, and lose an attempt.
     #[tokio::test]
     async fn only_unconfirmed_work_returns_even_while_the_dispatcher_is_full() {
-        let (handle, mut events) = Handle::new(1);
-        handle.send(0, Event::Drain(SessionId(1))).await.expect("there is room for one");
+        let (handle, mut events) = DispatcherHandle::new(1);
+        handle.send(0, DispatchEvent::Drain(SessionId(1))).await.expect("there is room for one");
         let work = |session| TakenWork { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
         work(SessionId(2)).confirm();
         drop(work(SessionId(3)));
-        assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
-        assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(3)))));
+        assert!(matches!(events.recv().await, Some(DispatchEvent::Drain(SessionId(1)))));
+        assert!(matches!(events.recv().await, Some(DispatchEvent::Abandon(SessionId(3)))));
     }
 }

@@ -7,7 +7,7 @@ use scheduler::command::sealed::is_sealed;
 use scheduler::dispatcher::{Action, Delivery, HeldLease, Origin, Outcome, WorkResult};
 use scheduler::record::Trigger;
 
-use super::Runner;
+use super::DispatchLoop;
 use crate::security::payload_keys::Keyring;
 
 /// The executor name in the receipts of such dead letters.
@@ -17,21 +17,22 @@ const NO_CALLER: Origin = Origin::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;
 
-impl Runner {
+impl DispatchLoop {
     /// Decrypts the payloads of deliveries, and removes the deliveries for which that fails. Returns whether the
     /// dispatcher has failures to propose.
     pub(super) fn unseal(&mut self, action: &mut Action) -> bool {
         let Action::Deliver { session, deliveries } = action else { return false };
         let mut failures = Vec::new();
         deliveries.retain_mut(|delivery| {
-            let opened = open(&self.context.keyring, delivery);
-            failures.extend(opened.err().map(|what| failure(delivery, what)));
-            opened.is_ok()
+            let decrypted = decrypt(&self.context.keyring, delivery);
+            failures.extend(decrypted.err().map(|part_name| failed_outcome(delivery, part_name)));
+            decrypted.is_ok()
         });
         if failures.is_empty() {
             return false;
         }
-        let (now, count) = (self.now(), failures.len() as u32);
+        let now = self.now();
+        let count = failures.len() as u32;
         self.driver.dispatcher.report(now, NO_CALLER, &EXECUTOR.into(), failures);
         // The executor never sees these deliveries, so it would not return their credit.
         self.driver.dispatcher.credit(now, *session, count);
@@ -40,7 +41,7 @@ impl Runner {
 }
 
 /// Decrypts the row of a delivery. The error names the part that cannot be decrypted.
-fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> {
+fn decrypt(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> {
     if !delivery.row.has_links && !payload_of(&delivery.row.value).is_some_and(is_sealed) {
         return Ok(());
     }
@@ -48,9 +49,9 @@ fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> 
     let dependencies = trigger.links.iter_mut().flat_map(|links| &mut links.dependencies);
     let outputs = dependencies.map(|dependency| ("the output of a dependency", &mut dependency.output));
     let mut has_changed = false;
-    for (what, part) in [("the payload", &mut trigger.payload)].into_iter().chain(outputs) {
+    for (part_name, part) in [("the payload", &mut trigger.payload)].into_iter().chain(outputs) {
         has_changed |= is_sealed(part);
-        *part = keyring.open(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| what)?;
+        *part = keyring.unseal(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| part_name)?;
     }
     if has_changed {
         delivery.row.value = trigger.encode_to_vec().into();
@@ -71,9 +72,10 @@ fn payload_of(mut value: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn failure(Delivery { topic, row, token, .. }: &Delivery, what: &str) -> Outcome {
-    let (namespace, generation) = (topic.namespace.clone(), row.position.generation);
-    let error = format!("{what} is sealed, and the leader's {namespace}.key is missing or holds another key");
+fn failed_outcome(Delivery { topic, row, token, .. }: &Delivery, part_name: &str) -> Outcome {
+    let namespace = topic.namespace.clone();
+    let generation = row.position.generation;
+    let error = format!("{part_name} is sealed, and the leader's {namespace}.key is missing or holds another key");
     let lease =
         HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt, progress: None };
     Outcome { sequence: 0, lease, result: WorkResult::Fail { error } }

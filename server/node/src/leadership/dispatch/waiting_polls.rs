@@ -15,37 +15,37 @@ pub enum Wakeup {
     /// A dispatcher of this node has served it.
     Served(TakenWork),
     /// This partition may have work.
-    Ask(usize),
+    AskPartition(usize),
 }
 
 type WaitingPoll = (Hello, oneshot::Sender<Wakeup>);
 
 #[derive(Default)]
-pub struct WaitingPolls(Mutex<Queue>);
+pub struct WaitingPolls(Mutex<PollQueue>);
 
 #[derive(Default)]
-struct Queue {
+struct PollQueue {
     /// Each poll with the start of its wait.
     polls: BTreeMap<u64, (WaitingPoll, Instant)>,
     last_number: u64,
 }
 
 /// Removes a poll from the queue when dropped.
-struct Place<'a>(&'a WaitingPolls, u64);
+struct DequeueOnDrop<'a>(&'a WaitingPolls, u64);
 
 impl WaitingPolls {
     /// Waits at the end of the queue for a wake-up, or until `stop` resolves.
     pub async fn wait(&self, hello: Hello, stop: impl Future<Output = ()>) -> Option<Wakeup> {
         let (sender, mut receiver) = oneshot::channel();
-        let place = {
+        let queue_entry = {
             let queue = &mut *self.0.lock();
             queue.last_number += 1;
             queue.polls.insert(queue.last_number, ((hello, sender), Instant::now()));
-            Place(self, queue.last_number)
+            DequeueOnDrop(self, queue.last_number)
         };
         tokio::select! {
             wakeup = &mut receiver => return wakeup.ok(),
-            () = stop => drop(place),
+            () = stop => drop(queue_entry),
         }
         // A dispatcher may be serving the poll right now.
         receiver.await.ok()
@@ -59,7 +59,7 @@ impl WaitingPolls {
     /// Makes the first poll ask a partition.
     pub fn wake_one(&self, partition: usize) {
         if let Some((_, poll)) = self.pop() {
-            let _ = poll.send(Wakeup::Ask(partition));
+            let _ = poll.send(Wakeup::AskPartition(partition));
         }
     }
 
@@ -72,9 +72,9 @@ impl WaitingPolls {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for DequeueOnDrop<'_> {
     fn drop(&mut self) {
-        let Place(WaitingPolls(queue), number) = self;
+        let DequeueOnDrop(WaitingPolls(queue), number) = self;
         queue.lock().polls.remove(number);
     }
 }
@@ -98,7 +98,7 @@ mod tests {
         });
         drop(cancelled);
         polls.wake_one(7);
-        assert!(matches!(first.now_or_never(), Some(Some(Wakeup::Ask(7)))));
+        assert!(matches!(first.now_or_never(), Some(Some(Wakeup::AskPartition(7)))));
         assert!(second.now_or_never().is_none());
         assert!(polls.pop().is_none());
     }
@@ -112,7 +112,7 @@ mod tests {
         let (_, reply) = polls.pop().expect("it waits");
         drop(stop);
         assert!((&mut poll).now_or_never().is_none());
-        assert!(reply.send(Wakeup::Ask(0)).is_ok());
+        assert!(reply.send(Wakeup::AskPartition(0)).is_ok());
         assert!(matches!(poll.now_or_never(), Some(Some(_))));
     }
 }

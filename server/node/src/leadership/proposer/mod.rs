@@ -1,8 +1,8 @@
 //! Batches the concurrent commands of a partition into log entries. Without commands, it proposes empty entries to
 //! advance time.
 //!
-//! [`leader::queue`] and the node's [`Rounds`] decide when to propose an entry. This module adds the lock, the timers
-//! and the calls to Raft.
+//! [`leader::queue`] and the node's [`SharedRounds`] decide when to propose an entry. This module adds the lock, the
+//! timers and the calls to Raft.
 
 use parking_lot::Mutex;
 
@@ -25,16 +25,16 @@ use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use reply::{Answer, Awaited, AwaitedAll, propose_error, refusal};
-pub use rounds::Rounds;
+pub use reply::{AppliedCommand, PendingReplies, PendingReply, propose_error, refusal};
+pub use rounds::SharedRounds;
 
 use super::common_level::CommonLevel;
 use super::leader_clock::LeaderClock;
 use crate::config::ProposerConfig;
 use crate::error::Error;
 use crate::replica::disk::DiskGuard;
-use crate::replica::feed::Feed;
-use crate::replica::machine::Adapter;
+use crate::replica::feed::ReplicaFeed;
+use crate::replica::machine::PartitionMachine;
 use reply::ReplyTo;
 
 /// The command queue of one partition. Clones share it.
@@ -45,50 +45,53 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskGuard,
-    rounds: Arc<Rounds>,
-    state: Mutex<State>,
+    rounds: Arc<SharedRounds>,
+    state: Mutex<ProposerState>,
     wake: Notify,
 }
 
-struct State {
+struct ProposerState {
     queue: Queue<ReplyTo>,
-    standing: Standing,
+    role: PartitionRole,
     /// Why the leader distrusts its clock. While it is set, commands with a relative due time are rejected.
-    hold: Option<String>,
+    hold_reason: Option<String>,
     /// The timestamp of the last entry of this term.
-    stamped: Timestamp,
+    last_timestamp: Timestamp,
 }
 
-impl State {
+impl ProposerState {
     fn check_clock(&self) -> Result<(), Error> {
-        self.hold.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
+        self.hold_reason.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
     }
 }
 
 /// This node's role in the partition.
-enum Standing {
+enum PartitionRole {
     Leading,
     Following { leader: Option<String> },
     Stopping,
 }
 
 /// The context in which the proposer runs for one term.
-pub struct Term<'a> {
+pub struct TermContext<'a> {
     pub term: u64,
-    pub group: &'a raft::Group<Adapter>,
-    pub feed: &'a Feed,
+    pub group: &'a raft::Group<PartitionMachine>,
+    pub feed: &'a ReplicaFeed,
     pub clock: &'a LeaderClock,
     /// The feature level that all members support.
     pub level: &'a CommonLevel,
-    pub missed: &'a Missed,
+    pub find_missed: &'a FindMissedCommands,
 }
 
-/// Finds the commands that a partition has missed, and that must apply before its time advances: the pauses from a time
-/// in which it had no working leader. The argument is true at the start of a term. Otherwise it usually returns `None`.
-pub type Missed = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
+/// Finds the pauses that a partition has missed while it had no working leader. They must apply before its time
+/// advances, or paused triggers would fire.
+///
+/// The argument is true at the start of a term. Within a term, the result is `None` unless the node was just frozen.
+pub type FindMissedCommands = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
 
-impl Term<'_> {
-    /// Never below the level in force. The last applied entry may be newer than the members' reports.
+impl TermContext<'_> {
+    /// Returns the feature level for a new entry. It is never below that of the last applied entry, which may be newer
+    /// than the members' reports.
     fn level(&self) -> u32 {
         self.level.in_term(self.term).max(self.feed.progress().borrow().level)
     }
@@ -96,14 +99,14 @@ impl Term<'_> {
 
 impl Proposer {
     /// Creates an empty queue. It rejects all commands until this node leads.
-    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard, rounds: Arc<Rounds>) -> Proposer {
+    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard, rounds: Arc<SharedRounds>) -> Proposer {
         let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
         let queue = Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max });
-        let state = Mutex::new(State {
+        let state = Mutex::new(ProposerState {
             queue,
-            standing: Standing::Following { leader: None },
-            hold: None,
-            stamped: Timestamp::MIN,
+            role: PartitionRole::Following { leader: None },
+            hold_reason: None,
+            last_timestamp: Timestamp::MIN,
         });
         Proposer(Arc::new(Shared { partition, config, disk, rounds, state, wake: Notify::new() }))
     }
@@ -112,23 +115,23 @@ impl Proposer {
     ///
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
     /// relative due time while time is held.
-    pub fn propose(&self, kind: Kind) -> Result<Awaited, Error> {
+    pub fn propose(&self, kind: Kind) -> Result<PendingReply, Error> {
         self.propose_with_room(kind, 0)
     }
 
     /// Like [`propose`](Self::propose), for a business command that may schedule this many further triggers.
-    pub fn propose_with_room(&self, kind: Kind, triggers: usize) -> Result<Awaited, Error> {
+    pub fn propose_with_room(&self, kind: Kind, triggers: usize) -> Result<PendingReply, Error> {
         self.0.disk.check()?;
-        let (reply, awaited) = ReplyTo::one(ReplyTo::Client);
-        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| awaited)
+        let (reply, pending) = ReplyTo::for_command(ReplyTo::Client);
+        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| pending)
     }
 
     /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
     /// most [`bulk_bytes_max`](Self::bulk_bytes_max) bytes.
-    pub fn propose_all(&self, commands: Commands) -> Result<AwaitedAll, Error> {
+    pub fn propose_all(&self, commands: Commands) -> Result<PendingReplies, Error> {
         self.0.disk.check()?;
-        let (reply, awaited) = ReplyTo::all();
-        self.enqueue(commands, reply).map(|()| awaited)
+        let (reply, pending) = ReplyTo::for_bulk();
+        self.enqueue(commands, reply).map(|()| pending)
     }
 
     /// Returns the size limit of commands that are queued together.
@@ -138,52 +141,52 @@ impl Proposer {
 
     /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
     /// even if the disk is full.
-    pub fn propose_internal(&self, kind: Kind) -> Result<Awaited, Error> {
+    pub fn propose_internal(&self, kind: Kind) -> Result<PendingReply, Error> {
         self.propose_internal_with_room(kind, 0)
     }
 
     /// Like [`propose_with_room`](Self::propose_with_room), for the node's own commands.
-    pub fn propose_internal_with_room(&self, kind: Kind, triggers: usize) -> Result<Awaited, Error> {
-        let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
-        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| awaited)
+    pub fn propose_internal_with_room(&self, kind: Kind, triggers: usize) -> Result<PendingReply, Error> {
+        let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
+        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| pending)
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that [starts no round](leader::rounds).
-    pub fn propose_deferred(&self, kind: Kind) -> Result<Awaited, Error> {
-        let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
+    pub fn propose_deferred(&self, kind: Kind) -> Result<PendingReply, Error> {
+        let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
         if self.push(Commands::of(kind), reply)? {
             self.0.rounds.defer(self);
         }
-        Ok(awaited)
+        Ok(pending)
     }
 
     /// Returns the rounds of this node.
-    pub fn rounds(&self) -> &Rounds {
+    pub fn rounds(&self) -> &SharedRounds {
         &self.0.rounds
     }
 
     fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
-        let joins = self.push(commands, reply)?;
-        self.0.rounds.arrived(joins.then_some(self));
+        let joins_round = self.push(commands, reply)?;
+        self.0.rounds.record_arrival(joins_round.then_some(self));
         Ok(())
     }
 
     /// Queues commands, and returns whether the caller must add this partition to the next round.
     fn push(&self, commands: Commands, reply: ReplyTo) -> Result<bool, Error> {
-        let (wake, joins) = {
+        let (wake, joins_round) = {
             let mut state = self.0.state.lock();
-            match &state.standing {
-                Standing::Leading => {}
-                Standing::Following { leader } => {
+            match &state.role {
+                PartitionRole::Leading => {}
+                PartitionRole::Following { leader } => {
                     return Err(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
                 }
-                Standing::Stopping => return Err(Error::ShuttingDown),
+                PartitionRole::Stopping => return Err(Error::ShuttingDown),
             }
             if commands.is_relative() {
                 state.check_clock()?;
             }
             if state.queue.is_full(&commands) {
-                crate::metrics::count(crate::metrics::OVERLOADED);
+                crate::metrics::increment(crate::metrics::OVERLOADED);
                 return Err(Error::Overloaded {
                     what: "the queue of the proposer",
                     retry_after: Duration::from_millis(100),
@@ -194,7 +197,7 @@ impl Proposer {
         if wake {
             self.0.wake.notify_one();
         }
-        Ok(joins)
+        Ok(joins_round)
     }
 
     /// Fails with [`Error::ClockHeld`] while time is held. Call it for a business command with a relative time, because
@@ -205,20 +208,20 @@ impl Proposer {
 
     /// Returns whether this node accepts commands.
     pub fn is_leading(&self) -> bool {
-        matches!(self.0.state.lock().standing, Standing::Leading)
+        matches!(self.0.state.lock().role, PartitionRole::Leading)
     }
 
     /// Sets or clears the reason for rejecting commands with a relative due time.
-    pub fn set_hold(&self, hold: Option<String>) {
-        self.0.state.lock().hold = hold;
+    pub fn set_hold_reason(&self, hold: Option<String>) {
+        self.0.state.lock().hold_reason = hold;
     }
 
     /// Starts accepting commands, because this node leads.
     pub fn lead(&self) {
         let mut state = self.0.state.lock();
-        state.stamped = Timestamp::MIN;
-        if !matches!(state.standing, Standing::Stopping) {
-            state.standing = Standing::Leading;
+        state.last_timestamp = Timestamp::MIN;
+        if !matches!(state.role, PartitionRole::Stopping) {
+            state.role = PartitionRole::Leading;
         }
     }
 
@@ -226,20 +229,20 @@ impl Proposer {
     /// address if it is known.
     pub fn follow(&self, leader: Option<String>) {
         let mut state = self.0.state.lock();
-        if !matches!(state.standing, Standing::Stopping) {
-            state.standing = Standing::Following { leader: leader.clone() };
+        if !matches!(state.role, PartitionRole::Stopping) {
+            state.role = PartitionRole::Following { leader: leader.clone() };
         }
-        state.hold = None;
-        let refused = state.queue.clear();
+        state.hold_reason = None;
+        let rejected = state.queue.clear();
         drop(state);
-        for waiting in refused {
+        for waiting in rejected {
             waiting.reply.fail(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
         }
     }
 
     /// Stops accepting commands, because the node shuts down. Queued commands are still proposed.
     pub fn stop(&self) {
-        self.0.state.lock().standing = Standing::Stopping;
+        self.0.state.lock().role = PartitionRole::Stopping;
         self.0.wake.notify_one();
     }
 
@@ -250,18 +253,19 @@ impl Proposer {
 
     /// Proposes queued commands until dropped, and empty entries when time must advance. Call it after this leader has
     /// applied the entries of earlier terms.
-    pub async fn run(&self, term: Term<'_>) {
-        let slots = Arc::new(AtomicUsize::new(0));
+    pub async fn run(&self, term: TermContext<'_>) {
+        let in_flight_count = Arc::new(AtomicUsize::new(0));
         loop {
-            let in_flight = slots.load(Ordering::Acquire);
-            if let Some(batch) = self.next(in_flight) {
-                self.submit(&term, batch, &slots).await;
+            let in_flight = in_flight_count.load(Ordering::Acquire);
+            if let Some(batch) = self.next_batch(in_flight) {
+                self.submit(&term, batch, &in_flight_count).await;
                 continue;
             }
-            let (rounds, empty_entry_from) = (&self.0.rounds, self.0.state.lock().queue.empty_entry_from());
+            let rounds = &self.0.rounds;
+            let empty_entry_from = self.0.state.lock().queue.empty_entry_from();
             let time_needs_entry = async {
                 if in_flight > 0 {
-                    // The slot of the entry in flight wakes this loop.
+                    // The entry in flight wakes this loop when it is decided.
                     return std::future::pending().await;
                 }
                 match term.feed.next_entry() {
@@ -281,9 +285,9 @@ impl Proposer {
                     let batch = self.0.state.lock().queue.take(rounds.now());
                     rounds.end_deferral();
                     if batch.is_empty() {
-                        crate::metrics::count(crate::metrics::BARE_ENTRIES);
+                        crate::metrics::increment(crate::metrics::BARE_ENTRIES);
                     }
-                    self.submit(&term, batch, &slots).await;
+                    self.submit(&term, batch, &in_flight_count).await;
                 }
                 () = self.0.wake.notified() => {}
                 _ = progress.changed(), if in_flight == 0 => {}
@@ -293,39 +297,40 @@ impl Proposer {
 
     /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`]. Joins the next round if
     /// the remaining commands must wait for it.
-    fn next(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
+    fn next_batch(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
-        for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
-            crate::metrics::count(crate::metrics::GIVEN_UP);
+        for _ in 0..state.queue.forget(ReplyTo::is_abandoned) {
+            crate::metrics::increment(crate::metrics::GIVEN_UP);
         }
-        let (batch, joins) = (state.queue.next(self.0.rounds.now(), in_flight), state.queue.joins());
+        let batch = state.queue.next(self.0.rounds.now(), in_flight);
+        let joins_round = state.queue.joins();
         drop(state);
-        if joins {
+        if joins_round {
             self.0.rounds.join(self);
         }
         batch
     }
 
     /// Lets this partition propose in the round that begins, and returns the number of its waiting calls.
-    fn admit(&self) -> usize {
+    fn admit_to_round(&self) -> usize {
         let calls = self.0.state.lock().queue.admit();
         self.0.wake.notify_one();
         calls
     }
 
-    fn stamp(&self, term: &Term<'_>) -> Timestamp {
+    fn next_timestamp(&self, term: &TermContext<'_>) -> Timestamp {
         let time = term.clock.now();
-        self.0.state.lock().hold = term.clock.hold();
+        self.0.state.lock().hold_reason = term.clock.hold_reason();
         time
     }
 
-    /// Proposes the [`Missed`] commands with the time of the previous entry, so that nothing fires before them, and
-    /// waits until they are applied.
-    pub async fn catch_up(&self, term: &Term<'_>, is_new_term: bool) -> Result<(), raft::ProposeError> {
-        let Some(missed) = (term.missed)(is_new_term) else { return Ok(()) };
+    /// Proposes the [missed commands](FindMissedCommands) with the time of the previous entry, so that nothing fires
+    /// before them, and waits until they are applied.
+    pub async fn propose_missed(&self, term: &TermContext<'_>, is_new_term: bool) -> Result<(), raft::ProposeError> {
+        let Some(missed) = (term.find_missed)(is_new_term) else { return Ok(()) };
         let mut proposed = Vec::new();
         for kind in missed.await {
-            let time = self.0.state.lock().stamped.max(term.feed.watermark());
+            let time = self.0.state.lock().last_timestamp.max(term.feed.watermark());
             let payload = entry::encode(time, [Commands::of(kind)].iter(), term.level());
             proposed.push(term.group.submit(term.term, payload).await?);
         }
@@ -336,59 +341,66 @@ impl Proposer {
         Ok(())
     }
 
-    async fn submit(&self, term: &Term<'_>, batch: Vec<QueuedCommands<ReplyTo>>, slots: &Arc<AtomicUsize>) {
-        if let Err(error) = self.catch_up(term, false).await {
+    async fn submit(
+        &self,
+        term: &TermContext<'_>,
+        batch: Vec<QueuedCommands<ReplyTo>>,
+        in_flight_count: &Arc<AtomicUsize>,
+    ) {
+        if let Err(error) = self.propose_missed(term, false).await {
             return self.reject(batch, error).await;
         }
-        let (time, level) = (self.stamp(term), term.level());
+        let time = self.next_timestamp(term);
+        let level = term.level();
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
-        crate::metrics::proposed(commands, payload.len());
-        let (rounds, began) = (self.0.rounds.clone(), self.0.rounds.now());
-        let slot = Slot::take(self, slots);
+        crate::metrics::record_proposal(commands, payload.len());
+        let rounds = self.0.rounds.clone();
+        let proposed_at = self.0.rounds.now();
+        let in_flight_entry = InFlightEntry::new(self, in_flight_count);
         let partition = self.0.partition;
         // Entries enter the log in the order of these calls, so their timestamps never decrease.
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
-                self.0.state.lock().stamped = time;
+                self.0.state.lock().last_timestamp = time;
                 tokio::spawn(async move {
                     let outcome = pending.outcome().await;
-                    rounds.decided(began);
-                    drop(slot);
-                    crate::metrics::decided(rounds.now() - began, outcome.is_ok());
-                    reply::answer(partition, batch, outcome);
+                    rounds.record_decision(proposed_at);
+                    drop(in_flight_entry);
+                    crate::metrics::record_proposal_result(rounds.now() - proposed_at, outcome.is_ok());
+                    reply::send_replies(partition, batch, outcome);
                 });
             }
             Err(error) => {
-                rounds.decided(began);
-                drop(slot);
-                crate::metrics::decided(rounds.now() - began, false);
+                rounds.record_decision(proposed_at);
+                drop(in_flight_entry);
+                crate::metrics::record_proposal_result(rounds.now() - proposed_at, false);
                 self.reject(batch, error).await;
             }
         }
     }
 
     async fn reject(&self, batch: Vec<QueuedCommands<ReplyTo>>, error: raft::ProposeError) {
-        reply::answer(self.0.partition, batch, Err(error));
+        reply::send_replies(self.0.partition, batch, Err(error));
         // The term is about to end, or its lease to be renewed. Avoid a busy loop until then.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 /// Counts an entry as in flight, and wakes its proposer when dropped.
-struct Slot(Proposer, Arc<AtomicUsize>);
+struct InFlightEntry(Proposer, Arc<AtomicUsize>);
 
-impl Slot {
-    fn take(proposer: &Proposer, slots: &Arc<AtomicUsize>) -> Slot {
-        slots.fetch_add(1, Ordering::AcqRel);
-        Slot(proposer.clone(), slots.clone())
+impl InFlightEntry {
+    fn new(proposer: &Proposer, in_flight_count: &Arc<AtomicUsize>) -> InFlightEntry {
+        in_flight_count.fetch_add(1, Ordering::AcqRel);
+        InFlightEntry(proposer.clone(), in_flight_count.clone())
     }
 }
 
-impl Drop for Slot {
+impl Drop for InFlightEntry {
     fn drop(&mut self) {
-        let Slot(proposer, slots) = self;
-        slots.fetch_sub(1, Ordering::AcqRel);
+        let InFlightEntry(proposer, in_flight_count) = self;
+        in_flight_count.fetch_sub(1, Ordering::AcqRel);
         proposer.0.wake.notify_one();
     }
 }

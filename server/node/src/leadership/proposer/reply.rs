@@ -6,19 +6,19 @@ use scheduler::time::Timestamp;
 use tokio::sync::oneshot;
 
 use crate::error::Error;
-use crate::replica::machine::Answers;
+use crate::replica::machine::EntryReplies;
 
 /// The reply to a command, and the log entry that contained it.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct AppliedCommand {
     pub reply: Reply,
     pub index: u64,
     pub time: Timestamp,
 }
 
-impl Answer {
+impl AppliedCommand {
     /// Returns the reply, or [`Error::Refused`] if the state machine rejected the command.
-    pub fn accepted(self, partition: u32) -> Result<Reply, Error> {
+    pub fn into_result(self, partition: u32) -> Result<Reply, Error> {
         match self.reply {
             Reply::Refused(refusal) => Err(Error::Refused { partition, refusal }),
             reply => Ok(reply),
@@ -27,23 +27,23 @@ impl Answer {
 }
 
 /// The pending result of one command.
-pub struct Awaited(oneshot::Receiver<Result<Answer, Error>>);
+pub struct PendingReply(oneshot::Receiver<Result<AppliedCommand, Error>>);
 
-impl Awaited {
+impl PendingReply {
     /// Waits for the result. After `Ok`, the command is durable on a majority. An error means that it was not applied,
     /// or that the outcome is unknown.
     ///
     /// Dropping the future cancels the command only if it is a client's command and is still queued.
-    pub async fn answer(self) -> Result<Answer, Error> {
+    pub async fn answer(self) -> Result<AppliedCommand, Error> {
         self.0.await.unwrap_or_else(|_| Err(term_over()))
     }
 }
 
 /// The pending results of several commands in one entry.
-pub struct AwaitedAll(oneshot::Receiver<Result<Vec<Reply>, Error>>);
+pub struct PendingReplies(oneshot::Receiver<Result<Vec<Reply>, Error>>);
 
-impl AwaitedAll {
-    /// Like [`Awaited::answer`], with one reply for each command, in order. An error applies to all commands.
+impl PendingReplies {
+    /// Like [`PendingReply::answer`], with one reply for each command, in order. An error applies to all commands.
     pub async fn replies(self) -> Result<Vec<Reply>, Error> {
         self.0.await.unwrap_or_else(|_| Err(term_over()))
     }
@@ -56,28 +56,30 @@ fn term_over() -> Error {
 /// The receiver of a result.
 pub(super) enum ReplyTo {
     /// A client, which may stop waiting.
-    Client(oneshot::Sender<Result<Answer, Error>>),
+    Client(oneshot::Sender<Result<AppliedCommand, Error>>),
     /// A client with several commands.
     Bulk(oneshot::Sender<Result<Vec<Reply>, Error>>),
     /// The node itself. Its command must be applied even if the node stops waiting.
-    Node(oneshot::Sender<Result<Answer, Error>>),
+    Node(oneshot::Sender<Result<AppliedCommand, Error>>),
 }
 
 impl ReplyTo {
-    /// Creates the channel for one command. `to` is a variant of this enum.
-    pub(super) fn one(to: fn(oneshot::Sender<Result<Answer, Error>>) -> ReplyTo) -> (ReplyTo, Awaited) {
+    /// Creates the channel for one command. `variant` is a variant of this enum.
+    pub(super) fn for_command(
+        variant: fn(oneshot::Sender<Result<AppliedCommand, Error>>) -> ReplyTo,
+    ) -> (ReplyTo, PendingReply) {
         let (sender, receiver) = oneshot::channel();
-        (to(sender), Awaited(receiver))
+        (variant(sender), PendingReply(receiver))
     }
 
     /// Creates the channel for several commands.
-    pub(super) fn all() -> (ReplyTo, AwaitedAll) {
+    pub(super) fn for_bulk() -> (ReplyTo, PendingReplies) {
         let (sender, receiver) = oneshot::channel();
-        (ReplyTo::Bulk(sender), AwaitedAll(receiver))
+        (ReplyTo::Bulk(sender), PendingReplies(receiver))
     }
 
     /// Returns whether the commands can be dropped because their client has stopped waiting.
-    pub(super) fn is_given_up(&self) -> bool {
+    pub(super) fn is_abandoned(&self) -> bool {
         match self {
             ReplyTo::Client(sender) => sender.is_closed(),
             ReplyTo::Bulk(sender) => sender.is_closed(),
@@ -95,12 +97,12 @@ impl ReplyTo {
 }
 
 /// Sends the result of an entry to the caller of each of its commands.
-pub(super) fn answer(
+pub(super) fn send_replies(
     partition: u32,
     batch: Vec<QueuedCommands<ReplyTo>>,
-    outcome: Result<raft::Proposed<Answers>, raft::ProposeError>,
+    outcome: Result<raft::Proposed<EntryReplies>, raft::ProposeError>,
 ) {
-    let raft::Proposed { index, reply: Answers { time, replies } } = match outcome {
+    let raft::Proposed { index, reply: EntryReplies { time, replies } } = match outcome {
         Ok(proposed) => proposed,
         Err(error) => {
             let error = propose_error(partition, error);
@@ -115,7 +117,10 @@ pub(super) fn answer(
         }
         match reply {
             ReplyTo::Client(sender) | ReplyTo::Node(sender) => {
-                drop(sender.send(replies.next().map(|reply| Answer { reply, index, time }).ok_or_else(term_over)));
+                drop(
+                    sender
+                        .send(replies.next().map(|reply| AppliedCommand { reply, index, time }).ok_or_else(term_over)),
+                );
             }
             ReplyTo::Bulk(sender) => drop(sender.send(Ok(replies.by_ref().take(commands.count()).collect()))),
         }
@@ -144,9 +149,9 @@ pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
 }
 
 /// Returns the state machine's rejection, if the result is one.
-pub fn refusal(answer: &Result<Answer, Error>) -> Option<&Refusal> {
+pub fn refusal(answer: &Result<AppliedCommand, Error>) -> Option<&Refusal> {
     match answer {
-        Ok(Answer { reply: Reply::Refused(refusal), .. }) => Some(refusal),
+        Ok(AppliedCommand { reply: Reply::Refused(refusal), .. }) => Some(refusal),
         _ => None,
     }
 }

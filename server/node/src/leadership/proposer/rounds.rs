@@ -1,4 +1,6 @@
 //! Runs the [rounds](leader::rounds) of a node: adds the lock, the timer and the task.
+//!
+//! In a **round**, all partitions that this node leads propose together, so that their entries share a sync of the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +15,7 @@ use tokio::time::Instant;
 use super::Proposer;
 
 /// The rounds that the proposers of a node share.
-pub struct Rounds {
+pub struct SharedRounds {
     /// Locked before the state of a proposer, never after it. The clock is read under this lock, so that no thread
     /// relies on a timer that has already expired.
     state: Mutex<leader::rounds::Rounds<Proposer>>,
@@ -22,12 +24,13 @@ pub struct Rounds {
     runtime: Handle,
 }
 
-impl Rounds {
+impl SharedRounds {
     /// Runs the rounds until `runtime` ends. It should be that of the Raft cores, so that all entries of a round reach
     /// them before the first is sent.
-    pub fn start(runtime: &Handle) -> Arc<Rounds> {
+    pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
         let state = Mutex::new(leader::rounds::Rounds::new(BUSY_CALLS));
-        let rounds = Arc::new(Rounds { state, origin: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
+        let rounds =
+            Arc::new(SharedRounds { state, origin: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
         runtime.spawn(rounds.clone().run());
         rounds
     }
@@ -47,11 +50,11 @@ impl Rounds {
         crate::time::clock::sleep_until_some(at.map(|at| self.origin + at)).await;
     }
 
-    /// Records that a call was queued, and adds the proposer that `joins` to the next round.
-    pub(super) fn arrived(&self, joins: Option<&Proposer>) {
+    /// Records that a call was queued, and adds the `joining` proposer to the next round.
+    pub(super) fn record_arrival(&self, joining: Option<&Proposer>) {
         self.change(|rounds, now| {
             rounds.arrived(now);
-            joins.into_iter().for_each(|proposer| rounds.join(proposer.clone()));
+            joining.into_iter().for_each(|proposer| rounds.join(proposer.clone()));
         });
     }
 
@@ -77,14 +80,14 @@ impl Rounds {
     pub fn end_deferral(&self) {
         self.change(|rounds, _| {
             for proposer in rounds.take_deferred() {
-                proposer.admit();
+                proposer.admit_to_round();
             }
         });
     }
 
-    /// Records that an entry, proposed at `began`, was applied or has failed.
-    pub(super) fn decided(&self, began: Duration) {
-        self.change(|rounds, now| rounds.decided(now, began));
+    /// Records that an entry, proposed at `proposed_at`, was applied or has failed.
+    pub(super) fn record_decision(&self, proposed_at: Duration) {
+        self.change(|rounds, now| rounds.decided(now, proposed_at));
     }
 
     /// Wakes the task only if a round is due or the timer must move. Most calls therefore wake no thread.
@@ -93,9 +96,9 @@ impl Rounds {
         let now = self.now();
         let timer = rounds.closed_until(now);
         change(&mut rounds, now);
-        let wakes = rounds.is_due(now) || rounds.closed_until(now) != timer;
+        let must_wake = rounds.is_due(now) || rounds.closed_until(now) != timer;
         drop(rounds);
-        if wakes {
+        if must_wake {
             self.wake.notify_one();
         }
     }
@@ -105,7 +108,7 @@ impl Rounds {
             let closed_until = {
                 let mut rounds = self.state.lock();
                 let now = self.now();
-                rounds.start(now, |proposer| proposer.admit());
+                rounds.start(now, |proposer| proposer.admit_to_round());
                 rounds.closed_until(now)
             };
             tokio::select! {

@@ -4,7 +4,7 @@ use scheduler::command::{Cancel, Command, Schedule, When};
 use scheduler::reply::Reply;
 
 use super::*;
-use crate::replica::machine::Answers;
+use crate::replica::machine::EntryReplies;
 
 fn cancel(id: &str) -> Kind {
     Kind::Cancel(Cancel { id: id.into(), ..Default::default() })
@@ -12,14 +12,14 @@ fn cancel(id: &str) -> Kind {
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, outstanding_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskGuard::new(0), Rounds::start(&tokio::runtime::Handle::current()))
+    Proposer::new(7, config, DiskGuard::new(0), SharedRounds::start(&tokio::runtime::Handle::current()))
 }
 
 /// Returns the next entry, as if a round began at once.
 fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
-    proposer.next(0).or_else(|| {
-        proposer.admit();
-        proposer.next(0)
+    proposer.next_batch(0).or_else(|| {
+        proposer.admit_to_round();
+        proposer.next_batch(0)
     })
 }
 
@@ -30,11 +30,11 @@ async fn a_stuck_partition_delays_another_by_one_short_hold() {
     let other = Proposer::new(8, stuck.0.config, DiskGuard::new(0), stuck.0.rounds.clone());
     for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
         proposer.lead();
-        assert!(proposer.next(0).is_none());
+        assert!(proposer.next_batch(0).is_none());
         let _awaited = proposer.propose(cancel("a")).expect("queued");
         proposer.0.wake.notified().await;
         assert_eq!(
-            (proposer.next(0).expect("a batch").len(), proposer.0.rounds.now().as_millis()),
+            (proposer.next_batch(0).expect("a batch").len(), proposer.0.rounds.now().as_millis()),
             (1, proposed_at_ms)
         );
     }
@@ -45,13 +45,13 @@ async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
     for (is_ended, proposed_at_ms) in [(true, 0), (false, 50)] {
         let proposer = proposer(1 << 20);
         proposer.lead();
-        assert!(proposer.next(0).is_none());
+        assert!(proposer.next_batch(0).is_none());
         let _awaited = proposer.propose_deferred(cancel("a")).expect("queued");
         if is_ended {
             proposer.rounds().end_deferral();
         }
         proposer.0.wake.notified().await;
-        assert_eq!(proposer.next(0).expect("a batch").len(), 1);
+        assert_eq!(proposer.next_batch(0).expect("a batch").len(), 1);
         assert_eq!(proposer.rounds().now().as_millis(), proposed_at_ms);
     }
 }
@@ -117,8 +117,8 @@ async fn commands_in_bulk_get_their_own_replies() {
     let bulk = proposer.propose_all(two).expect("queued");
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
-    let answers = Answers { time: Timestamp::MIN, replies: replies.to_vec() };
-    reply::answer(7, next(&proposer).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
+    let answers = EntryReplies { time: Timestamp::MIN, replies: replies.to_vec() };
+    reply::send_replies(7, next(&proposer).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
     assert_eq!(first.answer().await.expect("applied").reply, replies[0]);
     assert_eq!(bulk.replies().await.expect("applied"), replies[1..3]);
     assert_eq!(last.answer().await.expect("applied").reply, replies[3]);
@@ -128,7 +128,7 @@ async fn commands_in_bulk_get_their_own_replies() {
 async fn while_time_is_held_relative_times_are_rejected() {
     let proposer = proposer(1 << 20);
     proposer.lead();
-    proposer.0.state.lock().hold = Some("clocks differ".into());
+    proposer.0.state.lock().hold_reason = Some("clocks differ".into());
     let schedule = |when| Kind::Schedule(Schedule { when: Some(when), ..Default::default() });
     assert!(matches!(proposer.propose(schedule(When::After(5))), Err(Error::ClockHeld { .. })));
     assert!(proposer.propose(schedule(When::At(5))).is_ok());

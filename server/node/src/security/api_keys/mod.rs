@@ -42,19 +42,19 @@ use tonic::{Request, Status};
 
 pub use denials::Right;
 pub use roles::Role;
-pub use scope::{Scope, or_default};
+pub use scope::{KeyScope, namespace_or_default};
 pub use shop::{SHOP_CHARS_MAX, shop_of_call};
 
 use crate::error::Error;
 
 /// The key id with which nodes call each other.
-const NODE: &str = "node";
+const NODE_KEY_ID: &str = "node";
 
 /// The API keys of a node; cheap to clone.
 #[derive(Clone, Default)]
-pub struct Keys(Option<Arc<Held>>);
+pub struct ApiKeys(Option<Arc<WatchedKeyFile>>);
 
-struct Held {
+struct WatchedKeyFile {
     path: PathBuf,
     /// The modification time at the last check. It starts as `None`: the file may have changed since it was opened.
     modified: Mutex<Option<SystemTime>>,
@@ -62,7 +62,7 @@ struct Held {
     current: RwLock<Arc<KeyFile>>,
 }
 
-impl std::fmt::Debug for Keys {
+impl std::fmt::Debug for ApiKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(if self.0.is_some() { "Keys" } else { "NoKeys" })
     }
@@ -72,12 +72,12 @@ impl std::fmt::Debug for Keys {
 #[derive(Debug)]
 struct KeyFile {
     node_secrets: Vec<String>,
-    keys: HashMap<String, Arc<Key>>,
+    keys: HashMap<String, Arc<ApiKey>>,
 }
 
 impl KeyFile {
     /// Ends the streams of keys that had more rights in `old`. Other streams continue.
-    fn succeed(&mut self, old: &KeyFile) {
+    fn revoke_reduced_keys(&mut self, old: &KeyFile) {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
                 Some(new) if (new.hash, new.role) == (old.hash, old.role) && new.scope.covers(&old.scope) => {
@@ -91,11 +91,11 @@ impl KeyFile {
 
 /// One entry of the keys file.
 #[derive(Clone, Debug)]
-pub struct Key {
+pub struct ApiKey {
     pub id: &'static str,
     hash: [u8; 32],
     pub role: Role,
-    pub scope: Scope,
+    pub scope: KeyScope,
     /// The rights that the key is denied, sorted.
     pub denied: Vec<Right>,
     /// The shop that a key of the role `shop` is bound to, or empty.
@@ -105,15 +105,15 @@ pub struct Key {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenFile {
+struct RawKeyFile {
     node_secrets: Vec<String>,
     #[serde(default)]
-    keys: Vec<WrittenKey>,
+    keys: Vec<RawKey>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenKey {
+struct RawKey {
     id: String,
     sha256: String,
     role: Role,
@@ -124,25 +124,26 @@ struct WrittenKey {
     deny: Vec<Right>,
 }
 
-impl Keys {
+impl ApiKeys {
     /// Reads and validates the keys file, if there is one.
-    pub fn open(path: Option<&Path>) -> anyhow::Result<Keys> {
-        let Some(path) = path else { return Ok(Keys::default()) };
+    pub fn open(path: Option<&Path>) -> anyhow::Result<ApiKeys> {
+        let Some(path) = path else { return Ok(ApiKeys::default()) };
         let current = RwLock::new(Arc::new(read(path)?));
-        let held = Held { path: path.to_path_buf(), current, modified: Mutex::default(), reading: Mutex::default() };
-        Ok(Keys(Some(Arc::new(held))))
+        let watched =
+            WatchedKeyFile { path: path.to_path_buf(), current, modified: Mutex::default(), reading: Mutex::default() };
+        Ok(ApiKeys(Some(Arc::new(watched))))
     }
 
     /// Returns whether the node has a keys file.
-    pub fn are_asked_for(&self) -> bool {
+    pub fn has_file(&self) -> bool {
         self.0.is_some()
     }
 
     /// Reloads the file if its modification time has changed.
     pub(crate) fn poll_file(&self) {
-        let Some(held) = &self.0 else { return };
-        let modified = std::fs::metadata(&held.path).and_then(|metadata| metadata.modified()).ok();
-        let previous = std::mem::replace(&mut *held.modified.lock(), modified);
+        let Some(watched) = &self.0 else { return };
+        let modified = std::fs::metadata(&watched.path).and_then(|metadata| metadata.modified()).ok();
+        let previous = std::mem::replace(&mut *watched.modified.lock(), modified);
         if previous != modified {
             self.reload();
         }
@@ -150,14 +151,14 @@ impl Keys {
 
     /// Reads the file now. If it is invalid, the previous keys stay in use.
     pub fn reload(&self) {
-        let Some(held) = &self.0 else { return };
+        let Some(watched) = &self.0 else { return };
         // Without this lock, a slow read could replace a newer one.
-        let _reading = held.reading.lock();
-        match read(&held.path) {
+        let _reading = watched.reading.lock();
+        match read(&watched.path) {
             Ok(mut file) => {
                 tracing::info!(keys = file.keys.len(), "api.keys_file was read");
-                let mut current = held.current.write();
-                file.succeed(&current);
+                let mut current = watched.current.write();
+                file.revoke_reduced_keys(&current);
                 *current = Arc::new(file);
             }
             Err(error) => tracing::error!(%error, "api.keys_file was rejected; the previous keys stay in use"),
@@ -165,23 +166,23 @@ impl Keys {
     }
 
     /// Identifies the caller by its `authorization` header. Without a keys file, every caller is anonymous.
-    pub fn caller(&self, authorization: Option<&[u8]>) -> Result<Identity, Error> {
-        let Some(file) = self.file() else { return Ok(Identity::Anonymous) };
-        let unknown = |why| Error::Unauthenticated { why };
-        let shown = authorization.ok_or(unknown("no authorization: expected `Bearer ID.SECRET`"))?;
-        let shown = std::str::from_utf8(shown).ok().and_then(bearer);
-        let (id, secret) = shown.ok_or(unknown("malformed authorization: expected `Bearer ID.SECRET`"))?;
-        if id == NODE {
-            let known = file
-                .node_secrets
-                .iter()
-                .fold(false, |known, one| known | bool::from(one.as_bytes().ct_eq(secret.as_bytes())));
-            return if known { Ok(Identity::Node) } else { Err(unknown("the key is not known")) };
+    pub fn identify_caller(&self, authorization: Option<&[u8]>) -> Result<CallerIdentity, Error> {
+        let Some(file) = self.file() else { return Ok(CallerIdentity::Anonymous) };
+        let unauthenticated = |why| Error::Unauthenticated { why };
+        let credentials = authorization.ok_or(unauthenticated("no authorization: expected `Bearer ID.SECRET`"))?;
+        let credentials = std::str::from_utf8(credentials).ok().and_then(parse_bearer);
+        let (id, secret) =
+            credentials.ok_or(unauthenticated("malformed authorization: expected `Bearer ID.SECRET`"))?;
+        if id == NODE_KEY_ID {
+            let is_known = file.node_secrets.iter().fold(false, |is_known, node_secret| {
+                is_known | bool::from(node_secret.as_bytes().ct_eq(secret.as_bytes()))
+            });
+            return if is_known { Ok(CallerIdentity::Node) } else { Err(unauthenticated("the key is not known")) };
         }
         let hash: [u8; 32] = Sha256::digest(secret.as_bytes()).into();
         match file.keys.get(id) {
-            Some(key) if bool::from(key.hash.ct_eq(&hash)) => Ok(Identity::Key(key.clone())),
-            _ => Err(unknown("the key is not known")),
+            Some(key) if bool::from(key.hash.ct_eq(&hash)) => Ok(CallerIdentity::Key(key.clone())),
+            _ => Err(unauthenticated("the key is not known")),
         }
     }
 
@@ -192,22 +193,22 @@ impl Keys {
 }
 
 /// The authenticated caller.
-pub enum Identity {
+pub enum CallerIdentity {
     /// The node has no keys file.
     Anonymous,
-    Key(Arc<Key>),
+    Key(Arc<ApiKey>),
     /// Another node of the cluster.
     Node,
 }
 
 /// An interceptor that adds the node secret to every forwarded call.
 #[derive(Clone, Debug)]
-pub struct Credential(pub Keys);
+pub struct NodeCredential(pub ApiKeys);
 
-impl Interceptor for Credential {
+impl Interceptor for NodeCredential {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(secret) = self.0.node_secret() {
-            let mut value = MetadataValue::try_from(format!("Bearer {NODE}.{secret}"))
+            let mut value = MetadataValue::try_from(format!("Bearer {NODE_KEY_ID}.{secret}"))
                 .map_err(|error| Error::Internal(format!("the node secret is not a valid header value: {error}")))?;
             value.set_sensitive(true);
             request.metadata_mut().insert("authorization", value);
@@ -217,40 +218,40 @@ impl Interceptor for Credential {
 }
 
 /// Splits `Bearer ID.SECRET` into id and secret. The scheme is case-insensitive (RFC 9110, section 11.1).
-fn bearer(text: &str) -> Option<(&str, &str)> {
-    let (scheme, shown) = text.split_once(' ')?;
+fn parse_bearer(text: &str) -> Option<(&str, &str)> {
+    let (scheme, credentials) = text.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("bearer") {
         return None;
     }
-    shown.trim_start().split_once('.')
+    credentials.trim_start().split_once('.')
 }
 
 fn read(path: &Path) -> anyhow::Result<KeyFile> {
-    let wrong = |what: String| anyhow::anyhow!("api.keys_file = {}: {what}", path.display());
-    let text = input::file::read(path).map_err(|error| wrong(error.to_string()))?;
+    let file_error = |what: String| anyhow::anyhow!("api.keys_file = {}: {what}", path.display());
+    let text = input::file::read(path).map_err(|error| file_error(error.to_string()))?;
     // Use only the error's message. Its full text quotes the invalid line, which may contain a secret.
     let parse = |text: &str| {
-        toml::from_str::<WrittenFile>(text).map_err(|error| {
+        toml::from_str::<RawKeyFile>(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             format!("line {}: {}", before.split('\n').count(), error.message())
         })
     };
-    let written = input::file::parse_pasted(&text, parse).map_err(wrong)?;
-    check(written).map_err(wrong)
+    let raw = input::file::parse_pasted(&text, parse).map_err(file_error)?;
+    check(raw).map_err(file_error)
 }
 
-fn check(written: WrittenFile) -> Result<KeyFile, String> {
-    let printable =
-        |secret: &String| (32..=128).contains(&secret.len()) && secret.bytes().all(|b| b.is_ascii_graphic());
-    if written.node_secrets.is_empty() || !written.node_secrets.iter().all(printable) {
+fn check(raw: RawKeyFile) -> Result<KeyFile, String> {
+    let is_valid_secret =
+        |secret: &String| (32..=128).contains(&secret.len()) && secret.bytes().all(|byte| byte.is_ascii_graphic());
+    if raw.node_secrets.is_empty() || !raw.node_secrets.iter().all(is_valid_secret) {
         return Err("node_secrets: expected at least one, each of 32 to 128 printable ASCII characters".into());
     }
     let mut keys = HashMap::new();
-    for (number, key) in written.keys.into_iter().enumerate() {
-        let WrittenKey { id, sha256, role, namespaces, topics, shop, deny } = key;
-        let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'_';
-        if id.is_empty() || id.len() > 64 || !id.bytes().all(plain) || id == NODE {
-            return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE:?}"));
+    for (number, key) in raw.keys.into_iter().enumerate() {
+        let RawKey { id, sha256, role, namespaces, topics, shop, deny } = key;
+        let is_id_byte = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_';
+        if id.is_empty() || id.len() > 64 || !id.bytes().all(is_id_byte) || id == NODE_KEY_ID {
+            return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE_KEY_ID:?}"));
         }
         let hash = FromHex::from_hex(&sha256)
             .ok()
@@ -258,23 +259,23 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
         if role == Role::Node {
             return Err(format!("keys[{number}].role: a key cannot have the role node; nodes use node_secrets"));
         }
-        let scope = Scope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
+        let scope = KeyScope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
         let shop = shop::check(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
         let denied = denials::check(role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
-        let key = Key { id: intern(&id), hash, role, scope, denied, shop, revoked: CancellationToken::new() };
+        let key = ApiKey { id: intern(&id), hash, role, scope, denied, shop, revoked: CancellationToken::new() };
         if keys.insert(id, Arc::new(key)).is_some() {
             return Err(format!("keys[{number}].id: another key already has this id"));
         }
     }
-    Ok(KeyFile { node_secrets: written.node_secrets, keys })
+    Ok(KeyFile { node_secrets: raw.node_secrets, keys })
 }
 
 /// Keeps a key id for the life of the process, so that calls can carry it without reference counting. The leak is
 /// bounded, because ids come only from the keys files of nodes.
 pub fn intern(id: &str) -> &'static str {
     static IDS: RwLock<BTreeSet<&str>> = RwLock::new(BTreeSet::new());
-    if let Some(known) = IDS.read().get(id) {
-        return known;
+    if let Some(is_known) = IDS.read().get(id) {
+        return is_known;
     }
     let id: &'static str = id.to_owned().leak();
     IDS.write().insert(id);
@@ -291,14 +292,14 @@ mod tests {
         hex::encode(Sha256::digest(secret.as_bytes()))
     }
 
-    fn file(text: &str) -> Result<Keys, String> {
+    fn file(text: &str) -> Result<ApiKeys, String> {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("keys.toml");
         std::fs::write(&path, text).expect("written");
-        Keys::open(Some(&path)).map_err(|error| error.to_string())
+        ApiKeys::open(Some(&path)).map_err(|error| error.to_string())
     }
 
-    fn keys() -> Keys {
+    fn keys() -> ApiKeys {
         let text = format!(
             "node_secrets = [\"{SECRET}\", \"{}\"]\n[[keys]]\nid = \"orders\"\nsha256 = \"{}\"\nrole = \"service\"\n",
             "n".repeat(40),
@@ -311,12 +312,14 @@ mod tests {
     #[test]
     fn a_key_is_its_id_and_its_secret() {
         let keys = keys();
-        let caller = |shown: &str| keys.caller(Some(shown.as_bytes()));
+        let caller = |shown: &str| keys.identify_caller(Some(shown.as_bytes()));
         for shown in ["Bearer orders.s3cret", "bearer orders.s3cret"] {
-            assert!(matches!(caller(shown), Ok(Identity::Key(key)) if (key.id, key.role) == ("orders", Role::Service)));
+            assert!(
+                matches!(caller(shown), Ok(CallerIdentity::Key(key)) if (key.id, key.role) == ("orders", Role::Service))
+            );
         }
         for node in [SECRET, &"n".repeat(40)] {
-            assert!(matches!(caller(&format!("Bearer node.{node}")), Ok(Identity::Node)));
+            assert!(matches!(caller(&format!("Bearer node.{node}")), Ok(CallerIdentity::Node)));
         }
         for wrong in [
             "",
@@ -329,19 +332,19 @@ mod tests {
         ] {
             assert!(matches!(caller(wrong), Err(Error::Unauthenticated { .. })), "{wrong}");
         }
-        assert!(matches!(keys.caller(None), Err(Error::Unauthenticated { .. })));
-        assert!(matches!(keys.caller(Some(b"Bearer \xff")), Err(Error::Unauthenticated { .. })));
-        assert!(matches!(Keys::default().caller(None), Ok(Identity::Anonymous)));
+        assert!(matches!(keys.identify_caller(None), Err(Error::Unauthenticated { .. })));
+        assert!(matches!(keys.identify_caller(Some(b"Bearer \xff")), Err(Error::Unauthenticated { .. })));
+        assert!(matches!(ApiKeys::default().identify_caller(None), Ok(CallerIdentity::Anonymous)));
     }
 
     #[test]
     fn nodes_present_a_secret_that_the_others_accept() {
         let keys = keys();
-        let shown = Credential(keys.clone()).call(Request::new(())).expect("passed on");
+        let shown = NodeCredential(keys.clone()).call(Request::new(())).expect("passed on");
         let shown = shown.metadata().get("authorization").expect("shown");
         assert!(shown.is_sensitive());
-        assert!(matches!(keys.caller(Some(shown.as_bytes())), Ok(Identity::Node)));
-        let open = Credential(Keys::default()).call(Request::new(())).expect("passed on");
+        assert!(matches!(keys.identify_caller(Some(shown.as_bytes())), Ok(CallerIdentity::Node)));
+        let open = NodeCredential(ApiKeys::default()).call(Request::new(())).expect("passed on");
         assert!(open.metadata().is_empty());
     }
 
@@ -380,6 +383,6 @@ mod tests {
             assert!(error.contains(expected), "{error}");
             assert!(!error.contains(SECRET) && !error.contains("short-secret"), "{error}");
         }
-        assert!(Keys::open(Some(Path::new("/nowhere/keys.toml"))).is_err());
+        assert!(ApiKeys::open(Some(Path::new("/nowhere/keys.toml"))).is_err());
     }
 }

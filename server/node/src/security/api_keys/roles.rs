@@ -51,7 +51,7 @@ impl Role {
             Role::Node => true,
             Role::Operator => !is_declared_for("node", path),
             Role::Application => Service.may_call(path) || Executor.may_call(path),
-            _ => is_declared_for(self.name(), path) || allowed(path).is_some_and(|roles| roles.contains(&self)),
+            _ => is_declared_for(self.name(), path) || listed_roles(path).is_some_and(|roles| roles.contains(&self)),
         }
     }
 }
@@ -65,7 +65,7 @@ pub fn is_declared_for(role: &str, path: &str) -> bool {
 pub fn is_for_users(path: &str) -> bool {
     is_declared_for("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
-            && allowed(path).is_some()
+            && listed_roles(path).is_some()
 }
 
 const ALL: &[Role] = &[Service, Executor, Shop, Reader, Marketer, Role::Support];
@@ -74,11 +74,11 @@ const SERVICE: &[Role] = &[Service];
 const EXECUTOR: &[Role] = &[Executor];
 
 /// The methods of a service, each with the roles that may call it.
-type Rows = (&'static str, &'static [(&'static str, &'static [Role])]);
+type ServiceMethods = (&'static str, &'static [(&'static str, &'static [Role])]);
 
 /// The roles that may call each method, in addition to operators and nodes.
 #[rustfmt::skip]
-const METHODS: &[Rows] = &[
+const METHODS: &[ServiceMethods] = &[
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("bosingak.v1.SchedulerService", &[
@@ -98,7 +98,7 @@ const METHODS: &[Rows] = &[
 ];
 
 /// Returns the roles that may call a method, or `None` if the table does not list it.
-fn allowed(path: &str) -> Option<&'static [Role]> {
+fn listed_roles(path: &str) -> Option<&'static [Role]> {
     if path == "/metrics" {
         return Some(&[Reader]);
     }
@@ -110,7 +110,7 @@ fn allowed(path: &str) -> Option<&'static [Role]> {
 /// Returns whether a key with `namespaces` may call a method. Such a method checks the caller's namespaces itself, or
 /// reveals nothing about any namespace.
 pub fn checks_namespace(path: &str) -> bool {
-    const BY_HAND: &[&str] = &[
+    const HANDWRITTEN_METHODS: &[&str] = &[
         "BatchSchedule",
         "ScheduleStream",
         "BatchCancel",
@@ -125,7 +125,8 @@ pub fn checks_namespace(path: &str) -> bool {
         "Leaders",
         "ServerReflectionInfo",
     ];
-    CALLS.iter().any(|call| call.path == path) || path.rsplit('/').next().is_some_and(|name| BY_HAND.contains(&name))
+    CALLS.iter().any(|call| call.path == path)
+        || path.rsplit('/').next().is_some_and(|name| HANDWRITTEN_METHODS.contains(&name))
 }
 
 #[cfg(test)]

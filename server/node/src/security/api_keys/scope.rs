@@ -5,39 +5,40 @@ use crate::validate::Violations;
 
 /// The limits of a key. An empty list allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scope {
+pub struct KeyScope {
     pub namespaces: Vec<String>,
     /// Names, or prefixes followed by `*`.
     pub topics: Vec<String>,
 }
 
-impl Scope {
+impl KeyScope {
     /// Validates the fields of a key's entry. An error begins with the name of the field.
     pub(super) fn new(
         role: Role,
         namespaces: Option<Vec<String>>,
         topics: Option<Vec<String>>,
-    ) -> Result<Scope, String> {
-        let mut v = Violations::new();
+    ) -> Result<KeyScope, String> {
+        let mut violations = Violations::new();
         for (field, list) in [("namespaces", &namespaces), ("topics", &topics)] {
             let is_empty = list.as_ref().is_some_and(|list| list.is_empty() || list.iter().any(String::is_empty));
-            v.require(!is_empty, field, || "expected one or more names; leave the field out to allow all".into());
+            violations
+                .require(!is_empty, field, || "expected one or more names; leave the field out to allow all".into());
         }
-        v.require(topics.is_none() || matches!(role, Role::Executor | Role::Marketer), "topics", || {
+        violations.require(topics.is_none() || matches!(role, Role::Executor | Role::Marketer), "topics", || {
             "expected only with the role executor or marketer".into()
         });
-        let scope = Scope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
+        let scope = KeyScope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
         for namespace in &scope.namespaces {
-            v.namespace("namespaces", namespace.clone());
+            violations.namespace("namespaces", namespace.clone());
         }
         for topic in scope.topics.iter().filter(|topic| *topic != "*") {
-            v.topic("topics", topic.strip_suffix('*').unwrap_or(topic));
+            violations.topic("topics", topic.strip_suffix('*').unwrap_or(topic));
         }
-        v.finish(scope).map_err(|error| error.to_string())
+        violations.finish(scope).map_err(|error| error.to_string())
     }
 
     pub fn has_namespace(&self, namespace: &str) -> bool {
-        self.namespaces.is_empty() || self.namespaces.iter().any(|listed| listed == or_default(namespace))
+        self.namespaces.is_empty() || self.namespaces.iter().any(|listed| listed == namespace_or_default(namespace))
     }
 
     pub fn has_topic(&self, topic: &str) -> bool {
@@ -47,7 +48,7 @@ impl Scope {
     }
 
     /// Returns whether this scope allows everything that `other` allows.
-    pub(super) fn covers(&self, other: &Scope) -> bool {
+    pub(super) fn covers(&self, other: &KeyScope) -> bool {
         (self.namespaces.is_empty() || !other.namespaces.is_empty())
             && (self.topics.is_empty() || !other.topics.is_empty())
             && other.namespaces.iter().all(|namespace| self.has_namespace(namespace))
@@ -56,7 +57,7 @@ impl Scope {
 }
 
 /// Returns the namespace, or the default one if it is empty.
-pub fn or_default(namespace: &str) -> &str {
+pub fn namespace_or_default(namespace: &str) -> &str {
     if namespace.is_empty() { "default" } else { namespace }
 }
 
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn a_scope_covers_narrower_ones() {
         let list = |text: &str| text.split_whitespace().map(String::from).collect();
-        let scope = |(namespaces, topics)| Scope { namespaces: list(namespaces), topics: list(topics) };
+        let scope = |(namespaces, topics)| KeyScope { namespaces: list(namespaces), topics: list(topics) };
         for (wide, narrow) in [
             (("", ""), ("shop", "")),
             (("shop mall", ""), ("shop", "")),

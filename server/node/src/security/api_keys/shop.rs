@@ -2,7 +2,7 @@
 
 use domain::sale::ShopKey;
 
-use super::{Keys, Role};
+use super::{ApiKeys, Role};
 use crate::error::Error;
 use crate::validate::Violations;
 
@@ -12,13 +12,13 @@ pub const SHOP_CHARS_MAX: usize = 64;
 /// Checks the field `shop` of a key's entry, and returns the normalized form that requests are compared with.
 pub(super) fn check(role: Role, shop: Option<String>) -> Result<String, String> {
     let Some(shop) = shop else { return Ok(String::new()) };
-    let mut v = Violations::new();
-    v.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
-    let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
-    v.finish(shop).map_err(|error| error.to_string())
+    let mut violations = Violations::new();
+    violations.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
+    let shop = violations.name("shop", &shop, 1..=SHOP_CHARS_MAX);
+    violations.finish(shop).map_err(|error| error.to_string())
 }
 
-impl Keys {
+impl ApiKeys {
     /// Returns the key with this id if its role is `shop`. An empty id stands for a call without a key.
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
@@ -38,10 +38,12 @@ impl Keys {
 }
 
 /// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
-pub fn shop_of_call(key: Option<&ShopKey>, named: &str) -> Result<String, Error> {
-    let Some(ShopKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else { return Ok(named.to_owned()) };
-    let named = input::text::normalize_line(named);
-    if named.is_empty() || named == *shop {
+pub fn shop_of_call(key: Option<&ShopKey>, requested_shop: &str) -> Result<String, Error> {
+    let Some(ShopKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else {
+        return Ok(requested_shop.to_owned());
+    };
+    let requested_shop = input::text::normalize_line(requested_shop);
+    if requested_shop.is_empty() || requested_shop == *shop {
         return Ok(shop.clone());
     }
     tracing::warn!(key = id, limit = "shop", "a call was denied");

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-use super::{Key, KeyFile, Keys};
+use super::{ApiKey, ApiKeys, KeyFile};
 
-impl Keys {
+impl ApiKeys {
     /// Signs `text` for a key. The signature reveals no secret.
-    pub fn sign(&self, key: &Key, text: &str) -> Option<String> {
+    pub fn sign(&self, key: &ApiKey, text: &str) -> Option<String> {
         let file = self.file()?;
         Some(hex::encode(signer(file.node_secrets.first()?, key, text)?.finalize().into_bytes()))
     }
 
     /// Returns the key for which `text` was signed, unless the key was removed or changed since.
-    pub fn signed(&self, id: &str, text: &str, signature: &str) -> Option<Arc<Key>> {
-        let (file, signature) = (self.file()?, hex::decode(signature).ok()?);
+    pub fn verify_signature(&self, id: &str, text: &str, signature: &str) -> Option<Arc<ApiKey>> {
+        let file = self.file()?;
+        let signature = hex::decode(signature).ok()?;
         let key = file.keys.get(id)?;
         let mut signers = file.node_secrets.iter().filter_map(|secret| signer(secret, key, text));
         signers.any(|signer| signer.verify_slice(&signature).is_ok()).then(|| key.clone())
@@ -27,8 +28,9 @@ impl Keys {
     }
 }
 
-fn signer(node_secret: &str, key: &Key, text: &str) -> Option<Hmac<Sha256>> {
-    let (namespaces, topics) = (key.scope.namespaces.join(","), key.scope.topics.join(","));
+fn signer(node_secret: &str, key: &ApiKey, text: &str) -> Option<Hmac<Sha256>> {
+    let namespaces = key.scope.namespaces.join(",");
+    let topics = key.scope.topics.join(",");
     let hash = hex::encode(key.hash);
     let mut signed = vec!["bosingak sign-in", key.id, &hash, key.role.name(), &namespaces, &topics];
     // A node that still has the key without its denials must not accept the sign-in.
@@ -41,31 +43,31 @@ fn signer(node_secret: &str, key: &Key, text: &str) -> Option<Hmac<Sha256>> {
 mod tests {
     use super::*;
 
-    fn keys(node_secrets: &[char], hash: char, rest: &str) -> Keys {
+    fn keys(node_secrets: &[char], hash: char, rest: &str) -> ApiKeys {
         let secrets: Vec<String> = node_secrets.iter().map(|letter| letter.to_string().repeat(32)).collect();
         let hash = hash.to_string().repeat(64);
         let file = tempfile::NamedTempFile::new().expect("a file");
         let text = format!("node_secrets = {secrets:?}\n[[keys]]\nid = 'kim'\nsha256 = '{hash}'\n{rest}");
         std::fs::write(&file, text).expect("written");
-        Keys::open(Some(file.path())).expect("valid")
+        ApiKeys::open(Some(file.path())).expect("valid")
     }
 
     #[test]
     fn a_signature_outlives_a_rotation_but_not_a_change_of_the_key() {
         let first = keys(&['x'], 'a', "role = 'reader'");
         let signature = first.sign(&first.file().expect("a file").keys["kim"], "text").expect("signed");
-        assert!(keys(&['y', 'x'], 'a', "role = 'reader'").signed("kim", "text", &signature).is_some());
-        assert!(first.signed("kim", "other text", &signature).is_none());
+        assert!(keys(&['y', 'x'], 'a', "role = 'reader'").verify_signature("kim", "text", &signature).is_some());
+        assert!(first.verify_signature("kim", "other text", &signature).is_none());
         for changed in [
             keys(&['y'], 'a', "role = 'reader'"),
             keys(&['x'], 'b', "role = 'reader'"),
             keys(&['x'], 'a', "role = 'operator'"),
             keys(&['x'], 'a', "role = 'reader'\nnamespaces = ['shop']"),
         ] {
-            assert!(changed.signed("kim", "text", &signature).is_none());
+            assert!(changed.verify_signature("kim", "text", &signature).is_none());
         }
         let denied = keys(&['x'], 'a', "role = 'support'\ndeny = ['full-data']");
         let signature = denied.sign(&denied.file().expect("a file").keys["kim"], "text").expect("signed");
-        assert!(keys(&['x'], 'a', "role = 'support'").signed("kim", "text", &signature).is_none());
+        assert!(keys(&['x'], 'a', "role = 'support'").verify_signature("kim", "text", &signature).is_none());
     }
 }

@@ -11,9 +11,9 @@ use hex::FromHex;
 use parking_lot::Mutex;
 use scheduler::command::sealed::is_sealed;
 
-use super::Key;
-use crate::error::NoKey;
-use crate::security::vault::Unreadable;
+use super::PayloadKey;
+use crate::error::PayloadKeyError;
+use crate::security::vault::DecryptError;
 
 /// The keys of one node. Clones share them.
 #[derive(Clone, Default)]
@@ -22,81 +22,85 @@ pub struct Keyring(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     directory: Option<PathBuf>,
-    known: Mutex<BTreeMap<String, Known>>,
+    cached: Mutex<BTreeMap<String, CachedKey>>,
 }
 
-struct Known {
-    key: Key,
+struct CachedKey {
+    key: PayloadKey,
     /// Whether the file was missing or malformed at the last check. The key is forgotten only the second time, because
     /// a tool that rewrites the file may truncate it first.
-    was_missed: bool,
+    was_missing: bool,
 }
 
 impl Keyring {
     /// Opens the directory, if there is one. Fails if it cannot be read: a node that started without its keys would
     /// dead-letter all sealed work.
-    pub fn of(directory: Option<&Path>) -> anyhow::Result<Keyring> {
+    pub fn from_directory(directory: Option<&Path>) -> anyhow::Result<Keyring> {
         if let Some(path) = directory
             && let Err(error) = std::fs::read_dir(path)
         {
             anyhow::bail!("payload.key_directory = {}: {error}", path.display());
         }
-        Ok(Keyring(Arc::new(Shared { directory: directory.map(Path::to_owned), known: Mutex::default() })))
+        Ok(Keyring(Arc::new(Shared { directory: directory.map(Path::to_owned), cached: Mutex::default() })))
     }
 
     /// Returns the key of a namespace, whose name must already be validated. A new file is found at once.
-    pub fn key(&self, namespace: &str) -> Result<Key, NoKey> {
-        let known = self.0.known.lock().get(namespace).map(|known| known.key.clone());
-        known.map_or_else(|| self.read(namespace), Ok)
+    pub fn key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
+        let cached = self.0.cached.lock().get(namespace).map(|cached| cached.key.clone());
+        cached.map_or_else(|| self.read(namespace), Ok)
     }
 
     /// Returns the key of a namespace if it has this hash.
-    pub fn key_with_hash(&self, namespace: &str, hash: &[u8]) -> Result<Key, NoKey> {
-        let known = self.key(namespace)?;
-        let key = if known.hash() == hash { known } else { self.read(namespace)? };
-        if key.hash() == hash { Ok(key) } else { Err(NoKey::Different(namespace.to_owned())) }
+    pub fn key_with_hash(&self, namespace: &str, hash: &[u8]) -> Result<PayloadKey, PayloadKeyError> {
+        let cached = self.key(namespace)?;
+        let key = if cached.hash() == hash { cached } else { self.read(namespace)? };
+        if key.hash() == hash { Ok(key) } else { Err(PayloadKeyError::Different(namespace.to_owned())) }
     }
 
     /// Reads the key from its file, and caches it.
-    pub fn read(&self, namespace: &str) -> Result<Key, NoKey> {
+    pub fn read(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
         let name = || namespace.to_owned();
-        let text = input::file::read(self.file(namespace).ok_or(NoKey::NoDirectory)?);
+        let text = input::file::read(self.file(namespace).ok_or(PayloadKeyError::NoDirectory)?);
         let text = text.map_err(|error| match error.kind() {
-            ErrorKind::NotFound => NoKey::Missing(name()),
-            ErrorKind::InvalidData => NoKey::Malformed(name()),
-            kind => NoKey::Unreadable(name(), kind),
+            ErrorKind::NotFound => PayloadKeyError::Missing(name()),
+            ErrorKind::InvalidData => PayloadKeyError::Malformed(name()),
+            kind => PayloadKeyError::Unreadable(name(), kind),
         })?;
-        let key =
-            FromHex::from_hex(input::text::normalize_ascii(&text)).ok().ok_or_else(|| NoKey::Malformed(name()))?;
-        let key = Key::new(namespace, key);
-        self.0.known.lock().insert(name(), Known { key: key.clone(), was_missed: false });
+        let key = FromHex::from_hex(input::text::normalize_ascii(&text))
+            .ok()
+            .ok_or_else(|| PayloadKeyError::Malformed(name()))?;
+        let key = PayloadKey::new(namespace, key);
+        self.0.cached.lock().insert(name(), CachedKey { key: key.clone(), was_missing: false });
         Ok(key)
     }
 
     /// Returns a stored payload as its caller sent it. Fails if it is sealed and this node lacks its key.
-    pub fn open(&self, namespace: &str, payload: Bytes) -> Result<Bytes, Unreadable> {
+    pub fn unseal(&self, namespace: &str, payload: Bytes) -> Result<Bytes, DecryptError> {
         if !is_sealed(&payload) {
             return Ok(payload);
         }
-        let key = self.key(namespace).map_err(|_| Unreadable)?;
+        let key = self.key(namespace).map_err(|_| DecryptError)?;
         // The right file may have just been restored.
-        key.open(&payload).or_else(|_| self.read(namespace).map_err(|_| Unreadable)?.open(&payload))
+        key.unseal(&payload).or_else(|_| self.read(namespace).map_err(|_| DecryptError)?.unseal(&payload))
     }
 
     /// Returns the path of a key file if it is world-readable.
     pub(crate) fn exposed_file(&self, namespace: &str) -> Option<PathBuf> {
-        self.file(namespace).filter(|path| path.metadata().is_ok_and(|it| it.permissions().mode() & 0o004 != 0))
+        self.file(namespace)
+            .filter(|path| path.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0))
     }
 
     /// Reloads the cached keys, and forgets those whose file is gone or malformed.
     pub(crate) fn poll_files(&self) {
-        let namespaces: Vec<String> = self.0.known.lock().keys().cloned().collect();
+        let namespaces: Vec<String> = self.0.cached.lock().keys().cloned().collect();
         for namespace in namespaces {
             // Keep the key after errors that do not concern its file, such as too many open files.
-            let Err(why @ (NoKey::Missing(_) | NoKey::Malformed(_))) = self.read(&namespace) else { continue };
-            let mut known = self.0.known.lock();
-            if known.get_mut(&namespace).is_some_and(|known| std::mem::replace(&mut known.was_missed, true)) {
-                known.remove(&namespace);
+            let Err(why @ (PayloadKeyError::Missing(_) | PayloadKeyError::Malformed(_))) = self.read(&namespace) else {
+                continue;
+            };
+            let mut cached = self.0.cached.lock();
+            if cached.get_mut(&namespace).is_some_and(|cached| std::mem::replace(&mut cached.was_missing, true)) {
+                cached.remove(&namespace);
                 tracing::warn!(namespace, %why, "a payload key is no longer available");
             }
         }

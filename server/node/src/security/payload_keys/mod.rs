@@ -12,20 +12,20 @@ use scheduler::command::sealed::MARK;
 
 pub use keyring::Keyring;
 
-use super::vault::{Unreadable, Vault};
+use super::vault::{DecryptError, Vault};
 
 /// The key of one namespace; cheap to clone.
 #[derive(Clone)]
-pub struct Key {
+pub struct PayloadKey {
     namespace: Arc<str>,
     vault: Vault,
     hash: Bytes,
 }
 
-impl Key {
-    fn new(namespace: &str, key: [u8; 32]) -> Key {
+impl PayloadKey {
+    fn new(namespace: &str, key: [u8; 32]) -> PayloadKey {
         let vault = Vault::new(key);
-        Key { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
+        PayloadKey { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
     }
 
     /// Returns a hash that identifies the key without revealing it.
@@ -46,8 +46,8 @@ impl Key {
         u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))
     }
 
-    fn open(&self, sealed: &[u8]) -> Result<Bytes, Unreadable> {
-        let sealed = sealed.strip_prefix(&MARK).ok_or(Unreadable)?;
+    fn unseal(&self, sealed: &[u8]) -> Result<Bytes, DecryptError> {
+        let sealed = sealed.strip_prefix(&MARK).ok_or(DecryptError)?;
         self.vault.open_bytes(&["payload", &self.namespace], sealed).map(Bytes::from)
     }
 }

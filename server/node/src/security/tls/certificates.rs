@@ -11,8 +11,8 @@ use tls::certificate::{NODE_DOMAIN, is_for};
 use tls::{Connector, Error, Pem, provider};
 use tokio_rustls::TlsAcceptor;
 
-use super::watched::Watched;
-use crate::config::{PairFiles, TlsConfig};
+use super::watched::WatchedFiles;
+use crate::config::{CertificateFiles, TlsConfig};
 
 const CA: &str = "tls.ca_file";
 const CERTIFICATE: &str = "tls.certificate_file";
@@ -20,38 +20,41 @@ const PUBLIC: &str = "tls.public_certificate_file";
 
 /// The node's own certificate and the public one. An invalid file for one does not block the renewal of the other.
 pub(super) struct Certificates {
-    own: Watched<Own>,
-    public: Option<Arc<Watched<Public>>>,
+    own: WatchedFiles<NodeTlsConfigs>,
+    public: Option<Arc<WatchedFiles<PublicCertificate>>>,
 }
 
 /// The configurations that are built from the CAs and the node's own certificate.
-pub(super) struct Own {
+pub(super) struct NodeTlsConfigs {
     pub peers: TlsAcceptor,
     pub clients: TlsAcceptor,
     pub connector: Connector,
     /// The name of the CA file in error messages.
-    pub trusted: String,
+    pub ca_origin: String,
     expires: [(&'static str, i64); 2],
 }
 
-struct Public {
+struct PublicCertificate {
     pair: Arc<CertifiedKey>,
     expires: i64,
 }
 
 impl Certificates {
     pub fn open(node: u64, config: &TlsConfig) -> Result<Certificates, Error> {
-        let public = config.public.as_ref().map(Public::watch).transpose()?.map(Arc::new);
-        let PairFiles { certificate, private_key } = &config.node;
-        let (shared, asks_clients) = (public.clone(), config.client_certificates);
-        let own = Watched::open(
+        let public = config.public.as_ref().map(PublicCertificate::watch).transpose()?.map(Arc::new);
+        let CertificateFiles { certificate, private_key } = &config.node;
+        let shared_public = public.clone();
+        let verifies_clients = config.client_certificates;
+        let own = WatchedFiles::open(
             &[(CERTIFICATE, certificate), ("tls.private_key_file", private_key), (CA, &config.ca)],
-            move |files| Own::new(node, [&files[0], &files[1], &files[2]], shared.clone(), asks_clients),
+            move |files| {
+                NodeTlsConfigs::new(node, [&files[0], &files[1], &files[2]], shared_public.clone(), verifies_clients)
+            },
         )?;
         Ok(Certificates { own, public })
     }
 
-    pub fn own(&self) -> Arc<Own> {
+    pub fn configs(&self) -> Arc<NodeTlsConfigs> {
         self.own.get()
     }
 
@@ -61,29 +64,29 @@ impl Certificates {
     }
 
     /// Returns the errors of changed files that were rejected.
-    pub fn refused(&self) -> impl Iterator<Item = Error> {
-        self.own.refused().into_iter().chain(self.public.as_ref().and_then(|public| public.refused()))
+    pub fn reload_errors(&self) -> impl Iterator<Item = Error> {
+        self.own.reload_error().into_iter().chain(self.public.as_ref().and_then(|public| public.reload_error()))
     }
 
     /// Returns, for each option, the seconds until the first of its certificates expires.
-    pub fn remaining(&self) -> impl Iterator<Item = (&'static str, i64)> {
+    pub fn seconds_until_expiry(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let public = self.public.as_ref().map(|public| (PUBLIC, public.get().expires));
-        self.own().expires.into_iter().chain(public).map(|(file, expires)| (file, expires - now().as_secs() as i64))
+        self.configs().expires.into_iter().chain(public).map(|(file, expires)| (file, expires - now().as_secs() as i64))
     }
 }
 
-impl Own {
+impl NodeTlsConfigs {
     fn new(
         node: u64,
         [certificate, key, ca]: [&Pem; 3],
-        public: Option<Arc<Watched<Public>>>,
-        asks_clients: bool,
-    ) -> Result<Own, Error> {
+        public: Option<Arc<WatchedFiles<PublicCertificate>>>,
+        verifies_clients: bool,
+    ) -> Result<NodeTlsConfigs, Error> {
         let own = certificate.with_key(key)?;
         certificate.verify_node(node, ca, UnixTime::since_unix_epoch(now()))?;
         let verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider());
-        let of_peers = verifier.clone().build().map_err(|error| ca.error(error))?;
-        let of_clients = match asks_clients {
+        let peer_verifier = verifier.clone().build().map_err(|error| ca.error(error))?;
+        let client_verifier = match verifies_clients {
             // Pages and public calls need no certificate, so a missing one is rejected per call and not in the
             // handshake.
             true => verifier.allow_unauthenticated().build().map_err(|error| ca.error(error))?,
@@ -94,38 +97,39 @@ impl Own {
                 .with_safe_default_protocol_versions()
                 .map_err(|error| certificate.error(error))?
                 .with_client_cert_verifier(verifier)
-                .with_cert_resolver(Arc::new(Resolver { own: own.clone(), public }));
+                .with_cert_resolver(Arc::new(CertificateResolver { own: own.clone(), public }));
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             // A resumed session would continue with certificates that were replaced or have expired.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
             Ok::<_, Error>(TlsAcceptor::from(Arc::new(config)))
         };
-        Ok(Own {
-            peers: acceptor(of_peers, None)?,
-            clients: acceptor(of_clients, public)?,
+        Ok(NodeTlsConfigs {
+            peers: acceptor(peer_verifier, None)?,
+            clients: acceptor(client_verifier, public)?,
             connector: Connector::new(Some(ca), Some(own))?,
-            trusted: ca.origin.clone(),
+            ca_origin: ca.origin.clone(),
             expires: [(CERTIFICATE, certificate.expires()?), (CA, ca.expires()?)],
         })
     }
 }
 
-impl Public {
-    fn watch(files: &PairFiles) -> Result<Watched<Public>, Error> {
-        Watched::open(&[(PUBLIC, &files.certificate), ("tls.public_private_key_file", &files.private_key)], |files| {
-            Ok(Public { pair: files[0].with_key(&files[1])?, expires: files[0].expires()? })
-        })
+impl PublicCertificate {
+    fn watch(files: &CertificateFiles) -> Result<WatchedFiles<PublicCertificate>, Error> {
+        WatchedFiles::open(
+            &[(PUBLIC, &files.certificate), ("tls.public_private_key_file", &files.private_key)],
+            |files| Ok(PublicCertificate { pair: files[0].with_key(&files[1])?, expires: files[0].expires()? }),
+        )
     }
 }
 
 /// Chooses a certificate by the host name that the caller requests (SNI).
-struct Resolver {
+struct CertificateResolver {
     own: Arc<CertifiedKey>,
-    public: Option<Arc<Watched<Public>>>,
+    public: Option<Arc<WatchedFiles<PublicCertificate>>>,
 }
 
-impl ResolvesServerCert for Resolver {
+impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let name = hello.server_name().filter(|name| !name.ends_with(NODE_DOMAIN));
         match (self.public.as_ref().map(|public| public.get()), name) {
@@ -135,12 +139,12 @@ impl ResolvesServerCert for Resolver {
     }
 }
 
-impl std::fmt::Debug for Resolver {
+impl std::fmt::Debug for CertificateResolver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Resolver")
     }
 }
 
 fn now() -> Duration {
-    crate::time::clock::machine_time().duration_since(UNIX_EPOCH).unwrap_or_default()
+    crate::time::clock::system_time().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -16,8 +16,8 @@ use tokio::io::BufReader;
 use tokio::net::TcpStream;
 
 use crate::config::{self, Config};
-use crate::metrics as m;
-use crate::metrics::gauges::Page;
+use crate::metrics;
+use crate::metrics::gauges::MetricsPage;
 use certificates::Certificates;
 
 /// The first byte of a TLS connection. No HTTP request begins with it.
@@ -37,7 +37,7 @@ pub struct Tls {
 }
 
 /// The kind of a connection to the client port.
-pub enum Arrival {
+pub enum ClientTransport {
     /// With TLS.
     Secure(Option<MissingCertificate>),
     /// Without TLS, where that is allowed.
@@ -65,7 +65,7 @@ impl Tls {
         }))
     }
 
-    /// Applies changed files now.
+    /// Applies changed files now. It polls twice, because a change must be seen twice.
     pub fn reload(&self) {
         self.poll_files();
         self.poll_files();
@@ -77,23 +77,23 @@ impl Tls {
     }
 
     /// Accepts a connection to the client port. Responses that are ready together are sent in one write.
-    pub async fn accept_client(&self, stream: TcpStream) -> io::Result<(Box<dyn Connection>, Arrival)> {
-        let Some(certificates) = self.asked_for(&stream).await? else {
+    pub async fn accept_client(&self, stream: TcpStream) -> io::Result<(Box<dyn Connection>, ClientTransport)> {
+        let Some(certificates) = self.certificates_for_handshake(&stream).await? else {
             let arrival = if self.allows_plain {
-                Arrival::Plain { _counted: self.plain_clients.count() }
+                ClientTransport::Plain { _counted: self.plain_clients.count() }
             } else {
-                Arrival::Refused
+                ClientTransport::Refused
             };
             return Ok((Box::new(CoalescingStream::new(stream)), arrival));
         };
         // Boxed, so that the future of a plain connection does not include the handshake's state.
-        let stream = Box::pin(certificates.own().clients.accept(CoalescingStream::new(stream))).await?;
-        let missing = self.requires_client_certificates && stream.get_ref().1.peer_certificates().is_none();
-        Ok((Box::new(stream), Arrival::Secure(missing.then_some(MissingCertificate))))
+        let stream = Box::pin(certificates.configs().clients.accept(CoalescingStream::new(stream))).await?;
+        let lacks_certificate = self.requires_client_certificates && stream.get_ref().1.peer_certificates().is_none();
+        Ok((Box::new(stream), ClientTransport::Secure(lacks_certificate.then_some(MissingCertificate))))
     }
 
     async fn accept_peer(&self, stream: TcpStream) -> io::Result<Accepted> {
-        let Some(certificates) = self.asked_for(&stream).await? else {
+        let Some(certificates) = self.certificates_for_handshake(&stream).await? else {
             if !self.allows_plain {
                 return Err(refusal("the caller does not use TLS, and tls.mode is \"on\""));
             }
@@ -103,11 +103,12 @@ impl Tls {
                 guard: Some(Box::new(self.plain_peers.count())),
             });
         };
-        let own = certificates.own();
-        let stream = own.peers.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(|error| {
-            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-            cause.map(|cause| refusal(&tls::explain(cause, &own.trusted))).unwrap_or(error)
-        })?;
+        let configs = certificates.configs();
+        let stream =
+            configs.peers.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(|error| {
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+                cause.map(|cause| refusal(&tls::explain(cause, &configs.ca_origin))).unwrap_or(error)
+            })?;
         let node = proven_node(stream.get_ref().1)?;
         Ok(Accepted { stream: Box::new(stream), node: Some(node), guard: None })
     }
@@ -116,7 +117,7 @@ impl Tls {
         let stream = Plain.connect(node, address).await?;
         let Some(certificates) = &self.certificates else { return Ok(stream) };
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
-        match certificates.own().connector.connect(&node_name(node), stream).await {
+        match certificates.configs().connector.connect(&node_name(node), stream).await {
             Ok(stream) => {
                 // The handshake also accepts a wildcard certificate, which does not identify one node.
                 proven_node(stream.get_ref().1)?;
@@ -129,13 +130,13 @@ impl Tls {
     }
 
     /// Returns the certificates if this node has any and the caller begins a TLS handshake.
-    async fn asked_for(&self, stream: &TcpStream) -> io::Result<Option<&Certificates>> {
+    async fn certificates_for_handshake(&self, stream: &TcpStream) -> io::Result<Option<&Certificates>> {
         let Some(certificates) = &self.certificates else { return Ok(None) };
-        let mut first = [0];
-        match stream.peek(&mut first).await? {
+        let mut first_byte = [0];
+        match stream.peek(&mut first_byte).await? {
             // A load balancer that only probes the port does not count as a plain connection.
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            _ => Ok((first == [HANDSHAKE_RECORD]).then_some(certificates)),
+            _ => Ok((first_byte == [HANDSHAKE_RECORD]).then_some(certificates)),
         }
     }
 
@@ -143,10 +144,10 @@ impl Tls {
     pub fn warnings(&self) -> Vec<String> {
         let Some(certificates) = &self.certificates else { return Vec::new() };
         let mut warnings: Vec<_> =
-            certificates.refused().map(|error| format!("a changed file is not used: {error}")).collect();
+            certificates.reload_errors().map(|error| format!("a changed file is not used: {error}")).collect();
         warnings.extend(self.expiry_warnings());
         if self.allows_plain {
-            let open: usize = self.plain().iter().map(|(_, count)| count.open()).sum();
+            let open: usize = self.plain_counts().iter().map(|(_, count)| count.open()).sum();
             warnings.push(format!(
                 "plain connections are accepted ({open} open); set tls.mode = \"on\" when all callers use TLS"
             ));
@@ -156,7 +157,7 @@ impl Tls {
 
     /// Returns a warning for each file with a certificate that has expired, or expires soon.
     pub fn expiry_warnings(&self) -> Vec<String> {
-        let remaining = self.certificates.iter().flat_map(Certificates::remaining);
+        let remaining = self.certificates.iter().flat_map(Certificates::seconds_until_expiry);
         let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {
             ..0 => Some(format!("a certificate in {file} has expired; renew it")),
             0 | 1 => Some(format!("a certificate in {file} expires in less than two days; renew it")),
@@ -167,22 +168,22 @@ impl Tls {
     }
 
     /// Writes the metrics of certificates and plain connections.
-    pub fn figures(&self, page: &mut Page) {
-        page.gauge(m::CERTIFICATE_REMAINING, "Time until a certificate expires, by its option. Labels: file.");
-        for (file, seconds) in self.certificates.iter().flat_map(Certificates::remaining) {
+    pub fn write_metrics(&self, page: &mut MetricsPage) {
+        page.gauge(metrics::CERTIFICATE_REMAINING, "Time until a certificate expires, by its option. Labels: file.");
+        for (file, seconds) in self.certificates.iter().flat_map(Certificates::seconds_until_expiry) {
             page.value(&[("file", file.into())], seconds as f64);
         }
-        page.counter(m::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
-        for (port, count) in self.plain() {
+        page.counter(metrics::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
+        for (port, count) in self.plain_counts() {
             page.value(&[("port", port.into())], count.0.load(Ordering::Relaxed) as f64);
         }
-        page.gauge(m::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
-        for (port, count) in self.plain() {
+        page.gauge(metrics::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
+        for (port, count) in self.plain_counts() {
             page.value(&[("port", port.into())], count.open() as f64);
         }
     }
 
-    fn plain(&self) -> [(&'static str, &PlainCount); 2] {
+    fn plain_counts(&self) -> [(&'static str, &PlainCount); 2] {
         [("client", &self.plain_clients), ("peers", &self.plain_peers)]
     }
 }

@@ -9,30 +9,30 @@ use tls::{Error, Pem};
 type Build<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 
 /// The value and its files. Contents are compared, because copies and links may keep a file's modification time.
-pub(super) struct Watched<T> {
+pub(super) struct WatchedFiles<T> {
     files: Vec<(&'static str, PathBuf)>,
     build: Build<T>,
     current: RwLock<Arc<T>>,
-    state: Mutex<State>,
+    state: Mutex<ReloadState>,
 }
 
-struct State {
-    used: Vec<Pem>,
-    seen: Result<Vec<Pem>, Error>,
-    refused: Option<Error>,
+struct ReloadState {
+    in_use: Vec<Pem>,
+    last_read: Result<Vec<Pem>, Error>,
+    error: Option<Error>,
 }
 
-impl<T> Watched<T> {
+impl<T> WatchedFiles<T> {
     /// Reads the files, each given with the option that names it. `build` receives them in this order.
     pub fn open(
         files: &[(&'static str, &Path)],
         build: impl Fn(&[Pem]) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Self, Error> {
         let files: Vec<_> = files.iter().map(|(option, path)| (*option, path.to_path_buf())).collect();
-        let used = read(&files)?;
-        let current = RwLock::new(Arc::new(build(&used)?));
-        let state = Mutex::new(State { seen: Ok(used.clone()), used, refused: None });
-        Ok(Watched { files, build: Box::new(build), current, state })
+        let in_use = read(&files)?;
+        let current = RwLock::new(Arc::new(build(&in_use)?));
+        let state = Mutex::new(ReloadState { last_read: Ok(in_use.clone()), in_use, error: None });
+        Ok(WatchedFiles { files, build: Box::new(build), current, state })
     }
 
     /// Returns the value that was built from the last valid files.
@@ -41,32 +41,34 @@ impl<T> Watched<T> {
     }
 
     /// Returns the error if the files on disk were rejected.
-    pub fn refused(&self) -> Option<Error> {
-        self.state.lock().refused.clone()
+    pub fn reload_error(&self) -> Option<Error> {
+        self.state.lock().error.clone()
     }
 
     /// Reads the files. A change takes effect only when it is seen twice, because the files of a pair are copied one
     /// after the other.
     pub fn reload(&self) {
-        let found = read(&self.files);
+        let contents = read(&self.files);
         let mut state = self.state.lock();
-        if found != state.seen {
-            (state.seen, state.refused) = (found, None);
+        if contents != state.last_read {
+            state.last_read = contents;
+            state.error = None;
             return;
         }
-        if found.as_ref() == Ok(&state.used) {
+        if contents.as_ref() == Ok(&state.in_use) {
             return;
         }
         // Rejected files are tried again each time, because a certificate may become valid later.
-        match found.and_then(|found| Ok(((self.build)(&found)?, found))) {
-            Ok((value, found)) => {
-                tracing::info!(file = found[0].origin, "new connections use the changed certificates");
+        match contents.and_then(|contents| Ok(((self.build)(&contents)?, contents))) {
+            Ok((value, contents)) => {
+                tracing::info!(file = contents[0].origin, "new connections use the changed certificates");
                 *self.current.write() = Arc::new(value);
-                (state.used, state.refused) = (found, None);
+                state.in_use = contents;
+                state.error = None;
             }
-            Err(error) if state.refused.is_none() => {
+            Err(error) if state.error.is_none() => {
                 tracing::error!(%error, "changed certificates are refused; the previous ones stay in use");
-                state.refused = Some(error);
+                state.error = Some(error);
             }
             Err(_) => {}
         }

@@ -15,8 +15,8 @@ use tonic_types::pb;
 
 pub use super::reasons::{REASONS, Reason};
 
-use crate::error::{Error, Exceeded, Violation, first_violations};
-use crate::{brief, wire};
+use crate::error::{Error, ExceededQuota, Violation, first_violations};
+use crate::{error_limits, wire};
 
 /// The `ErrorInfo` domain of every reason.
 pub const DOMAIN: &str = "bosingak";
@@ -30,7 +30,7 @@ pub const OMITTED_FIELDS: &str = "omitted_fields";
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         match error {
-            Error::Passed(status) => *status,
+            Error::Remote(status) => *status,
             error => from_message(rpc_status(error)),
         }
     }
@@ -43,14 +43,14 @@ pub fn from_message(status: pb::Status) -> Status {
 }
 
 /// Converts an error into a status message, which is also the result of one item of a batch. It is shortened to the
-/// limits in [`brief`].
+/// limits in [`error_limits`].
 pub fn rpc_status(error: Error) -> pb::Status {
     let message = match &error {
         Error::Domain { refusal, .. } => message_of(refusal),
         error => error.to_string(),
     };
-    let message = brief::shorten(&message, brief::MESSAGE_BYTES_MAX).into_owned();
-    let mut details = Details::default();
+    let message = error_limits::shorten(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
+    let mut details = ErrorDetails::default();
     if let Some((_, delay)) = error.retry() {
         details.push("google.rpc.RetryInfo", &pb::RetryInfo { retry_delay: delay.try_into().ok() });
     }
@@ -66,14 +66,14 @@ pub fn rpc_status(error: Error) -> pb::Status {
         details.metadata("partition", partition);
     }
     let reason = match error {
-        Error::Passed(status) => return passed_status(&status),
+        Error::Remote(status) => return remote_status(&status),
         Error::Invalid(violations) => {
             details.bad_request(violations);
             Reason::InvalidField
         }
-        Error::Refused { partition, refusal } => refused(partition, refusal, &mut details),
+        Error::Refused { partition, refusal } => describe_rejection(partition, refusal, &mut details),
         Error::NoSuchTrigger { .. } | Error::NoSuchTopic { .. } => Reason::NotFound,
-        Error::Domain { refusal, .. } => refused_by_domain(refusal, &mut details),
+        Error::Domain { refusal, .. } => describe_domain_rejection(refusal, &mut details),
         Error::PaymentNotReached { .. } => Reason::PaymentNotReached,
         Error::Unauthenticated { .. } => Reason::Unauthenticated,
         Error::Denied { role, .. } => {
@@ -124,10 +124,12 @@ pub fn rpc_status(error: Error) -> pb::Status {
     details.status(reason, message)
 }
 
-fn quota_exceeded(exceeded: Exceeded, details: &mut Details) -> Reason {
+fn quota_exceeded(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
     let (quota, limit, used) = match exceeded {
-        Exceeded::Pending { limit, used } | Exceeded::Undecided { limit, used } => ("pending_max", limit, used),
-        Exceeded::Rate { limit, used, .. } => ("schedules_per_second", limit, used),
+        ExceededQuota::Pending { limit, used } | ExceededQuota::Undecided { limit, used } => {
+            ("pending_max", limit, used)
+        }
+        ExceededQuota::Rate { limit, used, .. } => ("schedules_per_second", limit, used),
     };
     details.metadata("quota", quota);
     details.metadata("limit", limit);
@@ -136,7 +138,7 @@ fn quota_exceeded(exceeded: Exceeded, details: &mut Details) -> Reason {
 }
 
 /// Converts another node's error into a status message.
-fn passed_status(status: &Status) -> pb::Status {
+fn remote_status(status: &Status) -> pb::Status {
     match pb::Status::decode(status.details()) {
         Ok(decoded) if !decoded.details.is_empty() => decoded,
         _ => pb::Status { code: status.code() as i32, message: status.message().into(), details: Vec::new() },
@@ -176,68 +178,72 @@ pub fn reason_in(status: &pb::Status) -> Option<String> {
 
 /// Returns the message of a business rejection, followed by the timestamps in its details.
 fn message_of(refusal: &domain::Refusal) -> String {
-    let moments = refusal.details.iter().filter(|detail| detail.at != 0);
-    moments.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, shown(detail)))
+    let timestamps = refusal.details.iter().filter(|detail| detail.at != 0);
+    timestamps.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, format_detail(detail)))
 }
 
-fn shown(detail: &domain::Detail) -> String {
-    if detail.at == 0 { detail.text.clone() } else { wire::moment(Timestamp::from_millis(detail.at)).to_string() }
+fn format_detail(detail: &domain::Detail) -> String {
+    if detail.at == 0 {
+        detail.text.clone()
+    } else {
+        wire::timestamp_to_proto(Timestamp::from_millis(detail.at)).to_string()
+    }
 }
 
-fn refused_by_domain(refusal: domain::Refusal, details: &mut Details) -> Reason {
-    use domain::Reason as Of;
-    let states = |details: &mut Details| {
+fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
+    use domain::Reason as DomainReason;
+    let add_states = |details: &mut ErrorDetails| {
         let (state, wanted) = refusal.states();
         details.metadata("state", state);
         details.metadata("wanted", wanted);
     };
     match refusal.reason() {
-        Of::Invalid => {
+        DomainReason::Invalid => {
             let description = format!("expected {}", refusal.expected);
             details.bad_request(vec![Violation { field: refusal.field, description }]);
             Reason::InvalidField
         }
-        Of::NotFound => {
+        DomainReason::NotFound => {
             details.metadata("what", refusal.field);
             Reason::NotFound
         }
-        Of::AlreadyExists => Reason::AlreadyExists,
-        Of::WrongState => {
-            states(details);
+        DomainReason::AlreadyExists => Reason::AlreadyExists,
+        DomainReason::WrongState => {
+            add_states(details);
             Reason::WrongState
         }
-        Of::TooLate => {
-            states(details);
+        DomainReason::TooLate => {
+            add_states(details);
             if refusal.log_index != 0 {
                 details.metadata("log_index", refusal.log_index);
                 details.metadata("decided_ms", refusal.decided);
             }
             Reason::TooLate
         }
-        Of::VersionMismatch => {
+        DomainReason::VersionMismatch => {
             details.metadata("found", refusal.version);
             Reason::VersionMismatch
         }
-        Of::Stale => {
+        DomainReason::Stale => {
             details.metadata("what", refusal.field);
             Reason::StaleLink
         }
-        Of::NoRoom => Reason::Overloaded,
-        Of::NotAuthenticated => Reason::TerminalNotAuthenticated,
-        Of::Locked => {
+        DomainReason::NoRoom => Reason::Overloaded,
+        DomainReason::NotAuthenticated => Reason::TerminalNotAuthenticated,
+        DomainReason::Locked => {
             details.metadata("locked_until_ms", refusal.until);
             Reason::TerminalLocked
         }
-        Of::Named => {
-            refusal.details.iter().for_each(|detail| details.metadata(&detail.name, shown(detail)));
+        DomainReason::Named => {
+            refusal.details.iter().for_each(|detail| details.metadata(&detail.name, format_detail(detail)));
             let known = REASONS.iter().find(|(_, text, ..)| *text == refusal.name);
             known.map_or(Reason::DomainRefused, |(reason, ..)| *reason)
         }
-        Of::Collision | Of::Unspecified => Reason::DomainRefused,
+        DomainReason::Collision | DomainReason::Unspecified => Reason::DomainRefused,
     }
 }
 
-fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
+fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetails) -> Reason {
     let mut with_receipt = |receipt: &Receipt, reason| {
         details.push("bosingak.v1.Receipt", &wire::receipt(partition, receipt));
         reason
@@ -280,18 +286,18 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
             details.bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
             Reason::InvalidField
         }
-        Refusal::Link { id, problem } => refused_link(&id, problem, details),
+        Refusal::Link { id, problem } => describe_link_problem(&id, problem, details),
         Refusal::Operation { index, refusal } => {
             details.metadata("operation", index);
-            details.within = format!("operations[{index}].");
-            refused(partition, *refusal, details)
+            details.field_prefix = format!("operations[{index}].");
+            describe_rejection(partition, *refusal, details)
         }
         Refusal::Business(_) => Reason::DomainRefused,
     }
 }
 
 /// `what` and `id` show that the error concerns a dependency or a parent, and not the trigger of the request.
-fn refused_link(id: &str, problem: LinkProblem, details: &mut Details) -> Reason {
+fn describe_link_problem(id: &str, problem: LinkProblem, details: &mut ErrorDetails) -> Reason {
     let (what, reason, max) = match problem {
         LinkProblem::UnknownDependency => ("dependency", Reason::NotFound, None),
         LinkProblem::FailedDependency => ("dependency", Reason::WrongState, None),
@@ -307,16 +313,17 @@ fn refused_link(id: &str, problem: LinkProblem, details: &mut Details) -> Reason
 }
 
 #[derive(Default)]
-struct Details {
+struct ErrorDetails {
     metadata: HashMap<String, String>,
     others: Vec<prost_types::Any>,
     /// The prefix of field paths.
-    within: String,
+    field_prefix: String,
 }
 
-impl Details {
+impl ErrorDetails {
     fn metadata(&mut self, key: &str, value: impl ToString) {
-        self.metadata.insert(key.into(), brief::shorten(&value.to_string(), brief::DETAIL_BYTES_MAX).into());
+        self.metadata
+            .insert(key.into(), error_limits::shorten(&value.to_string(), error_limits::DETAIL_BYTES_MAX).into());
     }
 
     fn bad_request(&mut self, violations: Vec<Violation>) {
@@ -326,9 +333,9 @@ impl Details {
         }
         let field_violations = violations
             .into_iter()
-            .map(|one| pb::bad_request::FieldViolation {
-                field: format!("{}{}", self.within, one.field),
-                description: one.description,
+            .map(|violation| pb::bad_request::FieldViolation {
+                field: format!("{}{}", self.field_prefix, violation.field),
+                description: violation.description,
                 ..Default::default()
             })
             .collect();
@@ -351,7 +358,7 @@ impl Details {
 
 impl Reason {
     /// Returns whether `error` has this reason. The error may come from another node.
-    pub fn is_of(self, error: &Error) -> bool {
+    pub fn matches(self, error: &Error) -> bool {
         reason_in(&rpc_status(error.clone())).as_deref() == Some(self.text())
     }
 }

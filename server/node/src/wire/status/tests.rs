@@ -160,7 +160,7 @@ fn each_error_has_its_code_reason_and_details() {
         (Error::Internal("x".into()), Code::Internal, "INTERNAL"),
     ];
     for (error, code, reason) in cases {
-        let retry = error.may_retry(wire::Retry::Later);
+        let retry = error.may_retry(wire::RetryHorizon::Later);
         let status = Status::from(error);
         assert_eq!(status.code(), code, "{reason}");
         let info = status.get_details_error_info().expect(reason);
@@ -225,6 +225,6 @@ fn refusals_about_a_trigger_carry_its_receipt() {
 #[test]
 fn a_forwarded_error_keeps_its_details() {
     let original = Status::from(Error::Refused { partition: 1, refusal: Refusal::NotFound });
-    let status = rpc_status(Error::Passed(Box::new(original)));
+    let status = rpc_status(Error::Remote(Box::new(original)));
     assert_eq!(reason_in(&status).as_deref(), Some("NOT_FOUND"));
 }

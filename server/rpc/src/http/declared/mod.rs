@@ -55,7 +55,7 @@ impl FromRequestParts<Api> for RequestHead {
             deadline: Deadline::from_request_parts(parts, state).await?,
             token: WaitingLineToken::of(&parts.headers, &parts.uri),
             if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
-            trace: TraceParent::of(&parts.headers),
+            trace: TraceParent::from_headers(&parts.headers),
         })
     }
 }
@@ -146,7 +146,7 @@ async fn answer(
     }
     let id = apply_idempotency_key(call, &mut request, key)?;
     let handle = async |message, call: node::call::Call| {
-        api.gateway.answer(&handler, &head.caller, head.address, message, call.traced(head.trace)).await
+        api.gateway.answer(&handler, &head.caller, head.address, message, call.with_trace(head.trace)).await
     };
     let answer = api.call(call.name, head.deadline, request.into_bytes().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| http_field_name(call, field)))?;

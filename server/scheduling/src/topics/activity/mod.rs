@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node::call::Call;
-use node::cluster::at::NodeQuery;
+use node::cluster::queries::NodeQuery;
 use node::error::Error;
-use node::leadership::activity::{self, Recent, Summary};
+use node::leadership::activity::{self, ActivitySummary, RecentActivity};
 use node::leadership::dispatch::{self, ActivityRequest};
 use node::partition::{Partition, backlog};
 use node::{Node, wire};
@@ -32,27 +32,27 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(700);
 const ERRORS_SHOWN: usize = 20;
 
 pub(super) fn serve(node: &Node) {
-    node.serve_node::<TopicActivityQuery>(node.partitions().to_vec());
-    node.serve_node::<RecentActivityQuery>(node.partitions().to_vec());
+    node.queries().serve_node::<TopicActivityQuery>(node.partitions().to_vec());
+    node.queries().serve_node::<RecentActivityQuery>(node.partitions().to_vec());
 }
 
 /// The recent work of topics.
-pub(crate) struct RecentActivity {
+pub(crate) struct ActivityByTopic {
     /// By namespace and topic.
-    pub topics: BTreeMap<(String, String), Recent>,
+    pub topics: BTreeMap<(String, String), RecentActivity>,
     /// Whether a node did not respond.
     pub partial: bool,
 }
 
 /// Returns the recent work of the topics in a namespace, or in all for `*`.
-pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> RecentActivity {
-    let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.present().as_millis() };
+pub(crate) async fn recent(node: &Node, namespace: &str, call: Call) -> ActivityByTopic {
+    let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.current_time().as_millis() };
     let (responses, partial) = query_all_nodes(node, query, call).await;
-    let mut sums = BTreeMap::<_, Summary>::new();
+    let mut sums = BTreeMap::<_, ActivitySummary>::new();
     for summary in responses.into_iter().flat_map(|response| response.topics) {
         sums.entry((summary.namespace.clone(), summary.topic.clone())).or_default().add(summary);
     }
-    RecentActivity { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
+    ActivityByTopic { topics: sums.into_iter().map(|(name, sum)| (name, sum.into_recent())).collect(), partial }
 }
 
 impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
@@ -63,7 +63,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         call: Call,
     ) -> Result<v1::GetTopicActivityResponse, Error> {
         settings::check_topic_name(namespace, &message.name)?;
-        let now = self.node.present();
+        let now = self.node.current_time();
         let query =
             TopicActivityQuery { namespace: namespace.into(), topic: message.name.clone(), now_ms: now.as_millis() };
         let (parts, is_partial) = query_all_nodes(&self.node, query, call).await;
@@ -80,7 +80,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                     let sum = errors.entry(error.error.clone()).or_default();
                     error.add_to(sum, 1);
                 }
-                activity::insert(&mut minutes, minute);
+                activity::insert_minute(&mut minutes, minute);
             }
         }
         let mut errors: Vec<ErrorCount> = errors.into_values().flatten().collect();
@@ -91,7 +91,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                 .map(minute_to_proto)
                 .filter(|step| step.completed + step.failed + step.waiting > 0)
                 .collect(),
-            step: Some(wire::delay(Delay::from_millis(MinuteActivity::MS))),
+            step: Some(wire::delay_to_proto(Delay::from_millis(MinuteActivity::MS))),
             since: time_field(from_ms.max(began_ms)),
             as_of: time_field(now.as_millis()),
             executors: executors.into_values().collect(),
@@ -133,11 +133,11 @@ fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::T
 /// Returns the responses of all nodes, and whether one is missing.
 async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: Call) -> (Vec<Q::Response>, bool) {
     let members = node.raft().members();
-    let unreachable = node.unreachable();
+    let unreachable = node.unreachable_members();
     let mut queries = Vec::new();
     for member in members.iter().filter(|member| !unreachable.contains(&member.node)) {
-        let response = node.at_node(member.node, &node.partitions()[0], query.clone());
-        queries.push(tokio::time::timeout(NODE_TIMEOUT.min(call.left() / 2), response));
+        let response = node.queries().query_node(member.node, &node.partitions()[0], query.clone());
+        queries.push(tokio::time::timeout(NODE_TIMEOUT.min(call.time_left() / 2), response));
     }
     let responses: Vec<_> = join_all(queries).await.into_iter().flatten().flatten().collect();
     let is_partial = responses.len() < members.len();
@@ -203,9 +203,9 @@ impl TopicActivityQuery {
         let namespace = self.namespace.clone();
         let topic = self.topic.clone();
         let holders = sampling::ask_dispatcher(partition, |reply| ActivityRequest::Holders { namespace, topic, reply });
-        let (holders, dispatch_state) = tokio::join!(holders, backlog::standing(partition));
+        let (holders, dispatch_state) = tokio::join!(holders, backlog::dispatch_status(partition));
         let holders = holders?;
-        let sessions = dispatch_state?.status.sessions;
+        let sessions = dispatch_state?.dispatcher.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed.iter().any(|name| **name == self.topic);
@@ -235,7 +235,7 @@ struct RecentActivityQuery {
 #[derive(prost::Message)]
 struct TopicSummaries {
     #[prost(message, repeated, tag = "1")]
-    topics: Vec<Summary>,
+    topics: Vec<ActivitySummary>,
 }
 
 impl NodeQuery for RecentActivityQuery {

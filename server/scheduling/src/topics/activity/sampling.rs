@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use node::Node;
 use node::leadership::activity::SAMPLE_MS;
-use node::leadership::dispatch::{ActivityRequest, Event};
+use node::leadership::dispatch::{ActivityRequest, DispatchEvent};
 use node::partition::Partition;
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::read;
@@ -24,12 +24,12 @@ const SAMPLE_DELAY_MS: u64 = 1_000;
 pub(crate) async fn run(node: Node) {
     // For each partition, the topics in which triggers may wait although none became due since the last sample.
     let mut watched = vec![BTreeSet::new(); node.partitions().len()];
-    let mut sample_number = node.present().as_millis() / SAMPLE_MS;
+    let mut sample_number = node.current_time().as_millis() / SAMPLE_MS;
     loop {
         let next = Timestamp::from_millis((sample_number + 1) * SAMPLE_MS + SAMPLE_DELAY_MS);
-        let wait_ms = next.since(node.present()).as_millis().clamp(1, SAMPLE_MS + SAMPLE_DELAY_MS);
+        let wait_ms = next.since(node.current_time()).as_millis().clamp(1, SAMPLE_MS + SAMPLE_DELAY_MS);
         node.clock().sleep_until(node.clock().wall().after(Delay::from_millis(wait_ms))).await;
-        let now = node.present();
+        let now = node.current_time();
         if now < next {
             continue;
         }
@@ -60,7 +60,7 @@ pub(super) async fn ask_dispatcher<T>(
     request: impl FnOnce(oneshot::Sender<T>) -> ActivityRequest,
 ) -> Option<T> {
     let dispatcher = partition.dispatcher()?;
-    let response = dispatcher.ask(partition.number(), |reply| Event::Activity(request(reply)));
+    let response = dispatcher.ask(partition.number(), |reply| DispatchEvent::Activity(request(reply)));
     tokio::time::timeout(DISPATCHER_TIMEOUT, response).await.ok().flatten()
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn ask_dispatcher<T>(
 async fn sample_waiting(partition: &Partition, watched: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
     let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
     watched.extend(in_flight.keys());
-    let replica = partition.led_here().filter(|_| !watched.is_empty())?;
+    let replica = partition.led_replica().filter(|_| !watched.is_empty())?;
     let not_due = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     let (not_due, topics, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
     let count = |rows: &dyn Read| {

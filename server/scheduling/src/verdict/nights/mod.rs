@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use domain::series::{Overlap, Rule, Settings, Template};
-use node::cluster::shares::share_of;
+use node::cluster::shares::even_share;
 use proto::v1::{FindingKind, GetVerdictResponse, Readiness};
 use scheduler::command::{Kind, Schedule, SetTopic, TopicSettings, When};
 use scheduler::lane::Class;
@@ -55,7 +55,7 @@ fn afternoon(random: &mut Random) -> World {
 
 fn configure(world: &mut World, topic: &str, version: u64, settings: &TopicSettings) {
     for partition in 0..world.partitions() {
-        let settings = Some(share_of(settings, partition as u32, world.partitions() as u32));
+        let settings = Some(even_share(settings, partition as u32, world.partitions() as u32));
         let command = SetTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, settings };
         world.ask(partition, vec![Kind::SetTopic(command)]);
     }

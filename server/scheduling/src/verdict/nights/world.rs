@@ -9,11 +9,11 @@ use domain::{BusinessCommand, Domains};
 use leader::driver::{Driver, Proposal};
 use leader::dues::{DueTracker, NextEntry};
 use leader::rows::StoreRows;
-use node::leadership::activity::History;
-use node::leadership::dispatch::Standing;
-use node::leadership::targets::Targets;
+use node::leadership::activity::ActivityHistory;
+use node::leadership::dispatch::DispatchStatus;
+use node::leadership::targets::LatenessTargets;
 use node::partition::commands;
-use node::time::zones::Zones;
+use node::time::zones::TimeZones;
 use prost::Message;
 use scheduler::command::{Business, Command, Entry, Kind};
 use scheduler::dispatcher::{
@@ -54,8 +54,8 @@ pub struct World {
     partitions: Vec<Partition>,
     workers: Vec<Worker>,
     coordinator: Coordinator,
-    history: History,
-    zones: Zones,
+    history: ActivityHistory,
+    zones: TimeZones,
     /// By end and sequence number, each with its partition and worker.
     running: BTreeMap<(u64, u64), (usize, usize, Delivery)>,
     sequence: u64,
@@ -68,7 +68,7 @@ struct Partition {
     store: MemoryStore,
     dues: DueTracker,
     driver: Driver,
-    targets: Targets,
+    targets: LatenessTargets,
 }
 
 /// A worker that takes only what it can start.
@@ -103,7 +103,7 @@ impl Partition {
                 clock(now),
                 Duration::from_millis(now),
             ),
-            targets: Targets::default(),
+            targets: LatenessTargets::default(),
         };
         new.apply(now, Vec::new());
         new
@@ -132,19 +132,20 @@ impl Partition {
     }
 
     fn evidence(&self, now: u64) -> PartitionEvidence {
-        let standing = Standing {
-            status: self.driver.dispatcher.status(clock(now)),
-            polled: Vec::new(),
+        let dispatch_status = DispatchStatus {
+            dispatcher: self.driver.dispatcher.status(clock(now)),
+            polled_topics: Vec::new(),
             lateness: Default::default(),
             targets: Default::default(),
-            index: self.machine.applied(),
+            applied_index: self.machine.applied(),
             is_proposing: false,
             renewals: 0,
-            wake: None,
+            next_wake: None,
         };
         let query = EvidenceQuery { namespace: "*".into() };
         let dues = part::WheelCounts::of(self.dues.wheel(), now);
-        let topics = query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &standing, now).unwrap();
+        let topics =
+            query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &dispatch_status, now).unwrap();
         PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false }
     }
 
@@ -168,8 +169,8 @@ impl World {
             partitions: (0..partitions).map(|number| Partition::new(number, now)).collect(),
             workers: Vec::new(),
             coordinator: Coordinator::new(1, partitions),
-            history: History::new(Timestamp::from_millis(now)),
-            zones: Zones::bundled(),
+            history: ActivityHistory::new(Timestamp::from_millis(now)),
+            zones: TimeZones::bundled(),
             running: BTreeMap::new(),
             sequence: 0,
             turn: 0,
@@ -296,7 +297,7 @@ impl World {
             let partition = &mut self.partitions[number];
             match action {
                 Action::Deliver { session, deliveries } => {
-                    self.missed += partition.targets.count(&deliveries, now.time).1;
+                    self.missed += partition.targets.count_met_and_missed(&deliveries, now.time).1;
                     self.turn = number + 1;
                     deliveries.into_iter().for_each(|it| self.start(number, session, it));
                 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use node::error::Error;
-use node::wire::Retry;
+use node::wire::RetryHorizon;
 use prost::Message as _;
 use proto::v1::{Execution, GetRequest, IfExists, ScheduleRequest, Trigger, TriggerState};
 use tables::import::due::DueTime;
@@ -234,7 +234,7 @@ impl BatchSender for GatewaySender<'_> {
     }
 
     fn is_fatal(error: &Error) -> bool {
-        error.may_retry(Retry::Soon)
+        error.may_retry(RetryHorizon::Soon)
     }
 }
 

@@ -19,10 +19,10 @@
 //! }
 //!
 //! // Once, when the handlers are created:
-//! node.serve::<CountTopics>();
+//! node.queries().serve::<CountTopics>();
 //! // For one partition, and for all of them:
-//! let count = node.at(partition, &query, call).await?;
-//! let total: u64 = node.at_all(&query, call).await?.into_iter().sum();
+//! let count = node.query_partition(partition, &query, call).await?;
+//! let total: u64 = node.query_all_partitions(&query, call).await?.into_iter().sum();
 //! ```
 //!
 //! - **Place.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
@@ -32,7 +32,7 @@
 //!   behind, so call `peers::read_index::catch_up` first if the caller must see its own writes.
 //! - **Retries.** A query may run more than once. It is retried for two election timeouts while the partition has no
 //!   reachable leader, and then fails with [`Error::NoQuorum`]. It never returns a partial or an empty result instead.
-//! - **Errors** of another node arrive as [`Error::Passed`]. Test for one with `Reason::is_of`.
+//! - **Errors** of another node arrive as [`Error::Remote`]. Test for one with `Reason::matches`.
 //! - **Transport.** Queries use a connection of their own to the peer port, which API callers cannot use. A query may
 //!   wait for a change: if its sender stops waiting, it is cancelled, [even within a read](crate::deadline).
 //! - **Compatibility.** Names and field numbers are a protocol between nodes. A leader whose release lacks a query
@@ -55,8 +55,8 @@ use tonic_types::pb;
 use super::fitness::Fitness;
 use crate::error::Error;
 use crate::partition::{Partition, Replica};
-use crate::replica::machine::Adapter;
-use crate::wire::{Retry, status};
+use crate::replica::machine::PartitionMachine;
+use crate::wire::{RetryHorizon, status};
 
 /// The size limit of a response from another node.
 pub const RESPONSE_BYTES_MAX: usize = 60 << 20;
@@ -98,7 +98,7 @@ pub trait NodeQuery: Message + Default + 'static {
 type NodeHandler = Arc<dyn Fn(Partition, Bytes) -> BoxFuture<'static, Result<Bytes, Error>> + Send + Sync>;
 
 #[derive(Message)]
-struct Request {
+struct QueryRequest {
     #[prost(string, tag = "1")]
     name: String,
     #[prost(uint32, tag = "2")]
@@ -111,7 +111,7 @@ struct Request {
 }
 
 #[derive(Message)]
-struct Response {
+struct QueryResponse {
     #[prost(bytes = "bytes", tag = "1")]
     body: Bytes,
     #[prost(message, optional, tag = "2")]
@@ -119,48 +119,69 @@ struct Response {
 }
 
 /// One kind of query that this node answers.
-struct Served {
-    kind: TypeId,
+struct PartitionHandler {
+    query_type: TypeId,
     run: fn(Replica, Bytes) -> BoxFuture<'static, Result<Bytes, Error>>,
     running: Semaphore,
 }
 
 /// Sends the queries of a node, and answers those of the other nodes.
-pub(crate) struct Queries {
-    raft: raft::Node<Adapter>,
+pub struct QueryRouter {
+    raft: raft::Node<PartitionMachine>,
     fitness: Fitness,
     /// How long a query is retried after its first failure.
     retry_for: Duration,
-    served: Mutex<BTreeMap<&'static str, Arc<Served>>>,
+    partition_handlers: Mutex<BTreeMap<&'static str, Arc<PartitionHandler>>>,
     node_handlers: Mutex<BTreeMap<&'static str, NodeHandler>>,
 }
 
-impl Queries {
-    pub fn new(raft: raft::Node<Adapter>, fitness: Fitness, election_max: Duration) -> Queries {
-        Queries {
+impl QueryRouter {
+    pub(crate) fn new(raft: raft::Node<PartitionMachine>, fitness: Fitness, election_max: Duration) -> QueryRouter {
+        QueryRouter {
             raft,
             fitness,
             retry_for: election_max * 2,
-            served: Mutex::default(),
+            partition_handlers: Mutex::default(),
             node_handlers: Mutex::default(),
         }
     }
 
-    /// Lets other nodes send queries of this type.
+    /// Lets other nodes send queries of this type. Call it for each type before the node starts its tasks.
     pub fn serve<Q: Query>(&self) {
-        let served = Served { kind: TypeId::of::<Q>(), run: run_encoded::<Q>, running: Semaphore::new(RUNNING_MAX) };
-        let before = self.served.lock().insert(Q::NAME, Arc::new(served));
-        assert!(before.is_none_or(|before| before.kind == TypeId::of::<Q>()), "two queries are named {}", Q::NAME);
+        let handler = PartitionHandler {
+            query_type: TypeId::of::<Q>(),
+            run: run_encoded::<Q>,
+            running: Semaphore::new(RUNNING_MAX),
+        };
+        let previous = self.partition_handlers.lock().insert(Q::NAME, Arc::new(handler));
+        assert!(
+            previous.is_none_or(|previous| previous.query_type == TypeId::of::<Q>()),
+            "two queries are named {}",
+            Q::NAME
+        );
     }
 
-    /// Runs a query on a replica of the partition. Waits for another node for at most `within`.
-    pub async fn at<Q: Query>(&self, partition: &Partition, query: &Q, within: Duration) -> Result<Q::Response, Error> {
-        assert!(self.served.lock().contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
-        let (deadline, mut give_up) = (Instant::now() + within, None);
+    /// Runs a query on a replica of the partition. Waits for another node for at most `timeout`.
+    pub(crate) async fn query_partition<Q: Query>(
+        &self,
+        partition: &Partition,
+        query: &Q,
+        timeout: Duration,
+    ) -> Result<Q::Response, Error> {
+        assert!(
+            self.partition_handlers.lock().contains_key(Q::NAME),
+            "QueryRouter::serve was not called for {}",
+            Q::NAME
+        );
+        let deadline = Instant::now() + timeout;
+        let mut retry_deadline = None;
         loop {
-            let here =
-                if Q::LEADER_ONLY || self.fitness.stands_aside() { partition.led_here() } else { partition.complete() };
-            let answer = match here {
+            let local_replica = if Q::LEADER_ONLY || self.fitness.stands_aside() {
+                partition.led_replica()
+            } else {
+                partition.complete_replica()
+            };
+            let answer = match local_replica {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
                 Some(replica) => query.run(&replica).await,
                 None => match self.ask_leader(partition, Q::NAME, query.encode_to_vec().into(), deadline).await {
@@ -169,11 +190,11 @@ impl Queries {
                 },
             };
             let error = match answer {
-                Err(error) if error.may_retry(Retry::OnNewLeader) => error,
+                Err(error) if error.may_retry(RetryHorizon::OnNewLeader) => error,
                 answer => return answer,
             };
             let now = Instant::now();
-            if now + RETRY_EVERY >= *give_up.get_or_insert(deadline.min(now + self.retry_for)) {
+            if now + RETRY_EVERY >= *retry_deadline.get_or_insert(deadline.min(now + self.retry_for)) {
                 return Err(unavailable(partition, error));
             }
             tokio::time::sleep(RETRY_EVERY).await;
@@ -190,38 +211,40 @@ impl Queries {
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         async move {
             let number = partition.number();
-            let failed = |reason: String| Error::NoQuorum { partition: number, reason };
+            let no_quorum = |reason: String| Error::NoQuorum { partition: number, reason };
             let mut leadership = partition.group().leadership();
             let leader = leadership.borrow_and_update().leader.as_ref().map(|leader| leader.node);
             let leader = leader.filter(|leader| *leader != self.raft.id());
-            let leader = leader.ok_or_else(|| failed("this node knows no leader of it".into()))?;
+            let leader = leader.ok_or_else(|| no_quorum("this node knows no leader of it".into()))?;
             let within_ms = deadline.saturating_duration_since(Instant::now()).as_millis().try_into().ok();
-            let request = Request { name: name.into(), partition: number, query, within_ms }.encode_to_vec().into();
-            let replaced = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|now| now.node != leader));
+            let request =
+                QueryRequest { name: name.into(), partition: number, query, within_ms }.encode_to_vec().into();
+            let leader_changed =
+                leadership.wait_for(|current| current.leader.as_ref().is_some_and(|current| current.node != leader));
             let answer = tokio::select! {
                 biased;
                 answer = self.raft.query(leader, request) => answer,
-                () = replaced.map(drop) => return Err(failed("its leader has changed".into())),
+                () = leader_changed.map(drop) => return Err(no_quorum("its leader has changed".into())),
                 () = tokio::time::sleep_until(deadline) => {
-                    return Err(failed(format!("its leader, node {leader}, did not respond in time")));
+                    return Err(no_quorum(format!("its leader, node {leader}, did not respond in time")));
                 }
             };
             let answer =
-                answer.map_err(|error| failed(format!("its leader, node {leader}, cannot be reached: {error}")))?;
-            body_of(name, answer)
+                answer.map_err(|error| no_quorum(format!("its leader, node {leader}, cannot be reached: {error}")))?;
+            response_body(name, answer)
         }
         .boxed()
     }
 
-    /// Answers the queries of this type from `state`.
+    /// Answers the queries of this type from `state`, which must not hold the node.
     pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
         let state = Arc::new(state);
         let handler: NodeHandler = Arc::new(move |partition, query| run_on_node::<Q>(state.clone(), partition, query));
         self.node_handlers.lock().insert(Q::NAME, handler);
     }
 
-    /// Runs a query on a node, which may be this one.
-    pub async fn at_node<Q: NodeQuery>(
+    /// Runs a query on a node, which may be this one. It has no timeout.
+    pub async fn query_node<Q: NodeQuery>(
         &self,
         node: u64,
         partition: &Partition,
@@ -238,43 +261,45 @@ impl Queries {
         name: &'static str,
         query: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        let here = self.node_handlers.lock().get(name).filter(|_| node == self.raft.id()).cloned();
-        if let Some(handler) = here {
+        let local_handler = self.node_handlers.lock().get(name).filter(|_| node == self.raft.id()).cloned();
+        if let Some(handler) = local_handler {
             return handler(partition.clone(), query);
         }
         let partition = partition.number();
-        let request = Request { name: name.into(), partition, query, within_ms: None }.encode_to_vec().into();
-        let failed =
+        let request = QueryRequest { name: name.into(), partition, query, within_ms: None }.encode_to_vec().into();
+        let no_quorum =
             move |error| Error::NoQuorum { partition, reason: format!("node {node} cannot be reached: {error}") };
-        async move { body_of(name, self.raft.query(node, request).await.map_err(failed)?) }.boxed()
+        async move { response_body(name, self.raft.query(node, request).await.map_err(no_quorum)?) }.boxed()
     }
 
     /// Answers the encoded query of another node.
-    pub async fn answer(&self, partitions: &[Partition], request: Bytes) -> Bytes {
+    pub(crate) async fn answer(&self, partitions: &[Partition], request: Bytes) -> Bytes {
         let response = match self.run(partitions, request).await {
-            Ok(body) => Response { body, error: None },
-            Err(error) => Response { body: Bytes::new(), error: Some(status::rpc_status(error)) },
+            Ok(body) => QueryResponse { body, error: None },
+            Err(error) => QueryResponse { body: Bytes::new(), error: Some(status::rpc_status(error)) },
         };
         response.encode_to_vec().into()
     }
 
     async fn run(&self, partitions: &[Partition], request: Bytes) -> Result<Bytes, Error> {
-        let Request { name, partition, query, within_ms } =
-            Request::decode(request).map_err(|error| undecodable("?", error))?;
-        let found = partitions.get(partition as usize);
-        let found =
-            found.ok_or_else(|| Error::Internal(format!("query {name} names the unknown partition {partition}")))?;
+        let QueryRequest { name, partition, query, within_ms } =
+            QueryRequest::decode(request).map_err(|error| undecodable("?", error))?;
+        let target_partition = partitions.get(partition as usize);
+        let target_partition = target_partition
+            .ok_or_else(|| Error::Internal(format!("query {name} names the unknown partition {partition}")))?;
         let handler = self.node_handlers.lock().get(name.as_str()).cloned();
         if let Some(handler) = handler {
-            return handler(found.clone(), query).await;
+            return handler(target_partition.clone(), query).await;
         }
-        let replica = found.led_here().ok_or_else(|| found.not_leader())?;
-        let served = self.served.lock().get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
-        let full = |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
-        let _running = served.running.try_acquire().map_err(full)?;
-        let answer = (served.run)(replica, query);
+        let replica = target_partition.led_replica().ok_or_else(|| target_partition.not_leader())?;
+        let handler =
+            self.partition_handlers.lock().get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
+        let overloaded =
+            |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
+        let _running = handler.running.try_acquire().map_err(overloaded)?;
+        let answer = (handler.run)(replica, query);
         match within_ms {
-            Some(ms) => crate::deadline::within(Duration::from_millis(ms.into()), answer).await,
+            Some(ms) => crate::deadline::with_time_limit(Duration::from_millis(ms.into()), answer).await,
             None => answer.await,
         }
     }
@@ -311,10 +336,10 @@ fn run_on_node<Q: NodeQuery>(
 }
 
 /// Returns the encoded response in another node's answer, or its error.
-fn body_of(name: &str, answer: Bytes) -> Result<Bytes, Error> {
-    match Response::decode(answer).map_err(|error| undecodable(name, error))? {
-        Response { body, error: None } => Ok(body),
-        Response { error: Some(error), .. } => Err(Error::Passed(Box::new(status::from_message(error)))),
+fn response_body(name: &str, answer: Bytes) -> Result<Bytes, Error> {
+    match QueryResponse::decode(answer).map_err(|error| undecodable(name, error))? {
+        QueryResponse { body, error: None } => Ok(body),
+        QueryResponse { error: Some(error), .. } => Err(Error::Remote(Box::new(status::from_message(error)))),
     }
 }
 

@@ -14,7 +14,7 @@ pub const DETAIL_BYTES_MAX: usize = 768;
 /// The limit for all invalid fields of an error together.
 pub const FIELDS_BYTES_MAX: usize = 1_792;
 
-const GAP: char = '…';
+const ELLIPSIS: char = '…';
 
 /// Removes the middle of a text that is longer than `bytes_max`. An error begins with its field, and often ends with
 /// advice. The caller's input is between them.
@@ -22,9 +22,10 @@ pub fn shorten(text: &str, bytes_max: usize) -> Cow<'_, str> {
     if text.len() <= bytes_max {
         return text.into();
     }
-    let half = (bytes_max - GAP.len_utf8()) / 2;
-    let (start, end) = (text.floor_char_boundary(half), text.ceil_char_boundary(text.len() - half));
-    format!("{}{GAP}{}", &text[..start], &text[end..]).into()
+    let half = (bytes_max - ELLIPSIS.len_utf8()) / 2;
+    let start = text.floor_char_boundary(half);
+    let end = text.ceil_char_boundary(text.len() - half);
+    format!("{}{ELLIPSIS}{}", &text[..start], &text[end..]).into()
 }
 
 #[cfg(test)]

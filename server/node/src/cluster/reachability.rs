@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tonic_types::pb;
 
-use super::Node;
-use crate::cluster::forward;
+use super::fitness::Fitness;
+use super::forward;
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::wire::status::{self, Reason};
@@ -15,24 +15,18 @@ use crate::wire::status::{self, Reason};
 const RESPONSE_GRACE: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-impl Node {
+impl Fitness {
     /// Returns whether this node is unfit, and has no good contact with the partition's leader. Another node then
     /// serves the partition better.
     pub fn is_cut_off_from(&self, partition: &Partition) -> bool {
-        let has_bad_link = |leader| self.fitness().has_bad_link(leader);
-        !self.fitness().is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_link))
-    }
-
-    /// Fails if this node is cut off from any partition.
-    pub fn check_reach(&self) -> Result<(), Error> {
-        let lost = self.partitions().iter().find(|partition| self.is_cut_off_from(partition));
-        lost.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition: partition.number() }))
+        let has_bad_link = |leader| self.has_bad_link(leader);
+        !self.is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_link))
     }
 
     /// Resolves when [`is_cut_off_from`](Self::is_cut_off_from) holds.
-    pub async fn cut_off_from(&self, partition: &Partition) {
+    pub async fn wait_until_cut_off_from(&self, partition: &Partition) {
         loop {
-            self.fitness().unfit().await;
+            self.wait_until_unfit().await;
             sleep(CHECK_EVERY).await;
             if self.is_cut_off_from(partition) {
                 return;
@@ -56,32 +50,30 @@ impl Node {
         tokio::select! {
             biased;
             response = response => response,
-            reason = lost => Err(forward::unanswered(reason)),
+            reason = lost => Err(forward::no_response_error(reason)),
         }
     }
 
     async fn leader_lost(&self, partition: &Partition, leader: Option<u64>) -> &'static str {
         let mut leadership = partition.group().leadership();
         let reason = tokio::select! {
-            _ = leadership.wait_for(|now| now.leader.as_ref().map(|it| it.node) != leader) => "it no longer leads",
-            () = self.cut_off_from(partition) => "this node is cut off from it",
+            _ = leadership.wait_for(|current| current.leader.as_ref().map(|member| member.node) != leader) => "it no longer leads",
+            () = self.wait_until_cut_off_from(partition) => "this node is cut off from it",
         };
         sleep(RESPONSE_GRACE).await;
         reason
     }
 
-    /// Fails a whole batch if this node is unfit and all items are unavailable. Clients retry the items of a successful
-    /// call at the same node.
+    /// Fails a whole batch if this node is unfit and all items are unavailable. A client would retry single items at
+    /// this node, but it takes a failed call to another one.
     pub fn check_batch<'a>(&self, item_errors: impl Iterator<Item = Option<&'a pb::Status>>) -> Result<(), Error> {
-        let unavailable = item_errors.map(|error| error.filter(|it| it.code == tonic::Code::Unavailable as i32));
+        let unavailable = item_errors.map(|error| error.filter(|error| error.code == tonic::Code::Unavailable as i32));
         let errors: Vec<_> = unavailable.collect::<Option<_>>().unwrap_or_default();
         // The call must not report that it had no effect if one item may have had one.
         let is_unknown =
             |error: &&pb::Status| status::reason_in(error).as_deref() == Some(Reason::OutcomeUnknown.text());
         match errors.into_iter().max_by_key(is_unknown) {
-            Some(error) if !self.fitness().is_fit() => {
-                Err(Error::Passed(Box::new(status::from_message(error.clone()))))
-            }
+            Some(error) if !self.is_fit() => Err(Error::Remote(Box::new(status::from_message(error.clone())))),
             _ => Ok(()),
         }
     }

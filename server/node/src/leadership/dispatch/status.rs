@@ -9,48 +9,49 @@ use scheduler::lane::{LaneId, Position};
 use scheduler::time::Timestamp;
 
 use super::pollers::TopicName;
-use super::{ActivityRequest, Holding, Runner};
-use crate::leadership::targets::Targets;
-use crate::metrics::lateness::Lateness;
+use super::{ActivityRequest, DeliveryState, DispatchLoop};
+use crate::leadership::targets::LatenessTargets;
+use crate::metrics::lateness::LatenessHistogram;
 use crate::wire::progress;
 
 /// The state of a dispatcher after it has dispatched all that it could.
-pub struct Standing {
+pub struct DispatchStatus {
     /// The dispatcher's executor sessions and lanes. Each connected polling worker has one session.
-    pub status: Status,
+    pub dispatcher: Status,
     /// The topics that a worker has polled in the last ten minutes.
-    pub polled: Vec<TopicName>,
+    pub polled_topics: Vec<TopicName>,
     /// The lateness of its deliveries.
-    pub lateness: Lateness,
+    pub lateness: LatenessHistogram,
     /// The lateness target of each topic.
-    pub targets: Targets,
+    pub targets: LatenessTargets,
     /// The last log index that it has seen.
-    pub index: u64,
+    pub applied_index: u64,
     /// Whether it waits for the result of a proposal.
     pub is_proposing: bool,
     /// The number of calls in this term that renewed a lease without a stream.
     pub renewals: u64,
     /// The next time at which it may have something to do without an event.
-    pub wake: Option<Timestamp>,
+    pub next_wake: Option<Timestamp>,
 }
 
-impl Runner {
-    pub(super) fn standing(&mut self, is_proposing: bool) -> Standing {
+impl DispatchLoop {
+    pub(super) fn status(&mut self, is_proposing: bool) -> DispatchStatus {
         let now = self.now();
         let mut status = self.driver.dispatcher.status(now);
         let mut wake = self.driver.dispatcher.next_wake();
-        self.held_back.retain(|_, until| *until > now.up);
+        self.lanes_in_grace.retain(|_, until| *until > now.up);
         for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoExecutor)) {
-            if let Some(&until) = self.held_back.get(&lane.lane) {
+            if let Some(&until) = self.lanes_in_grace.get(&lane.lane) {
                 lane.cause = Some(WaitCause::Grace);
                 wake = wake.into_iter().chain([until]).min();
             }
         }
         let topics = self.context.feed.topics();
-        let names: LazyCell<HashSet<(&str, &str)>, _> =
+        let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
-        self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
+        self.pollers
+            .add_to_status(&mut status, Instant::now(), |namespace, topic| topic_names.contains(&(namespace, topic)));
         // Between two polls, the dispatcher does not know that work would wait for a limit anyway.
         for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(WaitCause::NoCredit)) {
             if let Some((cause, until)) = self.driver.dispatcher.reached_limit(now.up, lane.lane.topic()) {
@@ -58,15 +59,15 @@ impl Runner {
                 wake = wake.into_iter().chain(until).min();
             }
         }
-        Standing {
-            status,
-            polled: self.pollers.served(Instant::now()),
+        DispatchStatus {
+            dispatcher: status,
+            polled_topics: self.pollers.served_topics(Instant::now()),
             lateness: self.lateness.clone(),
             targets: self.targets.clone(),
-            index: self.index,
+            applied_index: self.applied_index,
             is_proposing,
             renewals: self.renewals,
-            wake: wake.map(|at| now.time.after(at.since(now.up))),
+            next_wake: wake.map(|at| now.time.after(at.since(now.up))),
         }
     }
 
@@ -79,8 +80,8 @@ impl Runner {
                 for (topic, minutes) in &mut activity {
                     minutes.iter_mut().for_each(|minute| minute.handlers += self.pollers.handlers(topic));
                 }
-                if let Err(abandoned) = reply.send(activity) {
-                    self.context.activity.record(abandoned);
+                if let Err(unsent) = reply.send(activity) {
+                    self.context.activity.record(unsent);
                 }
             }
             ActivityRequest::TakeDueTopics(reply) if reply.is_closed() => {}
@@ -91,9 +92,9 @@ impl Runner {
         }
     }
 
-    pub(super) fn holding(&self, lane: LaneId, position: Position) -> Holding {
+    pub(super) fn delivery_state(&self, lane: LaneId, position: Position) -> DeliveryState {
         let dispatcher = &self.driver.dispatcher;
-        Holding {
+        DeliveryState {
             is_held: dispatcher.holds(lane, position),
             progress: dispatcher.progress(lane, position).map(progress),
         }
@@ -103,15 +104,17 @@ impl Runner {
     ///
     /// A virtual clock would otherwise wait for a poll to take this work, while the work waits for the clock.
     pub(super) fn remember_grace(&mut self) {
-        if !self.context.clock.clock().is_virtual() {
+        if !self.context.clock.node_clock().is_virtual() {
             return;
         }
         let Some(until) = self.driver.dispatcher.next_wake() else { return };
         for lane in self.driver.dispatcher.status(self.now()).lanes {
             match lane.cause {
                 Some(WaitCause::NoExecutor) => {}
-                Some(WaitCause::Grace) if lane.ready > 0 || lane.unread => _ = self.held_back.insert(lane.lane, until),
-                _ => _ = self.held_back.remove(&lane.lane),
+                Some(WaitCause::Grace) if lane.ready > 0 || lane.unread => {
+                    _ = self.lanes_in_grace.insert(lane.lane, until)
+                }
+                _ => _ = self.lanes_in_grace.remove(&lane.lane),
             }
         }
     }

@@ -1,0 +1,76 @@
+//! Decides whether a node should get calls.
+//!
+//! A node is **ready** when it can serve every partition. It is **available** when load balancers should use it, which
+//! also requires that it is fit, not drained and not shutting down.
+
+use std::time::Duration;
+
+use super::Node;
+use crate::partition::Partition;
+use crate::replica::machine::PartitionMachine;
+
+impl Node {
+    /// Returns false if this node was removed, or is waiting to be added. It then knows nothing about the cluster.
+    pub fn is_member(&self) -> bool {
+        let has_replica = self.0.raft.groups().iter().any(|group| !group.is_vacant());
+        (has_replica || self.lifecycle().is_bootstrapping()) && !self.0.raft.is_removed()
+    }
+
+    /// Rejects new commands, and ends all streams.
+    pub fn begin_stopping(&self) {
+        self.partitions().iter().for_each(|partition| partition.proposer().stop());
+        self.lifecycle().begin_stopping();
+    }
+
+    /// Returns whether load balancers should send calls here: the node is neither drained nor shutting down.
+    pub fn wants_calls(&self) -> bool {
+        !self.lifecycle().is_leaving() && !self.cluster().drained.contains(self.0.raft.id())
+    }
+
+    /// Returns whether every partition has a leader, and the replicas of this node are open and have caught up.
+    pub fn is_ready(&self) -> bool {
+        self.partitions().iter().all(Partition::is_served) && self.has_caught_up()
+    }
+
+    /// Returns whether no replica on this node is behind its leader. One that is being moved here does not count.
+    pub fn has_caught_up(&self) -> bool {
+        self.0.raft.groups().iter().all(|group| group.behind().is_none())
+    }
+
+    /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one. With
+    /// placement, some partitions can fail while others work. Every node sees that, and must keep serving the others.
+    pub fn is_available(&self) -> bool {
+        let partitions = self.partitions();
+        let serves_some = || partitions[0].complete_replica().is_some() && partitions.iter().any(Partition::has_leader);
+        let serves = self.is_ready() || (self.0.raft.is_placed() && serves_some() && self.has_caught_up());
+        if !serves || !self.awaited_replicas().is_empty() {
+            return false;
+        }
+        self.lifecycle().end_joining();
+        self.wants_calls() && self.fitness().is_fit()
+    }
+
+    /// Returns the partitions that lack a voter and have none here, while this node is joining. It may be the
+    /// replacement for that voter, and until it votes no other node must stop.
+    pub fn awaited_replicas(&self) -> Vec<u32> {
+        if !self.lifecycle().is_joining() {
+            return Vec::new();
+        }
+        let voters_wanted = self.cluster().layout.replicas().map_or(usize::MAX, |count| count as usize);
+        let is_awaited = |group: &&raft::Group<PartitionMachine>| {
+            let voters = group.placement().map(|placement| placement.voters).unwrap_or_default();
+            if voters.contains(&self.0.raft.id()) { !group.is_local() } else { voters.len() < voters_wanted }
+        };
+        self.0.raft.groups().iter().filter(is_awaited).map(raft::Group::partition).collect()
+    }
+
+    /// Waits until every partition has a leader, and the replicas of this node are open and have caught up.
+    pub async fn wait_until_ready(&self) {
+        for partition in self.partitions() {
+            partition.wait_until_served().await;
+        }
+        while !self.has_caught_up() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+}
