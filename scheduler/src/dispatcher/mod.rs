@@ -152,6 +152,8 @@ struct TopicState {
     exhausted_in_poll: [u64; 3],
     /// When its last pause ended in this term.
     resumed_at: Timestamp,
+    /// Until this time, its suspects are snoozed without an offer, because one was not claimed.
+    snoozes_suspects_until: Timestamp,
     /// Its work since the last call of [`Dispatcher::take_activity`].
     minutes: Vec<MinuteActivity>,
     /// Whether rows may have become due since the last call of [`Dispatcher::take_due_topics`].
@@ -314,6 +316,7 @@ impl Dispatcher {
             limit_share: None,
             exhausted_in_poll: [0; 3],
             resumed_at: Timestamp::MIN,
+            snoozes_suspects_until: Timestamp::MIN,
             minutes: Vec::new(),
             became_due: true,
         };

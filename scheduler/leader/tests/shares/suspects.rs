@@ -28,11 +28,42 @@ fn a_suspect_leaves_its_slot_to_all_partitions_and_runs_after_five_minutes() {
     world.schedule(1, 3);
     world.run(LEASE_MS);
     assert_eq!(world.deliveries.len(), 6);
-    world.run(290_000);
+    world.run(275_000);
     assert_eq!(world.deliveries.len(), 6);
-    world.run(40_000);
+    world.run(55_000);
     assert_eq!(world.deliveries.len(), 7);
     world.finish();
+}
+
+#[test]
+fn many_suspects_in_many_partitions_leave_most_of_the_time_to_other_jobs() {
+    const PARTITIONS: usize = 16;
+    let mut world = World::new(1, 16);
+    world.has_stream = false;
+    world.has_poller = true;
+    world.idle_after_ms = Some(3_600_000);
+    world.set_limits(1_000, 0);
+    world.allow_two_attempts();
+    (0..PARTITIONS).for_each(|partition| world.schedule(partition, 10));
+    for _ in 0..LEASE_MS / 2 {
+        world.run(2);
+        world.lose_jobs();
+    }
+    assert_eq!(world.deliveries.len(), 160);
+    world.deliveries.clear();
+    world.set_limits(1, 0);
+    world.job_ms = (500, 500);
+    // These jobs need the slot for half of the time.
+    for second in 0..60 {
+        world.schedule(second % PARTITIONS, 1);
+        world.run(1_000);
+    }
+    assert!(world.suspects() > 0);
+    assert!(world.deliveries.len() >= 52, "only {} jobs ran", world.deliveries.len());
+    world.job_ms = (20, 20);
+    world.idle_after_ms = Some(0);
+    world.run(30_000);
+    assert_eq!(world.deliveries.len(), 220);
 }
 
 #[test]

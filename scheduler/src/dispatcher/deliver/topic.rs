@@ -6,11 +6,11 @@ use std::collections::BinaryHeap;
 use super::{Visit, earlier};
 use crate::command::{Kind, SkipLate};
 use crate::dispatcher::lanes::{DeliveryEffect, LaneState};
-use crate::dispatcher::leases::{Lease, LeasePhase, SUSPECT_CLAIM_WAIT, SUSPECT_SNOOZES_MAX};
+use crate::dispatcher::leases::{Lease, LeasePhase, SuspectPlan};
 use crate::dispatcher::priority::debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, Row, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
-use crate::lane::{Position, TopicId};
+use crate::lane::{Generation, Position, TopicId};
 use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Now, Timestamp, Uptime};
@@ -40,6 +40,8 @@ struct VisitProgress {
     waits_for_grace: bool,
     /// Rows to skip, each with the index of its lane.
     too_late: Vec<(usize, Row)>,
+    /// Suspects to snooze. They do not count as taken, because they use no slot.
+    suspects: Vec<Generation>,
     /// Executors whose shards must move.
     stalled: Vec<SessionId>,
     read_error: Option<StoreError>,
@@ -60,6 +62,9 @@ impl Dispatcher {
         let Some(progress) = progress else { return Ok(0) };
         for (lane_index, row) in progress.too_late {
             self.skip_late_row(id, lane_index, &row);
+        }
+        for generation in progress.suspects {
+            self.snooze_suspect(visit.now, generation);
         }
         for session in progress.stalled {
             self.stall(session);
@@ -169,8 +174,8 @@ impl Dispatcher {
         has_read
     }
 
-    /// Takes an executor's first ready row of a lane, and leases it or sets it aside as too late. Returns `None` if the
-    /// executor can take no row from this lane.
+    /// Takes an executor's first ready row of a lane, and leases it or sets it aside. Returns `None` if the executor
+    /// can take no row from this lane.
     fn take_head(
         &mut self,
         topic: &mut TopicState,
@@ -184,6 +189,17 @@ impl Dispatcher {
         }
         let row = topic.lanes[lane_index].pop(member)?;
         self.ready_bytes -= row.value.len();
+        let session = topic.shards.members()[member].session;
+        if topic.plan_suspect(now, &row) == Some(SuspectPlan::Snooze)
+            && self.sessions.get(session).is_some_and(|state| state.accepts_offers)
+        {
+            let lane = &mut topic.lanes[lane_index];
+            let token = self.leases.next_token(&self.term);
+            lane.hold(row.position);
+            self.leases.insert(Lease { token, ..Lease::new(row.location(lane.id), row.id.clone(), "".into()) });
+            progress.suspects.push(row.position.generation);
+            return Some(());
+        }
         progress.taken += 1;
         if let Some(debt) = debt_of(&mut self.namespaces[topic.namespace].debts, lane_index) {
             debt.add(1);
@@ -205,8 +221,7 @@ impl Dispatcher {
             progress.too_late.push((lane_index, row));
             return Some(());
         }
-        let session = topic.shards.members()[member].session;
-        let delivery = self.lease_row(topic, lane_index, row, session, is_late, now.up)?;
+        let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
         let delivery = Delivery { late_cause, ..delivery };
         self.sessions.enqueue(session, delivery, &mut progress.free_credits[member], now.up, &self.config, actions)
     }
@@ -219,12 +234,12 @@ impl Dispatcher {
         row: Row,
         session: SessionId,
         is_late: bool,
-        now: Uptime,
+        now: Now,
     ) -> Option<Delivery> {
         let token = self.leases.next_token(&self.term);
         let lease = topic.lease_duration();
         let waited = topic.lanes[lane_index].cause.or(topic.lanes[lane_index].firing_wait);
-        let deadline = now.after(lease).after(self.config.lease_slack);
+        let deadline = now.up.after(lease).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
         let mut held = Lease {
@@ -234,16 +249,15 @@ impl Dispatcher {
             instance: state.instance,
             is_offer,
             length: lease,
-            started: now,
+            started: now.up,
             deadline,
             phase: LeasePhase::Working,
             is_late,
             ..Lease::new(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
         };
-        let may_block_slot = is_offer && row.runs_alone(&topic.info) && topic.slots_free().is_some();
-        let needs_drain = may_block_slot && row.snoozes >= SUSPECT_SNOOZES_MAX;
-        if may_block_slot && !needs_drain {
-            held.claim_by = now.after(SUSPECT_CLAIM_WAIT);
+        let suspect_plan = topic.plan_suspect(now, &row).filter(|_| is_offer);
+        if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
+            held.claim_by = claim_by;
         }
         topic.lanes[lane_index].hold(row.position);
         topic.count_started(&held);
@@ -267,7 +281,7 @@ impl Dispatcher {
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
-            needs_drain,
+            needs_drain: suspect_plan == Some(SuspectPlan::Drain),
             delivered_before,
             late_cause: None,
         })

@@ -7,8 +7,10 @@
 //!   +--- taken back ---+   +--- success rejected ---+
 //! ```
 
+mod suspects;
 mod table;
 
+pub(super) use suspects::SuspectPlan;
 pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;
@@ -17,13 +19,6 @@ use super::types::{ExtendResult, HeldLease};
 use crate::command::{DeliveryRef, Kind, Retry};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::{Delay, Now, Uptime};
-
-/// A suspect, which is an offer that runs alone, waits until its executor is idle. Under a concurrency limit it blocks
-/// a slot meanwhile, so it is snoozed if it is not claimed in this time.
-pub(super) const SUSPECT_CLAIM_WAIT: Delay = Delay::from_secs(1);
-const SUSPECT_SNOOZE: Delay = Delay::from_secs(14);
-/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor drains for it.
-pub(super) const SUSPECT_SNOOZES_MAX: u32 = 20;
 
 /// The reason why no report on a delivery will come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,21 +157,6 @@ impl Dispatcher {
         let lease_expired = loss != LeaseLoss::Overran;
         let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         self.propose_single(Kind::Retry(retry), Some(generation), None);
-    }
-
-    /// Frees the slot of a suspect through the log, so that no later leader grants its claim.
-    fn snooze_suspect(&mut self, now: Now, generation: Generation) {
-        let Some(held) = self.leases.get(generation) else { return };
-        let snooze = Retry {
-            report: Some(self.report_for(held)),
-            error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
-            retry_after_ms: SUSPECT_SNOOZE.as_millis(),
-            snooze: true,
-            ..Retry::default()
-        };
-        self.revoke(held.lane, held.position);
-        self.stop_working(now, generation);
-        self.propose_single(Kind::Retry(snooze), Some(generation), None);
     }
 
     fn report_for(&self, held: &Lease) -> DeliveryRef {

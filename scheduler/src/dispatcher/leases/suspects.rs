@@ -1,0 +1,69 @@
+//! A **suspect** is an offer that runs alone, so it waits until its executor is idle. Under a concurrency limit it
+//! blocks a slot meanwhile.
+//!
+//! So all suspects of a topic wait at the same time. If one is not claimed soon after its due time, the partition
+//! snoozes it and all others until the next **beat**. Beats are the same in all partitions.
+
+use crate::command::{Kind, Retry};
+use crate::dispatcher::types::Row;
+use crate::dispatcher::{Dispatcher, TopicState};
+use crate::lane::Generation;
+use crate::time::{Delay, Now, Uptime};
+
+const BEAT_MS: u64 = 15_000;
+/// The time for a claim, counted from the suspect's due time.
+const CLAIM_WAIT_MS: u64 = 1_000;
+/// The time for the claim of a suspect that is offered late. It is enough for an executor that is already idle.
+const CLAIM_WAIT_MIN_MS: u64 = 100;
+/// After this many snoozes, which take five minutes, a suspect keeps its slot, and its executor drains for it.
+const SNOOZES_MAX: u32 = 20;
+
+/// What happens to a suspect under a concurrency limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SuspectPlan {
+    /// It is offered, and must be claimed by this time.
+    OfferUntil(Uptime),
+    /// It is snoozed without an offer.
+    Snooze,
+    /// It is offered, and its executor drains for it.
+    Drain,
+}
+
+impl TopicState {
+    /// Returns `None` unless an offer of this row could block a slot.
+    pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &Row) -> Option<SuspectPlan> {
+        if !row.runs_alone(&self.info) || self.slots_free().is_none() {
+            return None;
+        }
+        if row.snoozes >= SNOOZES_MAX {
+            return Some(SuspectPlan::Drain);
+        }
+        if now.time.max(row.position.due) < self.snoozes_suspects_until {
+            return Some(SuspectPlan::Snooze);
+        }
+        let overdue_ms = now.time.since(row.position.due).as_millis();
+        let wait_ms = CLAIM_WAIT_MS.saturating_sub(overdue_ms).max(CLAIM_WAIT_MIN_MS);
+        Some(SuspectPlan::OfferUntil(now.up.after(Delay::from_millis(wait_ms))))
+    }
+}
+
+impl Dispatcher {
+    /// Snoozes a suspect until the next beat. This goes through the log, so that no later leader grants its claim.
+    pub(in crate::dispatcher) fn snooze_suspect(&mut self, now: Now, generation: Generation) {
+        let Some(held) = self.leases.get(generation) else { return };
+        let until_beat_ms = BEAT_MS - now.time.as_millis() % BEAT_MS;
+        if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
+            topic.snoozes_suspects_until = now.time.after(Delay::from_millis(until_beat_ms));
+        }
+        let snooze = Retry {
+            report: Some(self.report_for(held)),
+            error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
+            retry_after_ms: until_beat_ms,
+            snooze: true,
+            ..Retry::default()
+        };
+        self.revoke(held.lane, held.position);
+        self.stop_working(now, generation);
+        self.propose_single(Kind::Retry(snooze), Some(generation), None);
+    }
+}
