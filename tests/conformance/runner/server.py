@@ -76,6 +76,14 @@ class Server:
     async def retry_now(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/retry-now", {"requestId": uuid.uuid4().hex})
 
+    async def end_snooze(self, id):
+        """Like `retry_now`, but the snooze may already have ended."""
+        try:
+            await self.retry_now(id)
+        except Failure as failure:
+            if "NOT_RETRYING" not in str(failure):
+                raise
+
     async def cancel(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/cancel", {"requestId": uuid.uuid4().hex})
 
