@@ -27,6 +27,8 @@
 //! - Its stream has no credit left.
 //! - It comes in a `Complete` call, and no poll for the worker's topics has been waiting on that node for 100 ms. A
 //!   simple worker polls only after the response, and the libraries send one report at a time.
+//! - In the last second, the node has delivered a job with links, an offer, or a job under a concurrency limit. Its
+//!   report could queue behind this one in the worker.
 
 #[cfg(test)]
 mod tests;
@@ -46,6 +48,8 @@ const WAIT_MAX: Duration = Duration::from_millis(10);
 const FIRING_WITHIN: Delay = Delay::from_millis(48);
 /// A deferral ends after this time, even if the expected firing has not happened.
 const DEFERRAL_MAX: Duration = Duration::from_millis(50);
+/// For this long after a delivery whose report cannot wait, nothing is deferred.
+const SUSPENSION: Delay = Delay::from_secs(1);
 
 /// The rounds of one node. `P` identifies a partition. A call is a group of commands that were queued together.
 #[derive(Debug)]
@@ -64,6 +68,7 @@ pub struct Rounds<P> {
     deferred_until: Option<Duration>,
     /// The time of the next firing, by partition number. It may be outdated.
     next_firings: BTreeMap<u32, Timestamp>,
+    deferrals_resume_at: Timestamp,
 }
 
 impl<P> Rounds<P> {
@@ -79,6 +84,7 @@ impl<P> Rounds<P> {
             next_round_at: origin,
             deferred_until: None,
             next_firings: BTreeMap::new(),
+            deferrals_resume_at: Timestamp::MIN,
         }
     }
 
@@ -93,9 +99,15 @@ impl<P> Rounds<P> {
         self.next_firings.insert(partition, at);
     }
 
-    /// Returns whether a partition fires soon enough for a deferral.
-    pub fn fires_soon(&self, now: Timestamp) -> bool {
-        self.next_firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
+    /// Records a delivery whose report cannot wait.
+    pub fn suspend_deferrals(&mut self, now: Timestamp) {
+        self.deferrals_resume_at = now.after(SUSPENSION);
+    }
+
+    /// Returns whether deferrals are not suspended, and a partition fires soon enough for one.
+    pub fn allows_deferral(&self, now: Timestamp) -> bool {
+        now >= self.deferrals_resume_at
+            && self.next_firings.values().any(|at| (now..=now.after(FIRING_WITHIN)).contains(at))
     }
 
     /// Adds a partition to the next round, without making that round due.

@@ -52,6 +52,13 @@ impl Dispatcher {
         (readiness, changes_at)
     }
 
+    /// Returns whether retries of these topics may be waiting.
+    pub fn has_waiting_retries(&self, namespace: &Arc<str>, topics: &[Arc<str>]) -> bool {
+        let ids = topics.iter().filter_map(|name| self.topic_ids.get(&(namespace.clone(), name.clone())));
+        let mut lanes = ids.filter_map(|id| self.topics.get(id)).flat_map(|topic| &topic.lanes);
+        lanes.any(|lane| lane.id.class().is_retry() && lane.has_backlog())
+    }
+
     /// Removes the topics without work from the hello of a poll, so that its session costs nothing there. Topics with
     /// shares stay, because a share records that workers poll. All stay if lost polls may return their work.
     pub fn omit_idle_topics(&self, hello: &mut Hello) {

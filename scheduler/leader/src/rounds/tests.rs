@@ -117,6 +117,15 @@ fn only_a_firing_in_the_near_future_is_worth_a_deferral() {
     let mut rounds = Rounds::<usize>::new(BUSY_CALLS);
     rounds.expect_firing(0, Timestamp::from_millis(1_000));
     rounds.expect_firing(1, Timestamp::from_millis(9_000));
-    let fires_soon = [900, 960, 1_001].map(|now| rounds.fires_soon(Timestamp::from_millis(now)));
-    assert_eq!(fires_soon, [false, true, false]);
+    let allows_deferral = [900, 960, 1_001].map(|now| rounds.allows_deferral(Timestamp::from_millis(now)));
+    assert_eq!(allows_deferral, [false, true, false]);
+}
+
+#[test]
+fn nothing_is_deferred_for_a_second_after_a_delivery_whose_report_cannot_wait() {
+    let mut rounds = Rounds::<usize>::new(BUSY_CALLS);
+    rounds.expect_firing(0, Timestamp::from_millis(1_510));
+    rounds.suspend_deferrals(Timestamp::from_millis(500));
+    assert!(!rounds.allows_deferral(Timestamp::from_millis(1_499)));
+    assert!(rounds.allows_deferral(Timestamp::from_millis(1_500)));
 }

@@ -234,13 +234,13 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Fails if a late canary increases the age.
     #[test]
     fn partitions_that_start_at_different_times_meet_on_one_beat() {
         let next_beat = |ms| ms + until_next_beat(Delay::from_millis(ms), Delay::from_secs(10)).as_millis();
         assert_eq!([0, 3_456, 9_999, 10_002].map(next_beat), [10_000, 10_000, 20_000, 20_000]);
     }
 
+    /// Fails if a late canary increases the age.
     #[test]
     fn the_age_is_that_of_the_newest_completed_canary() {
         let clock = Clock::virtual_at(Timestamp::from_millis(0));

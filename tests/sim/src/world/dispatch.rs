@@ -327,7 +327,7 @@ impl World {
                     }
                     let node = &self.nodes[number];
                     let from = Origin::Session(session);
-                    desk.may_defer = node.rounds.fires_soon(now.time)
+                    desk.may_defer = node.rounds.allows_deferral(now.time)
                         && matches!(dispatcher.may_defer(from, &outcomes, &StoreRows(&node.store)), Ok(true));
                     dispatcher.report(now, from, &executor, outcomes);
                 }

@@ -32,10 +32,10 @@ use futures::stream::FuturesUnordered;
 use leader::driver::{Driver, LEADER_LEASE_RECHECK, Proposal};
 use leader::dues::AppliedEntry;
 use leader::rows::StoreRows;
-use scheduler::command::Kind;
+use scheduler::command::{Kind, Retry};
 use scheduler::dispatcher::{
-    Action, Config, Decision, ExtendResult, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId, Term, Welcome,
-    Withdrawal,
+    Action, Config, Decision, Delivery, ExtendResult, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId,
+    Term, Welcome, Withdrawal,
 };
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
@@ -152,7 +152,7 @@ struct DispatchLoop {
     /// The last log index that the driver has seen.
     applied_index: u64,
     pollers: Pollers,
-    waiters: Vec<ReadinessWaiter>,
+    waiters: Vec<waiters::PendingWaiter>,
     /// Polls that ask for work. They are served after the streams.
     work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     /// The number of calls that have renewed a lease without a stream.
@@ -389,6 +389,9 @@ impl DispatchLoop {
                     crate::metrics::record_canary_deliveries(now, &deliveries);
                 } else {
                     crate::metrics::record_deliveries(now, &deliveries);
+                    if deliveries.iter().any(has_urgent_report) {
+                        self.context.proposer.rounds().suspend_deferrals(now);
+                    }
                     self.lateness.add(now, &deliveries);
                     crate::metrics::record_target_results(
                         self.context.partition,
@@ -408,6 +411,9 @@ impl DispatchLoop {
                 if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
                     && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
+                if let Kind::Retry(Retry { report: Some(report), .. }) = &command {
+                    self.pollers.record_retry(&report.namespace, &report.executor);
+                }
                 let proposal = Proposal::of(ticket, &command);
                 let proposed = if std::mem::take(&mut self.may_defer) && matches!(command, Kind::CompleteRun(_)) {
                     self.context.proposer.propose_deferred(command)
@@ -605,7 +611,7 @@ impl DispatchLoop {
         self.may_defer = can_wait
             && !has_waiting_caller
             && !clock.node_clock().is_virtual()
-            && proposer.rounds().fires_soon(now.time)
+            && proposer.rounds().allows_deferral(now.time)
             && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
         Ok(())
     }
@@ -669,6 +675,12 @@ fn store_of(context: &DispatchContext) -> Result<raft::Store, StoreError> {
 
 /// The error text for a replica whose store is not open.
 const NOT_OPEN: &str = "the partition is not open on this node";
+
+/// Returns whether other jobs may wait for the report on this delivery.
+fn has_urgent_report(delivery: &Delivery) -> bool {
+    let settings = &delivery.topic.settings;
+    delivery.row.has_links || delivery.is_offer || settings.concurrency_total > 0 || settings.concurrency_max > 0
+}
 
 fn now(clock: &LeaderClock) -> Now {
     let up = u64::try_from(clock.node_clock().mono().as_millis()).unwrap_or(u64::MAX);

@@ -59,11 +59,15 @@ pub(super) struct Pollers {
     prune_at: usize,
     /// The time of the last poll or renewal of each topic.
     served: HashMap<TopicName, Instant>,
+    /// The number of retries that the workers have caused.
+    retries: u64,
 }
 
 #[derive(Debug)]
 struct Poller {
     last_seen: Instant,
+    /// See [`Pollers::last_retry`].
+    last_retry: u64,
     /// Each topic has its own time, because threads that share a name may poll different
     /// topics.
     topics: BTreeMap<Arc<str>, LastPoll>,
@@ -121,9 +125,38 @@ impl Pollers {
         {
             self.workers.remove(&oldest);
         }
-        let poller = self.workers.entry(name).or_insert_with(|| Poller { last_seen: now, topics: BTreeMap::new() });
+        let poller = self.workers.entry(name).or_insert_with(|| Poller {
+            last_seen: now,
+            last_retry: 0,
+            topics: BTreeMap::new(),
+        });
         poller.last_seen = poller.last_seen.max(now);
         poller
+    }
+
+    /// Records that a job of this worker has failed, expired or been snoozed.
+    pub fn record_retry(&mut self, namespace: &str, executor: &str) {
+        let name = PollerName { namespace: namespace.into(), executor: executor.into() };
+        if let Some(poller) = self.workers.get_mut(&name) {
+            self.retries += 1;
+            poller.last_retry = self.retries;
+        }
+    }
+
+    /// Returns the serial number of the last retry that a worker has caused, or 0 if there is none.
+    pub fn last_retry(&self, namespace: &Arc<str>, executor: &Arc<str>) -> u64 {
+        let name = PollerName { namespace: namespace.clone(), executor: executor.clone() };
+        self.workers.get(&name).map_or(0, |poller| poller.last_retry)
+    }
+
+    /// Returns the lowest [`last_retry`](Self::last_retry) of the connected workers that poll one of these topics.
+    pub fn oldest_last_retry(&self, now: Instant, namespace: &str, topics: &[Arc<str>]) -> Option<u64> {
+        self.workers
+            .iter()
+            .filter(|(name, poller)| &*name.namespace == namespace && is_recent(poller.last_seen, now))
+            .filter(|(_, poller)| topics.iter().any(|topic| poller.topics.contains_key(topic)))
+            .map(|(_, poller)| poller.last_retry)
+            .min()
     }
 
     /// Records that a worker has polled these topics, or has renewed a lease of theirs.
@@ -305,6 +338,22 @@ mod tests {
             pollers.record_activity(at(601), name("w"), poll(&[&format!("topic-{number}")]));
         }
         assert_eq!(pollers.served_topics(at(601)).len(), SERVED_MAX);
+    }
+
+    #[test]
+    fn a_connected_worker_without_failures_ranks_before_all_broken_ones() {
+        let start = Instant::now();
+        let later = start + CONNECTED_FOR;
+        let mut pollers = Pollers::default();
+        pollers.record_activity(start, name("healthy"), poll(&["a"]));
+        pollers.record_activity(later, name("unrelated"), poll(&["b"]));
+        for broken in ["x", "y", "x"] {
+            pollers.record_activity(later, name(broken), poll(&["a"]));
+            pollers.record_retry("shop", broken);
+        }
+        assert_eq!(["healthy", "y", "x"].map(|worker| pollers.last_retry(&"shop".into(), &worker.into())), [0, 2, 3]);
+        assert_eq!(pollers.oldest_last_retry(start, "shop", &["a".into()]), Some(0));
+        assert_eq!(pollers.oldest_last_retry(later, "shop", &["a".into()]), Some(2));
     }
 
     #[test]

@@ -1,17 +1,24 @@
 //! Hands new work to a poll that waits on this node, and reports the readiness of the remaining work to all nodes.
 //!
 //! The **readiness** of some topics states whether a poll for them would find work in this partition.
+//!
+//! A retry should not return to a broken worker. So it goes to the worker that has caused no retry for the longest
+//! time. If that one does not wait here, the polls of this node **yield**: the other waiters get a head start.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use scheduler::dispatcher::Readiness;
 use scheduler::store::StoreError;
-use scheduler::time::Uptime;
+use scheduler::time::{Delay, Uptime};
 use tokio::sync::oneshot;
 
 use super::inputs::PendingProposals;
+use super::waiting_polls::WaitingPoll;
 use super::{DispatchLoop, PollerName, WaitingPolls, Wakeup};
+
+/// The time in which a poll at another node can take a retry.
+const YIELD_FOR: Delay = Delay::from_millis(20);
 
 /// A request for the next change in the readiness of some topics. Dropping the receiver of `reply` cancels it.
 pub struct ReadinessWaiter {
@@ -22,6 +29,12 @@ pub struct ReadinessWaiter {
     /// The polls for these topics, if the sender is this node.
     pub polls: Option<Arc<WaitingPolls>>,
     pub reply: oneshot::Sender<Readiness>,
+}
+
+/// A waiter that has no reply yet.
+pub(super) struct PendingWaiter {
+    waiter: ReadinessWaiter,
+    yields_until: Option<Uptime>,
 }
 
 /// A worker that polls the topics of a waiter. The field numbers are a protocol between nodes.
@@ -47,32 +60,54 @@ impl DispatchLoop {
             let polled_at = now.checked_sub(Duration::from_millis(worker.idle_ms.into())).unwrap_or(now);
             self.pollers.record_poll(polled_at, name, &waiter.topics, worker.handlers);
         }
-        self.waiters.push(waiter);
+        self.waiters.push(PendingWaiter { waiter, yields_until: None });
         // Serve this node's polls first. If they take all the work, no other node needs a message.
-        self.waiters.sort_by_key(|waiter| waiter.polls.is_none());
+        self.waiters.sort_by_key(|pending| pending.waiter.polls.is_none());
     }
 
     /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns the time of the next
     /// change that no event causes.
     pub(super) fn notify_waiters(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
         let mut next_change: Option<Uptime> = None;
-        for waiter in std::mem::take(&mut self.waiters).into_iter().filter(|waiter| !waiter.reply.is_closed()) {
+        for PendingWaiter { waiter, yields_until } in std::mem::take(&mut self.waiters) {
+            if waiter.reply.is_closed() {
+                continue;
+            }
             let (mut readiness, mut changes_at) = self.readiness_for(&waiter);
             if matches!(readiness, Readiness::Ready(_))
                 && waiter.known != Some(readiness)
-                && let Some((hello, poll)) = waiter.polls.as_ref().and_then(|polls| polls.pop())
+                && let Some(polls) = waiter.polls.as_ref().filter(|polls| !polls.is_empty())
             {
-                let _ = poll.send(Wakeup::Served(self.take_work(hello, decisions)?));
-                (readiness, changes_at) = self.readiness_for(&waiter);
+                let now = self.now().up;
+                let until = yields_until.unwrap_or(now.after(YIELD_FOR));
+                let may_yield = now < until && !self.context.clock.node_clock().is_virtual();
+                if let Some((hello, poll)) = self.choose_poll(&waiter, polls, may_yield) {
+                    let _ = poll.send(Wakeup::Served(self.take_work(hello, decisions)?));
+                    (readiness, changes_at) = self.readiness_for(&waiter);
+                } else if may_yield && !polls.is_empty() {
+                    next_change = next_change.into_iter().chain([until]).min();
+                    self.waiters.push(PendingWaiter { waiter, yields_until: Some(until) });
+                    continue;
+                }
             }
             if waiter.known == Some(readiness) {
                 next_change = next_change.into_iter().chain(changes_at).min();
-                self.waiters.push(waiter);
+                self.waiters.push(PendingWaiter { waiter, yields_until: None });
             } else {
                 let _ = waiter.reply.send(readiness);
             }
         }
         Ok(next_change)
+    }
+
+    /// Removes the poll that gets the waiting work. Returns `None` if there is none, or if all of them yield.
+    fn choose_poll(&self, waiter: &ReadinessWaiter, polls: &WaitingPolls, may_yield: bool) -> Option<WaitingPoll> {
+        let ReadinessWaiter { namespace, topics, .. } = waiter;
+        if !self.driver.dispatcher.has_waiting_retries(namespace, topics) {
+            return polls.pop();
+        }
+        let rank_max = self.pollers.oldest_last_retry(Instant::now(), namespace, topics).filter(|_| may_yield);
+        polls.pop_lowest(|hello| self.pollers.last_retry(namespace, &hello.executor), rank_max.unwrap_or(u64::MAX))
     }
 
     fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {

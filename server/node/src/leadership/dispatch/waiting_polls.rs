@@ -18,7 +18,7 @@ pub enum Wakeup {
     AskPartition(usize),
 }
 
-type WaitingPoll = (Hello, oneshot::Sender<Wakeup>);
+pub(super) type WaitingPoll = (Hello, oneshot::Sender<Wakeup>);
 
 #[derive(Default)]
 pub struct WaitingPolls(Mutex<PollQueue>);
@@ -67,6 +67,18 @@ impl WaitingPolls {
         self.0.lock().polls.clear();
     }
 
+    /// Removes the first of the polls with the lowest rank, unless that rank exceeds `rank_max`.
+    pub(super) fn pop_lowest(&self, rank: impl Fn(&Hello) -> u64, rank_max: u64) -> Option<WaitingPoll> {
+        let polls = &mut self.0.lock().polls;
+        let ranked = polls.iter().map(|(&number, ((hello, _), _))| (rank(hello), number));
+        let (_, number) = ranked.min().filter(|&(rank, _)| rank <= rank_max)?;
+        polls.remove(&number).map(|(poll, _)| poll)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().polls.is_empty()
+    }
+
     pub(super) fn pop(&self) -> Option<WaitingPoll> {
         self.0.lock().polls.pop_first().map(|(_, (poll, _))| poll)
     }
@@ -101,6 +113,18 @@ mod tests {
         assert!(matches!(first.now_or_never(), Some(Some(Wakeup::AskPartition(7)))));
         assert!(second.now_or_never().is_none());
         assert!(polls.pop().is_none());
+    }
+
+    #[test]
+    fn polls_leave_by_rank_up_to_a_maximum() {
+        let polls = WaitingPolls::default();
+        let _waiting = [3, 1, 2].map(|instance| {
+            let mut poll = polls.wait(Hello { instance, ..Hello::default() }, pending()).boxed();
+            assert!((&mut poll).now_or_never().is_none());
+            poll
+        });
+        let pop = |rank_max| polls.pop_lowest(|hello| hello.instance, rank_max).map(|(hello, _)| hello.instance);
+        assert_eq!([0, 9, 2, 2, 9].map(pop), [None, Some(1), Some(2), None, Some(3)]);
     }
 
     #[test]

@@ -67,9 +67,15 @@ impl SharedRounds {
         self.state.lock().expect_firing(partition, at);
     }
 
-    /// Returns whether a partition of this node fires soon enough for a deferral.
-    pub fn fires_soon(&self, now: Timestamp) -> bool {
-        self.state.lock().fires_soon(now)
+    /// Ends the deferral, and allows no other for a while.
+    pub fn suspend_deferrals(&self, now: Timestamp) {
+        self.state.lock().suspend_deferrals(now);
+        self.end_deferral();
+    }
+
+    /// Returns whether deferrals are not suspended, and a partition of this node fires soon enough for one.
+    pub fn allows_deferral(&self, now: Timestamp) -> bool {
+        self.state.lock().allows_deferral(now)
     }
 
     pub(super) fn defer(&self, proposer: &Proposer) {
