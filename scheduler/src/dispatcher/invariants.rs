@@ -228,10 +228,11 @@ mod tests {
     #[should_panic(expected = "not queued for the owner")]
     fn a_shard_in_two_queues_is_detected() {
         check_after(|dispatcher, _| {
-            let hello = Hello { topics: vec!["t".into()], ..Hello::default() };
+            let hello = Hello { executor: "other".into(), topics: vec!["t".into()], ..Hello::default() };
             dispatcher.open(Now::default(), hello, &ThreeRows).unwrap();
+            let owner = dispatcher.topics[&TopicId(0)].shards.owner(0).unwrap();
             let lane = dispatcher.lane_mut(LaneId::new(TopicId(0), Class::High)).unwrap();
-            lane.move_ready_rows(0, |row| (row.position.generation.number() == 3).then_some(1));
+            lane.move_ready_rows(owner, |row| (row.position.generation.number() == 3).then_some(1 - owner));
         });
     }
 

@@ -68,10 +68,10 @@ fn many_suspects_in_many_partitions_leave_most_of_the_time_to_other_jobs() {
 
 #[test]
 fn a_claimed_suspect_keeps_its_slot() {
-    let mut world = with_suspect(500);
+    let mut world = with_suspect(50);
     world.job_ms = (2_000, 2_000);
     world.schedule(1, 1);
-    world.run(2_400);
+    world.run(1_950);
     assert!(matches!(world.deliveries[..], [(_, 0)]), "{:?}", world.deliveries);
     world.finish();
 }

@@ -301,6 +301,10 @@ impl Dispatcher {
             // More rows may lie behind a hot shard.
             self.delivery.wake_at = Some(now);
         }
+        if taken == limits.concurrency && !progress.too_late.is_empty() {
+            // The skipped rows have left their slots free.
+            self.delivery.wake_at = Some(now);
+        }
         if taken < visit.max {
             topic.exhausted_in_poll[visit.priority] = self.delivery.poll_number;
         }
