@@ -99,7 +99,7 @@ impl Commerce {
                 node: node.clone(),
                 directory,
                 products: ProductHandler { node: node.clone() },
-                last_turn: Default::default(),
+                settlement_pacer: Default::default(),
             },
             users: UserHandler { node: node.clone(), memory, sales: sales.clone() },
             steps: StepHandler { node: node.clone(), fences: Arc::default() },
@@ -115,7 +115,7 @@ impl Commerce {
             tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
-            tasks.push(gift::settle_sent(self.gifts.last_turn.clone(), partition.clone()).boxed());
+            tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
             tasks.push(gift::complete_index(partition.clone()).boxed());
             tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }

@@ -54,7 +54,7 @@ pub(crate) struct GiftHandler {
     /// The directory that resolves Kakao ids. It is empty without `gift.key_file`.
     pub(crate) directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
-    pub(crate) last_turn: sending::settle::LastTurn,
+    pub(crate) settlement_pacer: sending::settle::SettlementPacer,
 }
 
 rpc::handler! {

@@ -14,9 +14,9 @@ const SIZE_MIN: usize = 64;
 const SIZE_FIRST: usize = 128;
 const SIZE_MAX: usize = 512;
 /// A full window grows by one place with each request that is queued for less than this.
-const FAST: Duration = Duration::from_millis(40);
+const FAST: Duration = Duration::from_millis(55);
 /// It shrinks by one place with each request that is queued for longer than this.
-const SLOW: Duration = Duration::from_millis(90);
+const SLOW: Duration = Duration::from_millis(115);
 
 /// An adaptive limit on concurrent requests.
 pub(super) struct Window {

@@ -155,7 +155,7 @@ impl GiftHandler {
         if begin.is_empty() {
             return results;
         }
-        self.last_turn.record();
+        self.settlement_pacer.record_turn();
         let command = prepared::Command { begin, ..Default::default() };
         // If the outcome is unknown, `begin_turn` resumes any turn that has begun.
         let outcome = group.partition.commit_as::<Preparation>(&group.namespace, command).await;
