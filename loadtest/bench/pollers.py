@@ -18,7 +18,7 @@ Json = dict[str, Any]
 
 JOBS_PER_SECOND = 100
 # The time in which a new cluster comes to rest, and the workers connect.
-WARM_UP_SECONDS = 3
+WARM_UP_SECONDS = 5
 # The default interval of the canaries, so that the idle time includes one for each partition.
 IDLE_SECONDS = 10
 BUSY_SECONDS = 5

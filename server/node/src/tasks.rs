@@ -14,7 +14,7 @@ use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
-use crate::time::clock::{Clock, sleep_about};
+use crate::time::clock::{Clock, sleep_until_beat};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How often the client port's limit follows the files that the stores need. Only a few stores open in this time, and
@@ -97,7 +97,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
 /// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.
 async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, poll: fn(&T)) {
     loop {
-        sleep_about(interval).await;
+        sleep_until_beat(interval).await;
         let owner = owner.clone();
         // This fails only when the process ends.
         let _ = tokio::task::spawn_blocking(move || poll(&owner)).await;
@@ -107,7 +107,7 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 /// Keeps the client port from using the files that the replicas on this node need.
 async fn guard_files(node: Node) {
     loop {
-        sleep_about(FILES_EVERY).await;
+        sleep_until_beat(FILES_EVERY).await;
         node.ports().reserve_store_files(node.raft().store_files_max()).await;
     }
 }
@@ -116,12 +116,10 @@ async fn guard_files(node: Node) {
 ///
 /// The loop waits for nothing else, so that writes stop and resume in time.
 async fn guard_disk(node: Node) {
-    let mut interval = tokio::time::interval(DISK_CHECK_EVERY);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        interval.tick().await;
         node.disk().measure(&node.config().data);
         node.raft().set_full(node.disk().check().is_err());
         node.raft().set_spare_bytes(node.disk().spare_bytes());
+        sleep_until_beat(DISK_CHECK_EVERY).await;
     }
 }

@@ -6,7 +6,7 @@ use domain::Business;
 use domain::gift::{self, Backfill, Cleanup};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 use node::validate::DEFAULT_NAMESPACE;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -16,7 +16,7 @@ const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 /// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_about(LOOK_EVERY).await;
+        sleep_until_beat(LOOK_EVERY).await;
         let Some(replica) = partition.led_replica() else { continue };
         if let Err(error) = update_older_gifts(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");

@@ -8,7 +8,7 @@ use domain::review::ReviewList;
 use domain::{Kind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const ORDERS_PER_READ: usize = 100;
@@ -16,7 +16,7 @@ const ORDERS_PER_READ: usize = 100;
 /// Makes one pass over the orders that need manual review, once this node leads the partition.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_about(LOOK_EVERY).await;
+        sleep_until_beat(LOOK_EVERY).await;
         let Some(replica) = partition.led_replica() else { continue };
         match pass(&replica).await {
             Ok(()) => return std::future::pending().await,

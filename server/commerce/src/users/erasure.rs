@@ -8,7 +8,7 @@ use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::{Error, invalid};
 use node::partition::Partition;
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 use proto::user::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
@@ -20,7 +20,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
-        sleep_about(LOOK_EVERY).await;
+        sleep_until_beat(LOOK_EVERY).await;
         while let Some(replica) = partition.led_replica()
             && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.current_time()))
         {

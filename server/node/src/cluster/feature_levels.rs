@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::protocol::{BuildLevel, LEVEL, WireFormat};
 use crate::partition::Partition;
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
@@ -167,7 +167,7 @@ pub async fn poll_peers(
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
-        () = sleep_about(ASK_EVERY) => {}
+        () = sleep_until_beat(ASK_EVERY) => {}
         }
     }
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::protocol::{Opcode, WireFormat};
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 /// A new leader starts to balance leaderships after 5 s, and must know the pins by then.
 const SEND_EVERY: Duration = Duration::from_secs(2);
@@ -85,7 +85,7 @@ impl<T: Gossip> GossipedValue<T> {
         loop {
             before_publish();
             self.publish(raft).await;
-            sleep_about(SEND_EVERY).await;
+            sleep_until_beat(SEND_EVERY).await;
         }
     }
 }

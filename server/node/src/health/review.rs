@@ -9,7 +9,7 @@ use super::report::Survey;
 use crate::metrics::gauges::MetricsPage;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// The most records of a list that are counted in one partition.
@@ -44,7 +44,7 @@ fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
 /// Keeps the counts for this node's health report current, because a report must not wait for the disk.
 pub(crate) async fn run(node: Node) {
     loop {
-        sleep_about(COUNT_EVERY).await;
+        sleep_until_beat(COUNT_EVERY).await;
         let led_replicas = node.led_replicas();
         let gifts = count(ReviewList::Gifts, &led_replicas);
         let orders = count(ReviewList::Orders, &led_replicas);

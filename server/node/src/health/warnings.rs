@@ -17,7 +17,7 @@ use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
 use crate::security::preflight::{is_client_port_exposed, is_exposed};
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
 pub const BLOCKED_WORK_PREFIX: &str = "blocked work: ";
@@ -127,7 +127,7 @@ pub async fn exchange(node: Node) {
         let unreachable = node.unreachable_members();
         let is_member = |id: &u64| members.iter().any(|member| member.node == *id);
         node.cluster().reports.lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
-        sleep_about(ASK_EVERY).await;
+        sleep_until_beat(ASK_EVERY).await;
     }
 }
 

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use super::episodes::EpisodeTracker;
 use super::{alarms, placement, report, review, warnings};
 use crate::node::Node;
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The interval after a check without alarms. Each check asks all nodes about all partitions.
+const QUIET_CHECK_EVERY: Duration = Duration::from_secs(4);
 /// An alarm must last this long to be logged. A shorter one is a start or an election.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 /// An alarm must last this long to raise an alert. A shorter one is a restart.
@@ -19,8 +21,9 @@ pub async fn run(node: Node) {
     let mut logged_alarms = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut logged_warnings = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);
+    let mut period = CHECK_EVERY;
     loop {
-        sleep_about(CHECK_EVERY).await;
+        sleep_until_beat(period).await;
         let mut survey = report::survey(&node, report::LONG_SURVEY_TIMEOUT).await;
         if node.lifecycle().is_leaving() {
             continue;
@@ -29,6 +32,7 @@ pub async fn run(node: Node) {
         let others = survey.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
         let alarms = [alarms::from_survey(&node, &survey), review::alarms(&survey)].concat();
+        period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);
         changes.started.iter().for_each(|text| tracing::warn!("alarm: {text}"));

@@ -18,7 +18,7 @@ use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::sleep_about;
+use crate::time::clock::sleep_until_beat;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// The age at which a new leader does not rely on the last comparison.
@@ -42,7 +42,7 @@ pub(crate) async fn run(node: Node) {
             join_all(node.led_replicas().iter().map(|replica| store_known_pauses(&node, replica))),
         )
         .await;
-        sleep_about(COMPARE_EVERY).await;
+        sleep_until_beat(COMPARE_EVERY).await;
     }
 }
 

@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
+use crate::time::clock::sleep_until_beat;
 
 /// How often a change is offered again to a partition that has not applied it.
 const OFFER_EVERY: Duration = Duration::from_millis(100);
@@ -233,12 +234,10 @@ fn topic_key(namespace: &str, topic: &str) -> String {
 
 /// Updates partitions that have outdated settings, whenever this node leads partition 0.
 pub(crate) async fn reconcile(node: Node) {
-    let mut interval = tokio::time::interval(RECONCILE_EVERY);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // A hash of all versions when each partition was last found to be up to date.
     let mut synced_hash = vec![0; node.partitions().len()];
     loop {
-        interval.tick().await;
+        sleep_until_beat(RECONCILE_EVERY).await;
         let Some(settings_replica) = node.partitions().first().and_then(Partition::led_replica) else { continue };
         let topics = settings_replica.feed().topics();
         let mut changes: Vec<_> =

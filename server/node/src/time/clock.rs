@@ -199,14 +199,12 @@ fn wall() -> Timestamp {
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Sleeps for `period`, give or take 125 ms. Periodic tasks that use it wake at the same instants, which matters on an
-/// idle node: waking a thread costs more than most of them do.
-pub async fn sleep_about(period: Duration) {
-    const BEAT: Duration = Duration::from_millis(250);
+/// Sleeps until the process's age is the next multiple of `period`. Periodic tasks that use it wake together, and their
+/// requests share packets. That matters on an idle node, where waking a thread costs more than most tasks do.
+pub async fn sleep_until_beat(period: Duration) {
     static ORIGIN: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-    assert!(period >= BEAT, "a period of {period:?} could end at once");
-    let beats = (ORIGIN.elapsed() + period).div_duration_f64(BEAT).round();
-    tokio::time::sleep_until((*ORIGIN + BEAT.mul_f64(beats)).into()).await;
+    let beats = ORIGIN.elapsed().div_duration_f64(period).floor() + 1.0;
+    tokio::time::sleep_until((*ORIGIN + period.mul_f64(beats)).into()).await;
 }
 
 #[cfg(test)]

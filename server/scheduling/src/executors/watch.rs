@@ -14,6 +14,7 @@ use node::Node;
 use node::call::Call;
 use node::leadership::dispatch::{PollingWorker, WaitingPolls};
 use node::partition::Partition;
+use node::time::clock::sleep_until_beat;
 use parking_lot::Mutex;
 use scheduler::dispatcher::{Hello, Readiness};
 use tokio::time::Instant;
@@ -21,14 +22,16 @@ use tokio::time::Instant;
 use super::readiness::{self, AwaitReadiness};
 use super::selection::ReadinessHint;
 
-/// The interval at which a watch reports its workers to each partition. It is also the longest wait of one query.
+/// The interval at which a watch reports its workers to each partition. Each report begins a new query.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
+/// The interval while all workers are in a poll. A partition counts them as connected for 5 s after such a report.
+const REPORT_WAITING_EVERY: Duration = Duration::from_secs(4);
 /// A watch remembers a worker for this long after its last poll, so that every partition gets a report of that poll.
-const REMEMBER_FOR: Duration = Duration::from_millis(2_500);
+const REMEMBER_FOR: Duration = Duration::from_millis(4_500);
 /// The interval at which a watch forgets workers, and checks that this node reaches the leaders.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// The timeout of a query. It leaves the leader time to respond after [`REPORT_EVERY`].
-const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
+/// The timeout of a query. It leaves the leader time to respond after [`REPORT_WAITING_EVERY`].
+const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The pause after a failed query.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The first and the longest pause before another poll asks a partition that still seems to have work.
@@ -127,7 +130,7 @@ impl ReadinessWatches {
     /// Wakes the polls that may have to fail, until the watch has no workers. Then removes the watch.
     async fn maintain(&self, node: &Node, watch: &ReadinessWatch) {
         loop {
-            tokio::time::sleep(CHECK_EVERY).await;
+            sleep_until_beat(CHECK_EVERY).await;
             if node.check_leaders_reachable().is_err() || !node.partitions().iter().any(Partition::has_leader) {
                 watch.polls.wake_all();
             }
@@ -182,9 +185,11 @@ impl ReadinessWatch {
         loop {
             let now = Instant::now();
             query.workers = if now >= report_at || known.is_none() { self.polling_workers() } else { Vec::new() };
+            // The first report may precede workers that start together, so the second one follows soon.
+            let are_all_waiting = known.is_some() && query.workers.iter().all(|worker| worker.idle_ms == 0);
             // All partitions keep the same beat, so that their queries share wake-ups and packets.
             while report_at <= now {
-                report_at += REPORT_EVERY;
+                report_at += if are_all_waiting { REPORT_WAITING_EVERY } else { REPORT_EVERY };
             }
             query.wait_ms = (report_at - now).as_millis() as u32 + 1;
             query.known = readiness::encode(known);

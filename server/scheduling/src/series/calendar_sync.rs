@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 
 use super::timers::recalculate;
 
@@ -48,7 +48,7 @@ async fn follow(node: &Node, partition: &Partition) {
         }
         tokio::select! {
             () = watcher.changed() => {}
-            () = sleep_about(LOOK_EVERY) => {}
+            () = sleep_until_beat(LOOK_EVERY) => {}
         }
     }
 }

@@ -10,7 +10,7 @@ use domain::ledger::Day;
 use node::call::Call;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
@@ -57,7 +57,7 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
-        sleep_about(LOOK_EVERY).await;
+        sleep_until_beat(LOOK_EVERY).await;
         let Some(partition) = partition.led_replica().filter(may_work) else { continue };
         let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;

@@ -9,7 +9,7 @@ use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
@@ -29,7 +29,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let least = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_from };
     let mut progress = ReadPositions::new();
     loop {
-        sleep_about(LOOK_EVERY).await;
+        sleep_until_beat(LOOK_EVERY).await;
         let replica = partition.led_replica().filter(|_| least > 0);
         let (Some(replica), Ok(vault)) = (replica, node.gift_vault()) else { continue };
         let now = replica.current_time();

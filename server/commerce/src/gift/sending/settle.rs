@@ -6,7 +6,7 @@ use std::time::Duration;
 use domain::gift::prepared::{self, Preparation, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_about;
+use node::time::clock::sleep_until_beat;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -59,7 +59,7 @@ pub(crate) async fn run(pacer: SettlementPacer, partition: Partition) {
     // Every gift with a lower number is settled. Skipping them avoids a scan over their deleted rows.
     let mut settled = 0;
     loop {
-        sleep_about(CHECK_EVERY).await;
+        sleep_until_beat(CHECK_EVERY).await;
         let Some(replica) = partition.led_replica() else { continue };
         if let Err(error) = pass(&replica, &pacer, &mut settled).await {
             tracing::debug!(partition = replica.number(), %error, "settling gifts was interrupted");
