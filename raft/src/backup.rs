@@ -7,16 +7,16 @@ use crate::error::StoreError;
 use crate::group::Group;
 pub use crate::identity::PARTITIONS;
 use crate::machine::StateMachine;
-use crate::replica::adapter::MarkedCheckpoint;
+use crate::replica::adapter::CheckpointWithState;
 use crate::store::Store;
 
 /// A replica's rows as of one log entry. The files are hard links in the data directory, deleted on drop.
-pub struct Checkpoint(MarkedCheckpoint);
+pub struct Checkpoint(CheckpointWithState);
 
 impl Checkpoint {
     /// Returns the index of the last entry that it contains.
     pub fn index(&self) -> u64 {
-        self.0.mark.applied.map_or(0, |id| id.index)
+        self.0.applied_state.applied_index()
     }
 
     /// Returns its files, sorted by name.

@@ -92,8 +92,8 @@ pub(crate) fn point(name: &'static str) {
     let Some(instruction) = instruction() else { return };
     assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name), "the crash point {name} is not listed");
     let signal = match instruction.trim().split_once(' ') {
-        Some((at, "kill")) if at == name => libc::SIGKILL,
-        Some((at, "stop")) if at == name => libc::SIGSTOP,
+        Some((point, "kill")) if point == name => libc::SIGKILL,
+        Some((point, "stop")) if point == name => libc::SIGSTOP,
         _ => return,
     };
     eprintln!("crash point {name} reached");

@@ -10,7 +10,7 @@ use golden::Golden;
 use openraft::raft::AppendEntriesResponse;
 use prost::Message;
 
-use crate::store::{Batch, Current, GroupDir, ReadRows, Store, StoreConfig};
+use crate::store::{Batch, CurrentFile, GroupDir, ReadRows, Store, StoreConfig};
 use crate::types;
 use crate::wire::admin_reply::Result as Answer;
 use crate::wire::{self, admin_request::Action, frame::Body};
@@ -34,7 +34,7 @@ pub(crate) fn membership() -> types::Membership {
 fn small_files_are_read_and_written_the_same() {
     let mut golden = area("files");
     let dir = tempfile::tempdir().unwrap();
-    let current = Current { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
+    let current = CurrentFile { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
     let place = GroupDir::new(dir.path().join("0"));
     std::fs::create_dir(dir.path().join("0")).unwrap();
     place.set(&current).unwrap();
@@ -44,14 +44,14 @@ fn small_files_are_read_and_written_the_same() {
 
     let open = |dir: &Path| crate::identity::tests::open(dir, ("berlin", 7, 16), &[]).unwrap();
     let identity = open(dir.path());
-    identity.hear(3 << 32 | 1).unwrap();
+    identity.record_sender(3 << 32 | 1).unwrap();
     drop(identity);
     let other = tempfile::tempdir().unwrap();
     for name in ["NODE", "HEARD"] {
         let kept = golden.bytes(&name.to_lowercase(), &std::fs::read(dir.path().join(name)).unwrap());
         std::fs::write(other.path().join(name), kept).unwrap();
     }
-    assert!(open(other.path()).has_heard(3 << 32 | 1));
+    assert!(open(other.path()).knows_replica(3 << 32 | 1));
     golden.done();
 }
 
@@ -82,8 +82,8 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
         database.put([7], &kept[2]).unwrap();
     }
     let store = Store::open_alone(dir.path(), &config, None).unwrap();
-    let mark = store.mark().unwrap();
-    assert_eq!((mark.applied, mark.membership), (Some(applied), members));
+    let applied_state = store.applied_state().unwrap();
+    assert_eq!((applied_state.applied, applied_state.membership), (Some(applied), members));
     let mut batch = Batch::default();
     batch.add(&[7], 7);
     store.write(batch).unwrap();

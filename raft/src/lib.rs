@@ -13,7 +13,9 @@
 //! - A **rebuild** reopens a replica whose core died. A **halt** stops a replica that cannot apply or read its data.
 //! - In a **placed** cluster, a partition has replicas on only some nodes. Partition 0 has one on every node, and those
 //!   that do not vote are **learners**.
-//! - A **lane** is one of the three kinds of connection to a peer: log, control or snapshot.
+//! - A **lane** is one of the four kinds of connection to a peer: log, control, snapshot or query.
+//! - A **founder** is an initial member of the cluster. A **hint** is a leader's announcement of itself and its
+//!   group's members. A **scrub** removes deleted data from the files on disk.
 //!
 //! # Invariants
 //!
@@ -96,12 +98,12 @@ mod wire;
 pub use error::{CallError, ChangeError, Error, Halt, ProposeError, ReadError, StoreError};
 pub use files::write_atomically;
 pub use group::placement::Placement;
-pub use group::{Group, Pending, Proposed};
+pub use group::{AppliedProposal, Group, PendingProposal};
 pub use log::LogConfig;
-pub use machine::{Committed, StateMachine};
+pub use machine::{CommittedEntry, StateMachine};
 pub use net::admission::Admission;
-pub use net::transport::{Accepted, Connection, Plain, Transport};
-pub use node::{CallHandler, Checkpoints, Config, Node, Timing, scrub};
+pub use net::transport::{AcceptedConnection, Connection, PlainTcp, Transport};
+pub use node::{CallHandler, CheckpointConfig, Config, Node, Timing, scrub};
 pub use raft_tuning::fitness;
 pub use replica::copies::CopyStatus;
 pub use status::{GroupStatus, Health, Leadership, ReplicaStatus};

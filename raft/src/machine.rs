@@ -7,7 +7,7 @@ use crate::store::{Batch, CompactionFilter, Snapshot, Store};
 
 /// One committed entry.
 #[derive(Clone, Debug)]
-pub struct Committed {
+pub struct CommittedEntry {
     /// The log index, from 1. Membership and leadership entries also use indexes, but the state machine does not see
     /// them.
     pub index: u64,
@@ -29,7 +29,8 @@ pub trait StateMachine: Send + Sync + 'static {
     /// `store` does not change during the call, so the implementation must itself track what earlier entries of the
     /// same call wrote. After this returns, `batch` is written atomically with the applied index. Replies are sent
     /// after that.
-    fn apply(&mut self, store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Self::Reply>, Halt>;
+    fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch)
+    -> Result<Vec<Self::Reply>, Halt>;
 
     /// Called when the batch of the last [`apply`](Self::apply) is readable in `store`.
     fn applied(&mut self, store: &Store);

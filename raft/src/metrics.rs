@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use metrics::{Counter, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 
-use crate::store::Backlog;
+use crate::store::CompactionBacklog;
 
 const IS_LEADER: &str = "bosingak_raft_is_leader";
 const TERM: &str = "bosingak_raft_term";
@@ -70,11 +70,11 @@ fn labels(partition: u32, key: &'static str, value: &'static str) -> [(&'static 
 }
 
 /// The metrics of a partition's applies, which are too frequent to look them up each time.
-pub(crate) struct Applies(Counter, Histogram);
+pub(crate) struct ApplyMetrics(Counter, Histogram);
 
-impl Applies {
-    pub(crate) fn of(partition: u32) -> Applies {
-        Applies(counter!(APPLIED_TOTAL, &label(partition)), histogram!(APPLY_SECONDS, &label(partition)))
+impl ApplyMetrics {
+    pub(crate) fn new(partition: u32) -> ApplyMetrics {
+        ApplyMetrics(counter!(APPLIED_TOTAL, &label(partition)), histogram!(APPLY_SECONDS, &label(partition)))
     }
 
     pub(crate) fn record(&self, entries: usize, took: Duration) {
@@ -120,8 +120,8 @@ pub(crate) fn halted(partition: u32) {
 
 /// Resets the lag of a follower that has left a group that this node leads.
 pub(crate) fn follower_removed(partition: u32, node: u64) {
-    let of = [("partition", partition.to_string()), ("peer", node.to_string())];
-    gauge!(LAG, &of).set(0.0);
+    let labels = [("partition", partition.to_string()), ("peer", node.to_string())];
+    gauge!(LAG, &labels).set(0.0);
 }
 
 /// Resets the gauges that are only set while a replica runs.
@@ -135,7 +135,7 @@ pub(crate) fn transferred(partition: u32, done: bool) {
 }
 
 /// Sets the gauges of the stores of a node.
-pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlog: Backlog) {
+pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlog: CompactionBacklog) {
     gauge!(WRITE_BUFFER).set(write_buffer_bytes as f64);
     gauge!(BLOCK_CACHE).set(block_cache_bytes as f64);
     gauge!(COMPACTION_PENDING).set(backlog.compaction_pending_bytes as f64);
@@ -144,23 +144,25 @@ pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlo
 
 /// Sets the gauges of one group.
 pub(crate) fn status(status: &crate::status::GroupStatus) {
-    let of = label(status.partition);
-    gauge!(IS_LEADER, &of).set(if status.leadership.we_lead && status.led { 1.0 } else { 0.0 });
-    gauge!(TERM, &of).set(status.leadership.term as f64);
-    gauge!(LAST, &of).set(status.last_index as f64);
-    gauge!(COMMITTED, &of).set(status.committed_index as f64);
-    gauge!(APPLIED, &of).set(status.applied_index as f64);
-    gauge!(CHECKPOINT, &of).set(status.checkpoint_index as f64);
-    gauge!(PURGED, &of).set(status.purged_index as f64);
-    gauge!(HALTED, &of).set(if matches!(status.health, crate::status::Health::Halted(_)) { 1.0 } else { 0.0 });
+    let labels = label(status.partition);
+    gauge!(IS_LEADER, &labels).set(if status.leadership.we_lead && status.led { 1.0 } else { 0.0 });
+    gauge!(TERM, &labels).set(status.leadership.term as f64);
+    gauge!(LAST, &labels).set(status.last_index as f64);
+    gauge!(COMMITTED, &labels).set(status.committed_index as f64);
+    gauge!(APPLIED, &labels).set(status.applied_index as f64);
+    gauge!(CHECKPOINT, &labels).set(status.checkpoint_index as f64);
+    gauge!(PURGED, &labels).set(status.purged_index as f64);
+    gauge!(HALTED, &labels).set(if matches!(status.health, crate::status::Health::Halted(_)) { 1.0 } else { 0.0 });
     if let Some(age) = status.checkpoint_age {
-        gauge!(SNAPSHOT_AGE, &of).set(age.as_secs_f64());
+        gauge!(SNAPSHOT_AGE, &labels).set(age.as_secs_f64());
     }
     for replica in &status.replicas {
-        if let (Some(matched), true) = (replica.matched, status.leadership.we_lead) {
+        if status.leadership.we_lead
+            && let Some(matched) = replica.matched
+        {
             // The label `node` is taken: every metric of this process has it, and here it names the leader.
-            let of = [("partition", status.partition.to_string()), ("peer", replica.node.to_string())];
-            gauge!(LAG, &of).set(status.last_index.saturating_sub(matched) as f64);
+            let labels = [("partition", status.partition.to_string()), ("peer", replica.node.to_string())];
+            gauge!(LAG, &labels).set(status.last_index.saturating_sub(matched) as f64);
         }
     }
 }

@@ -11,7 +11,7 @@ use openraft_rt::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioRuntime};
 
 /// Shorter sleeps are not ticks and are not aligned. openraft uses them to batch write completions.
-const SHORT: Duration = Duration::from_micros(10);
+const ALIGNED_SLEEP_MIN: Duration = Duration::from_micros(10);
 
 static ORIGIN: LazyLock<TokioInstant> = LazyLock::new(TokioInstant::now);
 
@@ -32,8 +32,8 @@ impl Ticker {
     pub(crate) fn new(heartbeat: Duration, node: u64) -> Self {
         let period = (heartbeat / 2).max(Duration::from_millis(1));
         // Multiples of the golden ratio keep the phases of a few nodes well apart.
-        let part = (node as f64 * 0.618_033_988_749_895).fract();
-        Ticker { period, phase: period.mul_f64(part) }
+        let phase_fraction = (node as f64 * 0.618_033_988_749_895).fract();
+        Ticker { period, phase: period.mul_f64(phase_fraction) }
     }
 
     /// Returns the heartbeat interval for openraft, slightly less than two ticks. openraft counts from when a heartbeat
@@ -58,8 +58,8 @@ impl Ticker {
     /// Returns the time from `since_origin` to the first tick at or after it.
     fn until_tick(self, since_origin: Duration) -> Duration {
         let period = self.period.as_nanos();
-        let past = (since_origin.as_nanos() + period - self.phase.as_nanos() % period) % period;
-        Duration::from_nanos(u64::try_from((period - past) % period).unwrap_or(0))
+        let since_tick = (since_origin.as_nanos() + period - self.phase.as_nanos() % period) % period;
+        Duration::from_nanos(u64::try_from((period - since_tick) % period).unwrap_or(0))
     }
 }
 
@@ -96,7 +96,7 @@ impl AsyncRuntime for TickingRuntime {
         let Ok(ticker) = TICKER.try_get() else {
             return TokioRuntime::sleep_until(deadline);
         };
-        if deadline < TokioInstant::now() + SHORT {
+        if deadline < TokioInstant::now() + ALIGNED_SLEEP_MIN {
             return TokioRuntime::sleep_until(deadline);
         }
         let wait = ticker.until_tick(deadline - *ORIGIN);
@@ -175,7 +175,8 @@ mod tests {
             TokioInstant::now() - start
         };
         let (a, b) = ticker.within(|| (TickingRuntime::spawn(sleep(101)), TickingRuntime::spawn(sleep(102))));
-        let (a, b) = (a.await.expect("runs"), b.await.expect("runs"));
+        let a = a.await.expect("runs");
+        let b = b.await.expect("runs");
         // If a tick lies between the two deadlines, the tasks wake one tick apart.
         assert!(a == b || b - a == ticker.period, "{a:?} and {b:?}");
         assert!(a >= 101 * MS && a < 152 * MS, "{a:?}");

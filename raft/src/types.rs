@@ -72,7 +72,7 @@ pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
 /// Sequence number of the replicas that a bootstrap creates. Later replicas use log indexes, which are higher.
-pub(crate) const FOUNDING: u32 = 1;
+pub(crate) const FOUNDING_SEQUENCE: u32 = 1;
 
 /// Returns the node that hosts a replica.
 pub(crate) fn node_of(replica: u64) -> u64 {
@@ -99,20 +99,25 @@ pub struct Leader {
 }
 
 impl From<Member> for Leader {
-    fn from(m: Member) -> Self {
-        Leader { node: m.node, endpoint: m.endpoint, peer_endpoint: m.peer_endpoint }
+    fn from(member: Member) -> Self {
+        Leader { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
 impl From<Leader> for Member {
-    fn from(l: Leader) -> Self {
-        Member { node: l.node, endpoint: l.endpoint, peer_endpoint: l.peer_endpoint }
+    fn from(leader: Leader) -> Self {
+        Member { node: leader.node, endpoint: leader.endpoint, peer_endpoint: leader.peer_endpoint }
     }
 }
 
-/// Returns the time elapsed since an openraft timestamp.
-pub(crate) fn since(at: &openraft::type_config::alias::SerdeInstantOf<TypeConfig>) -> Duration {
-    at.into_inner().elapsed()
+/// Returns the time since a follower's last reply, or `None` if it has not replied to this leader.
+pub(crate) fn since_last_reply(raft_metrics: &RaftMetrics<TypeConfig>, follower: u64) -> Option<Duration> {
+    Some(raft_metrics.heartbeat.as_ref()?.get(&follower)?.as_ref()?.into_inner().elapsed())
+}
+
+/// Returns the last index that a follower is known to have. Only a leader knows it.
+pub(crate) fn matched_index(raft_metrics: &RaftMetrics<TypeConfig>, follower: u64) -> Option<u64> {
+    Some(raft_metrics.replication.as_ref()?.get(&follower)?.as_ref()?.index)
 }
 
 /// A learner is promoted to voter when it is at most this many entries behind.
@@ -120,10 +125,8 @@ const PROMOTION_LAG_MAX: u64 = 64;
 
 /// Returns whether a learner has so many of its leader's entries that it can be promoted.
 pub(crate) fn has_caught_up(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
-    let matched = raft_metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
-    matched.is_some_and(|matched| {
-        raft_metrics.last_log_index.unwrap_or(0).saturating_sub(matched.index) <= PROMOTION_LAG_MAX
-    })
+    matched_index(raft_metrics, id)
+        .is_some_and(|matched| raft_metrics.last_log_index.unwrap_or(0).saturating_sub(matched) <= PROMOTION_LAG_MAX)
 }
 
 /// The most partitions of a cluster. A log group id has 10 bits for the partition.

@@ -29,6 +29,13 @@ impl From<admin_request::Action> for AdminRequest {
     }
 }
 
+impl AdminReply {
+    /// Compares the raw number, because the generated getter turns an unknown result into the default one.
+    pub(crate) fn has_result(&self, result: admin_reply::Result) -> bool {
+        self.result == i32::from(result)
+    }
+}
+
 impl From<types::LogId> for LogId {
     fn from(id: types::LogId) -> Self {
         LogId { term: id.leader_id.term, index: id.index }
@@ -42,34 +49,38 @@ impl From<LogId> for types::LogId {
 }
 
 impl From<types::Vote> for Vote {
-    fn from(v: types::Vote) -> Self {
-        Vote { term: v.leader_id.term, replica: v.leader_id.voted_for, committed: v.committed }
+    fn from(vote: types::Vote) -> Self {
+        Vote { term: vote.leader_id.term, replica: vote.leader_id.voted_for, committed: vote.committed }
     }
 }
 
 impl From<Vote> for types::Vote {
-    fn from(v: Vote) -> Self {
-        types::Vote { leader_id: LeaderId { term: v.term, voted_for: v.replica }, committed: v.committed }
+    fn from(vote: Vote) -> Self {
+        types::Vote { leader_id: LeaderId { term: vote.term, voted_for: vote.replica }, committed: vote.committed }
     }
 }
 
 impl From<types::Member> for Member {
-    fn from(m: types::Member) -> Self {
-        Member { node: m.node, endpoint: m.endpoint, peer_endpoint: m.peer_endpoint }
+    fn from(member: types::Member) -> Self {
+        Member { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
 impl From<Member> for types::Member {
-    fn from(m: Member) -> Self {
-        types::Member { node: m.node, endpoint: m.endpoint, peer_endpoint: m.peer_endpoint }
+    fn from(member: Member) -> Self {
+        types::Member { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
 impl From<&types::Membership> for Membership {
-    fn from(m: &types::Membership) -> Self {
+    fn from(membership: &types::Membership) -> Self {
         Membership {
-            configs: m.get_joint_config().iter().map(|c| Voters { replicas: c.iter().copied().collect() }).collect(),
-            replicas: m.nodes().map(|(id, member)| (*id, member.clone().into())).collect(),
+            configs: membership
+                .get_joint_config()
+                .iter()
+                .map(|voters| Voters { replicas: voters.iter().copied().collect() })
+                .collect(),
+            replicas: membership.nodes().map(|(id, member)| (*id, member.clone().into())).collect(),
         }
     }
 }
@@ -77,37 +88,38 @@ impl From<&types::Membership> for Membership {
 impl TryFrom<Membership> for types::Membership {
     type Error = Malformed;
 
-    fn try_from(m: Membership) -> Result<Self, Malformed> {
-        if m.configs.is_empty() && m.replicas.is_empty() {
+    fn try_from(membership: Membership) -> Result<Self, Malformed> {
+        if membership.configs.is_empty() && membership.replicas.is_empty() {
             return Ok(types::Membership::default());
         }
-        let configs: Vec<BTreeSet<u64>> = m.configs.into_iter().map(|c| c.replicas.into_iter().collect()).collect();
+        let configs: Vec<BTreeSet<u64>> =
+            membership.configs.into_iter().map(|voters| voters.replicas.into_iter().collect()).collect();
         let nodes: BTreeMap<u64, types::Member> =
-            m.replicas.into_iter().map(|(id, member)| (id, member.into())).collect();
+            membership.replicas.into_iter().map(|(id, member)| (id, member.into())).collect();
         types::Membership::new(configs, nodes).map_err(|_| Malformed("membership"))
     }
 }
 
 impl From<&types::StoredMembership> for StoredMembership {
-    fn from(m: &types::StoredMembership) -> Self {
-        StoredMembership { at: (*m.log_id()).map(Into::into), membership: Some(m.membership().into()) }
+    fn from(stored: &types::StoredMembership) -> Self {
+        StoredMembership { at: (*stored.log_id()).map(Into::into), membership: Some(stored.membership().into()) }
     }
 }
 
 impl TryFrom<StoredMembership> for types::StoredMembership {
     type Error = Malformed;
 
-    fn try_from(m: StoredMembership) -> Result<Self, Malformed> {
-        let membership = m.membership.unwrap_or_default().try_into()?;
-        Ok(types::StoredMembership::new(m.at.map(Into::into), membership))
+    fn try_from(stored: StoredMembership) -> Result<Self, Malformed> {
+        let membership = stored.membership.unwrap_or_default().try_into()?;
+        Ok(types::StoredMembership::new(stored.at.map(Into::into), membership))
     }
 }
 
 impl From<types::Entry> for Entry {
-    fn from(e: types::Entry) -> Self {
+    fn from(entry: types::Entry) -> Self {
         Entry {
-            id: Some(e.log_id.into()),
-            payload: match e.payload {
+            id: Some(entry.log_id.into()),
+            payload: match entry.payload {
                 EntryPayload::Blank => None,
                 EntryPayload::Normal(data) => Some(entry::Payload::Data(data.0)),
                 EntryPayload::Membership(m) => Some(entry::Payload::Membership((&m).into())),
@@ -118,9 +130,8 @@ impl From<types::Entry> for Entry {
 
 impl Entry {
     fn read(self) -> Result<types::Entry, Malformed> {
-        let e = self;
-        let log_id = e.id.ok_or(Malformed("entry.id"))?.into();
-        let payload = match e.payload {
+        let log_id = self.id.ok_or(Malformed("entry.id"))?.into();
+        let payload = match self.payload {
             None => EntryPayload::Blank,
             Some(entry::Payload::Data(data)) => EntryPayload::Normal(Payload(data)),
             Some(entry::Payload::Membership(m)) => EntryPayload::Membership(m.try_into()?),
@@ -130,12 +141,12 @@ impl Entry {
 }
 
 impl From<AppendEntriesRequest<TypeConfig>> for Append {
-    fn from(r: AppendEntriesRequest<TypeConfig>) -> Self {
+    fn from(request: AppendEntriesRequest<TypeConfig>) -> Self {
         Append {
-            vote: Some(r.vote.into()),
-            prev: r.prev_log_id.map(Into::into),
-            commit: r.leader_commit.map(Into::into),
-            entries: r.entries.into_iter().map(Into::into).collect(),
+            vote: Some(request.vote.into()),
+            prev: request.prev_log_id.map(Into::into),
+            commit: request.leader_commit.map(Into::into),
+            entries: request.entries.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -143,20 +154,20 @@ impl From<AppendEntriesRequest<TypeConfig>> for Append {
 impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
     type Error = Malformed;
 
-    fn try_from(a: Append) -> Result<Self, Malformed> {
+    fn try_from(append: Append) -> Result<Self, Malformed> {
         Ok(AppendEntriesRequest {
-            vote: a.vote.ok_or(Malformed("append.vote"))?.into(),
-            prev_log_id: a.prev.map(Into::into),
-            leader_commit: a.commit.map(Into::into),
-            entries: a.entries.into_iter().map(Entry::read).collect::<Result<_, _>>()?,
+            vote: append.vote.ok_or(Malformed("append.vote"))?.into(),
+            prev_log_id: append.prev.map(Into::into),
+            leader_commit: append.commit.map(Into::into),
+            entries: append.entries.into_iter().map(Entry::read).collect::<Result<_, _>>()?,
         })
     }
 }
 
 impl From<AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(r: AppendEntriesResponse<TypeConfig>) -> Self {
+    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
         use appended::Result as Kind;
-        let (result, log_id, vote) = match r {
+        let (result, log_id, vote) = match response {
             AppendEntriesResponse::Success => (Kind::Success, None, None),
             AppendEntriesResponse::PartialSuccess(id) => (Kind::Partial, id, None),
             AppendEntriesResponse::Conflict => (Kind::Conflict, None, None),
@@ -169,24 +180,26 @@ impl From<AppendEntriesResponse<TypeConfig>> for Appended {
 impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
     type Error = Malformed;
 
-    fn try_from(a: Appended) -> Result<Self, Malformed> {
+    fn try_from(reply: Appended) -> Result<Self, Malformed> {
         use appended::Result as Kind;
         // A result that this version does not know must not count as success.
-        match Kind::try_from(a.result).map_err(|_| Malformed("appended.result"))? {
+        match Kind::try_from(reply.result).map_err(|_| Malformed("appended.result"))? {
             Kind::Success => Ok(AppendEntriesResponse::Success),
-            Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(a.log_id.map(Into::into))),
+            Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(reply.log_id.map(Into::into))),
             Kind::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Kind::HigherVote => Ok(AppendEntriesResponse::HigherVote(a.vote.ok_or(Malformed("appended.vote"))?.into())),
+            Kind::HigherVote => {
+                Ok(AppendEntriesResponse::HigherVote(reply.vote.ok_or(Malformed("appended.vote"))?.into()))
+            }
         }
     }
 }
 
 impl From<VoteRequest<TypeConfig>> for Ballot {
-    fn from(r: VoteRequest<TypeConfig>) -> Self {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
         Ballot {
-            vote: Some(r.vote.into()),
-            last: r.last_log_id.map(Into::into),
-            leadership_transfer: r.leadership_transfer,
+            vote: Some(request.vote.into()),
+            last: request.last_log_id.map(Into::into),
+            leadership_transfer: request.leadership_transfer,
         }
     }
 }
@@ -194,34 +207,39 @@ impl From<VoteRequest<TypeConfig>> for Ballot {
 impl TryFrom<Ballot> for VoteRequest<TypeConfig> {
     type Error = Malformed;
 
-    fn try_from(b: Ballot) -> Result<Self, Malformed> {
-        let mut r = VoteRequest::new(b.vote.ok_or(Malformed("ballot.vote"))?.into(), b.last.map(Into::into));
-        r.leadership_transfer = b.leadership_transfer;
-        Ok(r)
+    fn try_from(ballot: Ballot) -> Result<Self, Malformed> {
+        let mut request =
+            VoteRequest::new(ballot.vote.ok_or(Malformed("ballot.vote"))?.into(), ballot.last.map(Into::into));
+        request.leadership_transfer = ballot.leadership_transfer;
+        Ok(request)
     }
 }
 
 impl From<VoteResponse<TypeConfig>> for BallotReply {
-    fn from(r: VoteResponse<TypeConfig>) -> Self {
-        BallotReply { vote: Some(r.vote.into()), granted: r.vote_granted, last: r.last_log_id.map(Into::into) }
+    fn from(response: VoteResponse<TypeConfig>) -> Self {
+        BallotReply {
+            vote: Some(response.vote.into()),
+            granted: response.vote_granted,
+            last: response.last_log_id.map(Into::into),
+        }
     }
 }
 
 impl TryFrom<BallotReply> for VoteResponse<TypeConfig> {
     type Error = Malformed;
 
-    fn try_from(b: BallotReply) -> Result<Self, Malformed> {
-        let vote: types::Vote = b.vote.ok_or(Malformed("ballot_reply.vote"))?.into();
-        Ok(VoteResponse::new(vote, b.last.map(Into::into), b.granted))
+    fn try_from(reply: BallotReply) -> Result<Self, Malformed> {
+        let vote: types::Vote = reply.vote.ok_or(Malformed("ballot_reply.vote"))?.into();
+        Ok(VoteResponse::new(vote, reply.last.map(Into::into), reply.granted))
     }
 }
 
 impl From<TransferLeaderRequest<TypeConfig>> for Transfer {
-    fn from(r: TransferLeaderRequest<TypeConfig>) -> Self {
+    fn from(request: TransferLeaderRequest<TypeConfig>) -> Self {
         Transfer {
-            from_leader: Some((*r.from_leader()).into()),
-            to: *r.to_node_id(),
-            last: r.last_log_id().copied().map(Into::into),
+            from_leader: Some((*request.from_leader()).into()),
+            to: *request.to_node_id(),
+            last: request.last_log_id().copied().map(Into::into),
         }
     }
 }
@@ -229,18 +247,18 @@ impl From<TransferLeaderRequest<TypeConfig>> for Transfer {
 impl TryFrom<Transfer> for TransferLeaderRequest<TypeConfig> {
     type Error = Malformed;
 
-    fn try_from(t: Transfer) -> Result<Self, Malformed> {
+    fn try_from(transfer: Transfer) -> Result<Self, Malformed> {
         Ok(TransferLeaderRequest::new(
-            t.from_leader.ok_or(Malformed("transfer.from_leader"))?.into(),
-            t.to,
-            t.last.map(Into::into),
+            transfer.from_leader.ok_or(Malformed("transfer.from_leader"))?.into(),
+            transfer.to,
+            transfer.last.map(Into::into),
         ))
     }
 }
 
 impl From<Result<(), TransferLeaderError<TypeConfig>>> for TransferReply {
-    fn from(r: Result<(), TransferLeaderError<TypeConfig>>) -> Self {
-        match r {
+    fn from(result: Result<(), TransferLeaderError<TypeConfig>>) -> Self {
+        match result {
             Ok(()) => TransferReply::default(),
             Err(TransferLeaderError::VoteChanged { actual, .. }) => {
                 TransferReply { refused: true, actual_vote: Some(actual.into()), actual_last: None }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft::{Checkpoints, Error, Health, Node};
+use raft::{CheckpointConfig, Error, Health, Node};
 use tokio::net::TcpListener;
 
 use crate::cluster_support::*;
@@ -122,7 +122,7 @@ async fn a_second_cluster_stops_for_good_when_the_first_returns() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_without_an_id_agrees_on_one_and_a_node_without_it_copies_it() {
-    let mut cluster = Cluster::placed(4, &[vec![1, 2, 3], vec![2, 3, 4]], Checkpoints::default()).await;
+    let mut cluster = Cluster::placed(4, &[vec![1, 2, 3], vec![2, 3, 4]], CheckpointConfig::default()).await;
     let first = agreed(&cluster).await;
     cluster.propose(0, "add a 1").await;
     for at in 0..4 {
@@ -151,7 +151,7 @@ async fn a_cluster_without_an_id_agrees_on_one_and_a_node_without_it_copies_it()
 /// Fails if adding the node deletes its replicas, or stops it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_another_cluster_with_the_same_name_cannot_be_added() {
-    let cluster = Cluster::unfounded(2, 1, false, Checkpoints::default()).await;
+    let cluster = Cluster::unfounded(2, 1, false, CheckpointConfig::default()).await;
     for at in 0..2 {
         cluster.node(at).init(&cluster.members[at..=at]).await.unwrap();
         leadership(&cluster.group(at, 0), |leadership| leadership.we_lead).await;

@@ -8,7 +8,7 @@ use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use raft::log::{FileIo, Log, LogConfig, SlowSync};
 
-/// Fails if `Locations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.gid`.
+/// Fails if `EntryLocations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.gid`.
 #[tokio::test]
 async fn interleaved_groups_stay_apart() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -148,7 +148,7 @@ async fn reads_for_replication_are_bounded_by_bytes() {
     }
 }
 
-/// Fails if `Writer::evict` does nothing, or `State::evict` drops entries that are not durable.
+/// Fails if `Writer::evict` does nothing, or `GroupState::evict` drops entries that are not durable.
 #[tokio::test]
 async fn memory_stays_near_its_budget() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -169,7 +169,7 @@ async fn memory_stays_near_its_budget() {
     }
 }
 
-/// Fails if `Writer::collect` does nothing.
+/// Fails if `Writer::reclaim_segments` does nothing.
 #[tokio::test]
 async fn purged_segments_go_and_their_files_are_used_again() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -42,6 +42,7 @@ async fn write_until_killed(dir: PathBuf) {
                 let keep = if gid == 0 { 400 } else { 20 };
                 if next % 7 == 0 && next > keep {
                     group.purge(log_id(term, next - keep)).await.expect("purges");
+                    group.check_invariants();
                 }
                 state = group.get_log_state().await.expect("reads");
             }

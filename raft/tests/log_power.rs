@@ -195,6 +195,7 @@ async fn purge_all(log: &Log, known: &mut [Known]) -> io::Result<()> {
         if let Some(last) = group.get_log_state().await?.last_log_id {
             known.purged = known.purged.max(last.index);
             group.purge(last).await?;
+            group.check_invariants();
         }
     }
     Ok(())
@@ -246,6 +247,8 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
                 appended.is_err()
             }
         };
+        // One group's request can make the writer move or evict the entries of all.
+        (0..GROUPS).for_each(|gid| log.group(gid).check_invariants());
         if failed {
             return;
         }
@@ -279,8 +282,8 @@ async fn check(log: &Log, known: &mut [Known], what: &str) {
     }
 }
 
-/// Fails if `Writer::collect` deletes a segment without waiting for `handled` or without a flush, if `Segment::create`
-/// renames before the sync, or if `Spares::recycle` does not sync the directory.
+/// Fails if `Writer::reclaim_segments` deletes a segment without waiting for `handled_requests` or without a flush, if `Segment::create`
+/// renames before the sync, or if `SpareFiles::recycle` does not sync the directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_power_failure_at_any_call_loses_nothing_acknowledged() {
     let mut dropped = 0;

@@ -108,7 +108,7 @@ impl StoreBuilder<TypeConfig, GroupLog, Nothing, (Log, tempfile::TempDir)> for S
     }
 }
 
-/// Fails if `State::trim` does not truncate the cache.
+/// Fails if `GroupState::trim` does not truncate the cache.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_suite_passes() {
     Suite::test_all(Stores { cache_bytes: 64 << 20 }).await.expect("suite");

@@ -31,7 +31,7 @@ async fn leadership_can_be_handed_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
-    let cluster = Cluster::with(3, 3, true, raft::Checkpoints::default()).await;
+    let cluster = Cluster::with(3, 3, true, raft::CheckpointConfig::default()).await;
     let leaders = || {
         let lead = |p: u32, at: usize| cluster.group(at, p).leadership().borrow().we_lead;
         (0..3).filter_map(|p| (0..3).find(|at| lead(p, *at))).collect::<Vec<_>>()
@@ -75,7 +75,7 @@ async fn a_stopping_node_hands_over_unless_no_voter_can_take_over() {
 /// Fails if the stores divide the write buffers by the number of partitions, or keep their share when replicas move.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_write_buffers_follow_the_local_replicas() {
-    let cluster = Cluster::placed(2, &[vec![1], vec![2], vec![2], vec![2]], raft::Checkpoints::default()).await;
+    let cluster = Cluster::placed(2, &[vec![1], vec![2], vec![2], vec![2]], raft::CheckpointConfig::default()).await;
     let memtable_bytes = || {
         let files = std::fs::read_dir(cluster.dir(0).join("state/0/rows-1")).ok()?.flatten().map(|file| file.path());
         let options = files.filter(|file| file.extension().is_none() && file.to_string_lossy().contains("OPTIONS-"));
@@ -128,7 +128,7 @@ async fn a_node_without_room_leaves_the_lead_to_others() {
     cluster.down().await;
 }
 
-/// Fails if `purge::floor` keeps the log for an absent follower, or if a snapshot's rows are not installed.
+/// Fails if `purge::purge_limit` keeps the log for an absent follower, or if a snapshot's rows are not installed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     let mut cluster = Cluster::with(3, 1, false, eager()).await;

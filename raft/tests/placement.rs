@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::{ChangeError, Checkpoints, Error, Health, Node, ProposeError};
+use raft::{ChangeError, CheckpointConfig, Error, Health, Node, ProposeError};
 
 use crate::cluster_support::*;
 
@@ -53,7 +53,7 @@ async fn fill(cluster: &Cluster, partition: u32, mebibytes: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_replica_follows_the_leader() {
-    let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], Checkpoints::default()).await;
+    let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
     let remote = cluster.group(3, 1);
     until("a hint", || remote.is_led().then_some(())).await;
@@ -82,7 +82,7 @@ async fn a_node_without_a_replica_follows_the_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_spread_over_all_nodes_after_a_drain() {
     let voters = [vec![1, 2, 3], vec![1, 2, 4], vec![2, 3], vec![1, 3]];
-    let cluster = Cluster::unfounded(4, 4, true, Checkpoints::default()).await;
+    let cluster = Cluster::unfounded(4, 4, true, CheckpointConfig::default()).await;
     cluster.found(&voters).await;
     let leaders = || -> Vec<usize> {
         let leader = |p: u32| (0..4).find(|at| cluster.group(*at, p).leadership().borrow().we_lead);
@@ -149,7 +149,7 @@ async fn a_partition_moves_to_a_new_node_and_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_only_voter_hands_its_partition_over() {
-    let cluster = Cluster::placed(2, &[vec![1], vec![2]], Checkpoints::default()).await;
+    let cluster = Cluster::placed(2, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
     assert!(matches!(cluster.node(1).drain().await, Err(ChangeError::Refused(_))));
     cluster.node(1).place(1, &[1]).await.unwrap();
@@ -161,7 +161,7 @@ async fn an_only_voter_hands_its_partition_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replaced_voter_deletes_its_replica_when_it_returns() {
-    let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], Checkpoints::default()).await;
+    let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
     cluster.settle(1).await;
     cluster.stop(2).await;
@@ -215,7 +215,7 @@ async fn an_unfinished_copy_is_not_usable_and_can_be_undone() {
 
 /// Starts two nodes that keep next to no log for a follower, and fills partition 1 on the first.
 async fn short_of_log(snapshot_bytes_per_second: u64) -> Cluster {
-    let mut cluster = Cluster::unfounded(0, 2, false, Checkpoints { log_bytes_max: 1, ..eager() }).await;
+    let mut cluster = Cluster::unfounded(0, 2, false, CheckpointConfig { log_bytes_max: 1, ..eager() }).await;
     cluster.snapshot_bytes_per_second = snapshot_bytes_per_second;
     for _ in 0..2 {
         cluster.open_next().await;
@@ -293,7 +293,7 @@ async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
-    let mut cluster = Cluster::unfounded(2, 2, false, Checkpoints::default()).await;
+    let mut cluster = Cluster::unfounded(2, 2, false, CheckpointConfig::default()).await;
     let founders = cluster.members.clone();
     for voters in [vec![vec![1]], vec![vec![1], vec![]], vec![vec![1], vec![3]], vec![vec![1, 1], vec![2]]] {
         let refused = cluster.node(0).init_placed(&founders, &voters).await;
@@ -331,7 +331,7 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_bootstrap_continues() {
-    let mut cluster = Cluster::unfounded(1, 3, false, Checkpoints::default()).await;
+    let mut cluster = Cluster::unfounded(1, 3, false, CheckpointConfig::default()).await;
     let (members, voters) = (cluster.members.clone(), [vec![1], vec![1], vec![1]]);
     // A dangling link makes the creation of partition 2 fail.
     let obstacle = cluster.dir(0).join("state/2/CURRENT.tmp");
@@ -351,7 +351,7 @@ async fn an_interrupted_bootstrap_continues() {
 /// Fails if the nodes without a replica count as members that may still apply the entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_replica_can_skip_an_entry() {
-    let cluster = Cluster::placed(3, &[vec![1], vec![2]], Checkpoints::default()).await;
+    let cluster = Cluster::placed(3, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     let index = cluster.propose(1, "add a 1").await + 1;
     let (at, term) = cluster.leader(1).await;
     let _ = cluster.group(at, 1).propose(term, "poison".into()).await;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use openraft::storage::RaftLogStorage;
-use raft::{Checkpoints, Health, Node};
+use raft::{CheckpointConfig, Health, Node};
 
 use crate::cluster_support::{Cluster, Counters, until};
 use crate::log_support::{append, contents, entry, fill, log_id, open};
@@ -48,8 +48,8 @@ async fn purged_entries_leave_recycled_and_pinned_files() {
 }
 
 /// Returns the default limits, under which nothing is purged during a test.
-fn checkpoints() -> Checkpoints {
-    Checkpoints { interval: Duration::from_millis(20), ..Checkpoints::default() }
+fn checkpoints() -> CheckpointConfig {
+    CheckpointConfig { interval: Duration::from_millis(20), ..CheckpointConfig::default() }
 }
 
 fn rewrite(node: &Node<Counters>, partition: u32) {

@@ -17,7 +17,7 @@ use node::replica::feed::ReplicaFeed;
 use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use prost::Message;
-use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
+use raft::{Batch, CommittedEntry, StateMachine, Store, StoreConfig};
 use scheduler::command::{Command, Entry, Kind, Schedule, When};
 
 #[global_allocator]
@@ -95,12 +95,12 @@ fn main() {
     while done < triggers {
         for (number, partition) in partitions.iter_mut().enumerate() {
             let before = used(libc::CLOCK_THREAD_CPUTIME_ID);
-            let entries: Vec<Committed> = (0..per_write)
+            let entries: Vec<CommittedEntry> = (0..per_write)
                 .map(|_| {
                     partition.index += 1;
                     let payload = entry(&payload, number, done, per_entry);
                     done += per_entry;
-                    Committed { index: partition.index, term: 1, payload }
+                    CommittedEntry { index: partition.index, term: 1, payload }
                 })
                 .collect();
             let start = used(libc::CLOCK_THREAD_CPUTIME_ID);

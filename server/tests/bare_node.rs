@@ -8,7 +8,7 @@ use node::replica::feed::ReplicaFeed;
 use node::replica::machine::{EntryReplies, PartitionMachine};
 use node::replica::recount::Recounter;
 use prost::Message;
-use raft::{Checkpoints, Config, Member, Node, Timing};
+use raft::{CheckpointConfig, Config, Member, Node, Timing};
 use scheduler::command::{Command, Entry, Kind};
 use tokio::net::TcpListener;
 
@@ -25,10 +25,10 @@ fn config(cluster: &str, dir: &Path, port: u16) -> Config {
         election_min: Duration::from_millis(500),
         election_max: Duration::from_millis(600),
     };
-    config.checkpoints = Checkpoints {
+    config.checkpoints = CheckpointConfig {
         follower_patience: Duration::ZERO,
         interval: Duration::from_millis(10),
-        ..Checkpoints::default()
+        ..CheckpointConfig::default()
     };
     config.log.segment_bytes = 64 << 10;
     config.store.memory_bytes = 8 << 20;

@@ -9,7 +9,7 @@ use node::replica::feed::ReplicaFeed;
 use node::replica::machine::{PartitionMachine, RaftRows};
 use node::replica::recount::Recounter;
 use prost::Message;
-use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
+use raft::{Batch, CommittedEntry, StateMachine, Store, StoreConfig};
 use scheduler::command::{Cancel, Command, CompleteRun, Entry, Kind, RaiseFloor, Schedule, Token, When};
 use scheduler::lane::{Class, Generation, LaneId, TopicId};
 use scheduler::read;
@@ -47,7 +47,7 @@ impl Replica {
         let commands = entry.1.iter().map(|kind| Command { kind: Some(kind.clone()) }).collect();
         let payload = Entry { time: entry.0, commands, level: 1 }.encode_to_vec().into();
         let mut batch = Batch::default();
-        let committed = Committed { index: self.applied, term: 1, payload };
+        let committed = CommittedEntry { index: self.applied, term: 1, payload };
         let answers = self.adapter.apply(&self.store, &[committed], &mut batch).unwrap();
         self.store.write(batch).unwrap();
         self.adapter.applied(&self.store);

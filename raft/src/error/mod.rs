@@ -109,6 +109,12 @@ pub enum ChangeError {
     Unavailable(String),
 }
 
+impl ChangeError {
+    pub(crate) fn no_response(node: u64, error: &CallError) -> Self {
+        ChangeError::Unavailable(format!("node {node} does not respond ({error})"))
+    }
+}
+
 /// Why a [`Node::call`](crate::Node::call) failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CallError {
@@ -218,33 +224,33 @@ pub struct Halt {
 }
 
 /// Why openraft did not accept a request on this node.
-pub(crate) enum Forwarded {
+pub(crate) enum LeaderRejection {
     NotLeader(Option<Leader>),
     NoQuorum,
 }
 
-impl From<Forwarded> for ProposeError {
-    fn from(forwarded: Forwarded) -> Self {
+impl From<LeaderRejection> for ProposeError {
+    fn from(forwarded: LeaderRejection) -> Self {
         match forwarded {
-            Forwarded::NotLeader(leader) => ProposeError::NotLeader { leader },
-            Forwarded::NoQuorum => ProposeError::NoQuorum,
+            LeaderRejection::NotLeader(leader) => ProposeError::NotLeader { leader },
+            LeaderRejection::NoQuorum => ProposeError::NoQuorum,
         }
     }
 }
 
-impl From<Forwarded> for ReadError {
-    fn from(forwarded: Forwarded) -> Self {
+impl From<LeaderRejection> for ReadError {
+    fn from(forwarded: LeaderRejection) -> Self {
         match forwarded {
-            Forwarded::NotLeader(leader) => ReadError::NotLeader { leader },
-            Forwarded::NoQuorum => ReadError::NoQuorum,
+            LeaderRejection::NotLeader(leader) => ReadError::NotLeader { leader },
+            LeaderRejection::NoQuorum => ReadError::NoQuorum,
         }
     }
 }
 
 /// Translates openraft's rejection, which comes before anything enters the log.
-pub(crate) fn forwarded(forward: ForwardToLeader<TypeConfig>) -> Forwarded {
+pub(crate) fn forwarded(forward: ForwardToLeader<TypeConfig>) -> LeaderRejection {
     match forward.reason {
-        ForwardReason::NotLeader => Forwarded::NotLeader(forward.leader_node.map(Leader::from)),
-        ForwardReason::LeadershipTransfer | ForwardReason::LeaseExpired => Forwarded::NoQuorum,
+        ForwardReason::NotLeader => LeaderRejection::NotLeader(forward.leader_node.map(Leader::from)),
+        ForwardReason::LeadershipTransfer | ForwardReason::LeaseExpired => LeaderRejection::NoQuorum,
     }
 }

@@ -43,15 +43,16 @@ fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 
 /// Creates a directory and its missing parents, durably.
 pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
-    let made = missing(dir);
+    let created = missing_ancestors(dir);
     fs::create_dir_all(dir)?;
     // A directory's name is stored in its parent, so sync that.
-    made.iter()
-        .try_for_each(|made| sync_dir(made.parent().filter(|above| *above != Path::new("")).unwrap_or(Path::new("."))))
+    created.iter().try_for_each(|created| {
+        sync_dir(created.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")))
+    })
 }
 
 /// Returns `dir` and its ancestors that do not exist, outermost first.
-fn missing(dir: &Path) -> Vec<&Path> {
+fn missing_ancestors(dir: &Path) -> Vec<&Path> {
     let mut missing: Vec<&Path> = dir.ancestors().take_while(|dir| *dir != Path::new("") && !dir.exists()).collect();
     missing.reverse();
     missing
@@ -81,9 +82,9 @@ mod tests {
     fn every_new_directory_is_made_durable() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
-        assert_eq!(missing(&at("a/b/c")), [at("a"), at("a/b"), at("a/b/c")]);
+        assert_eq!(missing_ancestors(&at("a/b/c")), [at("a"), at("a/b"), at("a/b/c")]);
         make_dir(&at("a/b/c")).unwrap();
-        assert!(at("a/b/c").is_dir() && missing(&at("a/b/c")).is_empty());
-        assert_eq!(missing(Path::new("no-such/b")), [Path::new("no-such"), Path::new("no-such/b")]);
+        assert!(at("a/b/c").is_dir() && missing_ancestors(&at("a/b/c")).is_empty());
+        assert_eq!(missing_ancestors(Path::new("no-such/b")), [Path::new("no-such"), Path::new("no-such/b")]);
     }
 }

@@ -9,8 +9,8 @@ impl Scratch {
     /// Creates the directory. `name` separates the targets of one process.
     pub(crate) fn new(name: &str) -> Scratch {
         let memory = Path::new("/dev/shm");
-        let place = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
-        let dir = place.join(format!("bosingak-fuzz-{}-{name}", std::process::id()));
+        let parent = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
+        let dir = parent.join(format!("bosingak-fuzz-{}-{name}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a directory can be made");
         Scratch(dir)
     }

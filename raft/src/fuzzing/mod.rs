@@ -100,9 +100,9 @@ fn small_files(input: &[u8]) -> bool {
     let put = |name: &str| std::fs::write(dir.join(name), text).expect("a file can be written");
     if let Ok(line) = std::str::from_utf8(text)
         && let Some(line) = line.strip_suffix('\n')
-        && let Ok(opened) = checksummed::open(line)
+        && let Ok(opened) = checksummed::verify(line)
     {
-        assert_eq!(checksummed::open(checksummed::line(opened).trim_end_matches('\n')), Ok(opened));
+        assert_eq!(checksummed::verify(checksummed::line(opened).trim_end_matches('\n')), Ok(opened));
     }
     match which % 3 {
         0 => {
@@ -126,7 +126,7 @@ fn small_files(input: &[u8]) -> bool {
         }
         _ => {
             put("HEARD");
-            let Ok(torn) = offline::heard_is_whole(dir) else { return false };
+            let Ok(torn) = offline::torn_heard_bytes(dir) else { return false };
             // An invalid UTF-8 byte becomes a three-byte replacement character.
             assert!(torn <= text.len() * 3);
             true

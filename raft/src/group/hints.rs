@@ -1,4 +1,7 @@
 //! Stores the newest leader hint about a group, and follows it while no usable replica is on this node.
+//!
+//! A hint is a leader's announcement of its term and its group's members. A node without a replica gets no Raft
+//! messages, so it needs hints to know where to forward calls.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -6,26 +9,26 @@ use std::time::Instant;
 use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
-use crate::group::placement::View;
+use crate::group::placement::GroupView;
 use crate::replica::RunningReplica;
 use crate::status::{Health, Leadership};
 
 /// The newest hint about a group. Its membership is committed.
 pub(crate) struct Hint {
-    view: View,
-    received: Instant,
+    view: GroupView,
+    received_at: Instant,
 }
 
 impl GroupInner {
     /// Returns the newest hint, however old it is.
-    pub(crate) fn hint(&self) -> Option<View> {
+    pub(crate) fn hint(&self) -> Option<GroupView> {
         self.hint.lock().as_ref().map(|hint| hint.view.clone())
     }
 
     /// Returns the newest hint, unless its leader has stopped repeating it.
-    pub(crate) fn fresh_hint(&self) -> Option<View> {
+    pub(crate) fn fresh_hint(&self) -> Option<GroupView> {
         let hint = self.hint.lock();
-        let fresh = hint.as_ref().filter(|hint| hint.received.elapsed() < self.timing.election_max * 2);
+        let fresh = hint.as_ref().filter(|hint| hint.received_at.elapsed() < self.timing.election_max * 2);
         fresh.map(|hint| hint.view.clone())
     }
 
@@ -34,20 +37,22 @@ impl GroupInner {
         self.health() == Health::Vacant && self.hint().is_some()
     }
 
-    pub(crate) fn note_hint(&self, view: View) {
+    pub(crate) fn record_hint(&self, view: GroupView) {
         {
             let mut hint = self.hint.lock();
-            let age = |view: &View| (view.term, *view.membership.log_id());
-            if hint.as_ref().is_some_and(|hint| age(&hint.view) > age(&view)) {
+            let version = |view: &GroupView| (view.term, *view.membership.log_id());
+            if hint.as_ref().is_some_and(|hint| version(&hint.view) > version(&view)) {
                 return;
             }
-            *hint = Some(Hint { view: view.clone(), received: Instant::now() });
+            *hint = Some(Hint { view: view.clone(), received_at: Instant::now() });
         }
         if let Ok(replica) = self.replica() {
             let applied = *self.applied.borrow();
-            let own = *replica.raft.server_metrics().borrow_watched().committed_membership_config.log_id();
+            let own_membership_id =
+                *replica.raft.server_metrics().borrow_watched().committed_membership_config.log_id();
             // A new replica is not listed either, until the entry that adds it is committed.
-            let is_unlisted = view.membership.get_node(&replica.id).is_none() && *view.membership.log_id() > own;
+            let is_unlisted =
+                view.membership.get_node(&replica.id).is_none() && *view.membership.log_id() > own_membership_id;
             if is_unlisted && replica.is_complete(applied) {
                 replica.is_removed.store(true, Ordering::Relaxed);
             }
@@ -58,7 +63,8 @@ impl GroupInner {
     /// Publishes the hinted leadership, unless a usable replica on this node knows better.
     pub(crate) fn follow_hint(&self) {
         let Some(view) = self.hint() else { return };
-        let (health, is_fresh) = (self.health(), self.fresh_hint().is_some());
+        let health = self.health();
+        let is_fresh = self.fresh_hint().is_some();
         if self.is_local() {
             if !is_fresh {
                 *self.hint.lock() = None;
@@ -73,11 +79,12 @@ impl GroupInner {
     /// with a hung disk this node would keep its callers waiting for a former leader, or for itself.
     pub(crate) fn follow_contact(&self, replica: &RunningReplica) {
         let Some((term, node)) = replica.contact.leader() else { return };
-        let is_news = {
-            let known = self.leadership.borrow();
-            term > known.term || (term == known.term && known.leader.as_ref().is_none_or(|leader| leader.node != node))
+        let is_new_leader = {
+            let published = self.leadership.borrow();
+            term > published.term
+                || (term == published.term && published.leader.as_ref().is_none_or(|leader| leader.node != node))
         };
-        if is_news
+        if is_new_leader
             && let Some(membership) = self.membership()
             && let Some((_, member)) = membership.nodes().find(|(_, member)| member.node == node)
         {
@@ -88,7 +95,7 @@ impl GroupInner {
 
     /// Publishes a hinted leadership, if the group still has the `health` for which the caller has chosen it.
     fn publish_hint(&self, hinted: Leadership, is_fresh: bool, health: Health) {
-        self.leadership.send_if_modified(|known| {
+        self.leadership.send_if_modified(|published| {
             // A replica that has started since then publishes only its own changes, so it would never undo this one.
             if self.health() != health {
                 return false;
@@ -96,12 +103,12 @@ impl GroupInner {
             let applies = match health {
                 // The term may fall: a removed replica can have started an election that no other replica noticed.
                 Health::Vacant => true,
-                Health::Running => is_fresh && hinted.term >= known.term,
+                Health::Running => is_fresh && hinted.term >= published.term,
                 Health::Rebuilding | Health::Halted(_) | Health::Stopped => false,
             };
-            let changes = applies && (!known.we_lead || hinted.term > known.term) && *known != hinted;
+            let changes = applies && (!published.we_lead || hinted.term > published.term) && *published != hinted;
             if changes {
-                *known = hinted;
+                *published = hinted;
             }
             changes
         });

@@ -26,19 +26,19 @@ use tokio::sync::{oneshot, watch};
 use crate::error::{ChangeError, Halt, ProposeError, ReadError, forwarded};
 use crate::group::hints::Hint;
 use crate::group::placement::Placement;
-use crate::log::skipped::Skipped;
+use crate::log::skipped::SkippedEntries;
 use crate::machine::StateMachine;
 use crate::metrics;
-use crate::replica::apply::Failure;
+use crate::replica::apply::ReplicaFailure;
 use crate::replica::copies::CopyStatus;
 use crate::replica::{Lease, RunningReplica};
 use crate::status::{GroupStatus, Health, Leadership};
-use crate::store::{Backlog, Store};
-use crate::types::{Leader, Payload, TypeConfig, leads, node_of, since};
+use crate::store::{CompactionBacklog, Store};
+use crate::types::{Leader, Payload, TypeConfig, leads, node_of, since_last_reply};
 
 /// The result of an applied proposal.
 #[derive(Debug)]
-pub struct Proposed<R> {
+pub struct AppliedProposal<R> {
     /// The entry's log index.
     pub index: u64,
     /// The state machine's reply. Its rows are already written.
@@ -59,22 +59,22 @@ impl<M: StateMachine> Clone for Group<M> {
 
 /// A proposal in the leader's queue.
 #[must_use = "await `outcome` to learn whether the entry was applied"]
-pub struct Pending<R> {
+pub struct PendingProposal<R> {
     partition: u32,
     outcome: oneshot::Receiver<ClientWriteResult<TypeConfig>>,
     reply: PhantomData<fn() -> R>,
 }
 
-impl<R: Any> Pending<R> {
+impl<R: Any> PendingProposal<R> {
     /// Waits until the entry is applied on this node or its outcome becomes unknown. There is no timeout: a leader
     /// without a majority waits until it regains one or learns of another leader.
-    pub async fn outcome(self) -> Result<Proposed<R>, ProposeError> {
+    pub async fn outcome(self) -> Result<AppliedProposal<R>, ProposeError> {
         let outcome = match self.outcome.await {
             Ok(Ok(mut response)) => {
                 let index = response.log_id.index;
                 let reply = response.data.0.take().and_then(|reply| reply.downcast().ok());
                 // The reply is missing, or it has the type of another state machine, which is a bug.
-                reply.map(|reply| Proposed { index, reply: *reply }).ok_or(ProposeError::OutcomeUnknown)
+                reply.map(|reply| AppliedProposal { index, reply: *reply }).ok_or(ProposeError::OutcomeUnknown)
             }
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(forwarded(forward).into()),
             Ok(Err(_)) | Err(_) => Err(ProposeError::OutcomeUnknown),
@@ -104,20 +104,20 @@ impl<M: StateMachine> Group<M> {
     ///
     /// The entry enters the log only while this node leads in `term`. The reply arrives after the entry is durable on a
     /// majority and its rows are readable here. Dropping the future does not cancel the proposal.
-    pub async fn propose(&self, term: u64, payload: Bytes) -> Result<Proposed<M::Reply>, ProposeError> {
+    pub async fn propose(&self, term: u64, payload: Bytes) -> Result<AppliedProposal<M::Reply>, ProposeError> {
         self.submit(term, payload).await?.outcome().await
     }
 
     /// Adds an entry to the leader's queue. Entries enter the log in the order in which these calls return.
     ///
-    /// Waits only for space in the queue. `term` fences the entry as in [`propose`](Self::propose), and the [`Pending`]
-    /// reports a lost term.
-    pub async fn submit(&self, term: u64, payload: Bytes) -> Result<Pending<M::Reply>, ProposeError> {
+    /// Waits only for space in the queue. `term` fences the entry as in [`propose`](Self::propose), and the
+    /// [`PendingProposal`] reports a lost term.
+    pub async fn submit(&self, term: u64, payload: Bytes) -> Result<PendingProposal<M::Reply>, ProposeError> {
         let outcome = self.inner.submit(term, payload).await;
         if outcome.is_err() {
             metrics::proposed(self.inner.partition, "refused");
         }
-        Ok(Pending { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
+        Ok(PendingProposal { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
     }
 
     /// Waits until everything committed before the call is readable in this node's [`store`](Self::store). Returns an
@@ -132,7 +132,7 @@ impl<M: StateMachine> Group<M> {
     /// Returns the local store, or `None` if no replica runs here. Installing a snapshot replaces the store, so call
     /// this for every read and do not keep the result.
     pub fn store(&self) -> Option<Store> {
-        self.inner.replica().ok().map(|replica| replica.rows.slot.get())
+        self.inner.replica().ok().map(|replica| replica.rows.store())
     }
 
     /// Returns whether this node has a usable replica. One that is still being filled, or that may have been removed,
@@ -238,23 +238,23 @@ pub(crate) struct GroupInner {
     pub(crate) timing: Timing,
     /// Largest entry, in bytes.
     pub(crate) entry_bytes_max: usize,
-    slot: RwLock<Slot>,
+    slot: RwLock<ReplicaSlot>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) rebuilds: AtomicU64,
-    pub(crate) skipped: Arc<Skipped>,
+    pub(crate) skipped: Arc<SkippedEntries>,
     /// When this node last became the leader.
     pub(crate) leads_since: Mutex<Instant>,
     /// The newest term in which this node started a leadership transfer. A transfer cannot be cancelled.
     pub(crate) handing_over: Arc<AtomicU64>,
     /// Held during a membership change.
-    pub(crate) changing: tokio::sync::Mutex<()>,
+    pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Held from the creation of a replica until it is a member.
-    pub(crate) admitting: tokio::sync::Mutex<()>,
+    pub(crate) admission_lock: tokio::sync::Mutex<()>,
     pub(crate) hint: Mutex<Option<Hint>>,
 }
 
-struct Slot {
+struct ReplicaSlot {
     replica: Option<Arc<RunningReplica>>,
     health: Health,
 }
@@ -265,15 +265,15 @@ impl GroupInner {
             partition,
             timing,
             entry_bytes_max,
-            slot: RwLock::new(Slot { replica: None, health: Health::Vacant }),
+            slot: RwLock::new(ReplicaSlot { replica: None, health: Health::Vacant }),
             leadership: watch::Sender::default(),
             applied: watch::Sender::default(),
             rebuilds: AtomicU64::new(0),
             skipped: Arc::default(),
             leads_since: Mutex::new(Instant::now()),
             handing_over: Arc::default(),
-            changing: tokio::sync::Mutex::default(),
-            admitting: tokio::sync::Mutex::default(),
+            membership_lock: tokio::sync::Mutex::default(),
+            admission_lock: tokio::sync::Mutex::default(),
             hint: Mutex::default(),
         }
     }
@@ -299,11 +299,11 @@ impl GroupInner {
         let Ok(replica) = self.replica() else { return false };
         let we_lead = self.leadership.borrow().we_lead;
         let applied = *self.applied.borrow();
-        if replica.is_in_doubt.load(Ordering::Relaxed) {
-            if !we_lead && !replica.contact.is_made() {
+        if replica.may_be_removed.load(Ordering::Relaxed) {
+            if !we_lead && !replica.contact.has_had_contact() {
                 return false;
             }
-            replica.is_in_doubt.store(false, Ordering::Relaxed);
+            replica.may_be_removed.store(false, Ordering::Relaxed);
         }
         !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_complete(applied))
     }
@@ -320,15 +320,15 @@ impl GroupInner {
 
     /// Sets the running replica and the health. Without a replica, only a hint can name the leader.
     pub(crate) fn set(&self, replica: Option<Arc<RunningReplica>>, health: Health) {
-        let serves = replica.is_some();
+        let has_replica = replica.is_some();
         {
             let mut slot = self.slot.write();
-            *slot = Slot { replica, health };
+            *slot = ReplicaSlot { replica, health };
         }
-        if !serves {
-            self.leadership.send_modify(|l| {
-                l.leader = None;
-                l.we_lead = false;
+        if !has_replica {
+            self.leadership.send_modify(|leadership| {
+                leadership.leader = None;
+                leadership.we_lead = false;
             });
             self.follow_hint();
         }
@@ -371,7 +371,7 @@ impl GroupInner {
     }
 
     pub(crate) fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
-        self.confirm().boxed()
+        self.confirm_leadership().boxed()
     }
 
     fn transfer(&self, node: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
@@ -385,15 +385,17 @@ impl GroupInner {
     fn halt<'a>(&'a self, reason: &'a str) -> BoxFuture<'a, ()> {
         async move {
             let Ok(replica) = self.replica() else { return };
-            let (index, reason) = (*self.applied.borrow(), reason.to_owned());
-            replica.rows.progress.fail(&Failure::Halt(Halt { index, reason }));
+            let index = *self.applied.borrow();
+            let reason = reason.to_owned();
+            replica.rows.progress.fail(&ReplicaFailure::Halt(Halt { index, reason }));
             // The supervisor notices that the core ended and marks the group as halted.
             replica.stop_core().await;
         }
         .boxed()
     }
 
-    async fn confirm(&self) -> Result<u64, ReadError> {
+    /// See [`Group::read_barrier`].
+    async fn confirm_leadership(&self) -> Result<u64, ReadError> {
         let replica = match self.replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ReadError::ShuttingDown),
@@ -407,7 +409,7 @@ impl GroupInner {
             }
         }
         let deadline = self.timing.election_max * 2;
-        replica.barrier.pass(self.partition, self.lease(&replica), replica.gate.clone(), deadline).await
+        replica.barrier.wait(self.partition, self.lease(&replica), replica.gate.clone(), deadline).await
     }
 
     /// Returns openraft's metrics, or `None` if no replica runs.
@@ -426,13 +428,13 @@ impl GroupInner {
             raft: replica.raft.clone(),
             acks: replica.acks.clone(),
             handing_over: self.handing_over.clone(),
-            trust: self.timing.trust(),
+            duration: self.timing.leader_lease(),
         }
     }
 
     /// Returns the compaction backlog of the local store, or zero if there is none.
-    pub(crate) fn backlog(&self) -> Backlog {
-        self.replica().map(|replica| replica.rows.slot.get().backlog()).unwrap_or_default()
+    pub(crate) fn backlog(&self) -> CompactionBacklog {
+        self.replica().map(|replica| replica.rows.store().backlog()).unwrap_or_default()
     }
 }
 
@@ -453,7 +455,9 @@ pub(crate) fn leadership(metrics: &openraft::metrics::RaftServerMetrics<TypeConf
 }
 
 /// Returns the replica and its metrics if this node leads the group.
-pub(crate) fn led(group: &GroupInner) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), ChangeError> {
+pub(crate) fn require_leader(
+    group: &GroupInner,
+) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), ChangeError> {
     let replica = match group.replica() {
         Ok(replica) => replica,
         Err(_) if group.is_remote() => return Err(ChangeError::NotLeader { leader: group.leader() }),
@@ -471,6 +475,6 @@ pub(crate) fn led(group: &GroupInner) -> Result<(Arc<RunningReplica>, RaftMetric
 
 /// Returns whether a replica replied to its leader within the last two election timeouts.
 pub(crate) fn is_alive(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
-    let heard = raft_metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
-    id == raft_metrics.id || heard.is_some_and(|at| since(at) < group.timing.election_max * 2)
+    id == raft_metrics.id
+        || since_last_reply(raft_metrics, id).is_some_and(|silence| silence < group.timing.election_max * 2)
 }

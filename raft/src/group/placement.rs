@@ -34,14 +34,14 @@ impl Placement {
 
 /// A group's leader and members, as one replica knows them.
 #[derive(Clone, Debug)]
-pub(crate) struct View {
+pub(crate) struct GroupView {
     pub(crate) term: u64,
     /// The node that leads in `term`, or 0.
     pub(crate) leader: u64,
     pub(crate) membership: Arc<StoredMembership>,
 }
 
-impl View {
+impl GroupView {
     /// Returns the leader with its addresses.
     pub(crate) fn leader(&self) -> Option<Leader> {
         let mut members = self.membership.nodes().map(|(_, member)| member);
@@ -54,12 +54,12 @@ impl View {
     }
 }
 
-impl TryFrom<wire::GroupView> for View {
+impl TryFrom<wire::GroupView> for GroupView {
     type Error = Malformed;
 
     fn try_from(view: wire::GroupView) -> Result<Self, Malformed> {
         let membership = StoredMembership::try_from(view.membership.ok_or(Malformed("view.membership"))?)?;
-        Ok(View { term: view.term, leader: view.leader, membership: Arc::new(membership) })
+        Ok(GroupView { term: view.term, leader: view.leader, membership: Arc::new(membership) })
     }
 }
 
@@ -68,7 +68,7 @@ impl GroupInner {
     pub(crate) fn own_membership(&self) -> Option<Arc<StoredMembership>> {
         let membership = match self.replica() {
             Ok(replica) => replica.raft.server_metrics().borrow_watched().membership_config.clone(),
-            Err(_) => self.skipped.poison()?.membership,
+            Err(_) => self.skipped.halting_entry()?.membership,
         };
         membership.log_id().is_some().then_some(membership)
     }
@@ -80,10 +80,10 @@ impl GroupInner {
     }
 
     /// Returns the best knowledge that this node has of the group's leader and members.
-    pub(crate) fn view(&self) -> Option<View> {
+    pub(crate) fn view(&self) -> Option<GroupView> {
         let leadership = self.leadership.borrow().clone();
         let leader = leadership.leader.map_or(0, |leader| leader.node);
-        Some(View { term: leadership.term, leader, membership: self.membership()? })
+        Some(GroupView { term: leadership.term, leader, membership: self.membership()? })
     }
 
     /// See [`Group::placement`](crate::Group::placement).

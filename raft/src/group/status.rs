@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 use crate::group::GroupInner;
 use crate::replica::copies::CopyStatus;
 use crate::status::{GroupStatus, Health, Leadership, ReplicaStatus};
-use crate::types::{has_caught_up, leads, node_of, since};
+use crate::types::{has_caught_up, leads, matched_index, node_of, since_last_reply};
 
 impl GroupInner {
     /// Returns how long this leader has been without a majority's acknowledgement, or `None` if this node does not
     /// lead.
-    pub(crate) fn alone(&self) -> Option<Duration> {
+    pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
         let replica = self.replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
-        let leads = self.leads_since.lock().elapsed();
-        Some(self.lease(&replica).since_quorum().map_or(leads, |since| since.min(leads)))
+        let led_for = self.leads_since.lock().elapsed();
+        Some(self.lease(&replica).since_quorum().map_or(led_for, |since| since.min(led_for)))
     }
 
     /// See [`Group::is_led`](crate::Group::is_led).
@@ -67,35 +67,28 @@ impl GroupInner {
         let Ok(replica) = self.replica() else {
             return status;
         };
-        let m = replica.raft_metrics();
-        status.last_index = m.last_log_index.unwrap_or(0);
-        status.committed_index = m.cluster_committed.map_or(0, |id| id.index);
-        status.purged_index = m.purged.map_or(0, |id| id.index);
-        let durable = replica.rows.progress.durable_mark();
-        status.checkpoint_index = durable.applied.map_or(0, |id| id.index);
+        let raft_metrics = replica.raft_metrics();
+        status.last_index = raft_metrics.last_log_index.unwrap_or(0);
+        status.committed_index = raft_metrics.cluster_committed.map_or(0, |id| id.index);
+        status.purged_index = raft_metrics.purged.map_or(0, |id| id.index);
+        status.checkpoint_index = replica.rows.progress.checkpoint_index();
         status.checkpoint_age = Some(replica.rows.progress.since_checkpoint().1);
-        let membership = m.membership_config.membership();
-        let lead = leads(&m);
+        let membership = raft_metrics.membership_config.membership();
+        let is_leader = leads(&raft_metrics);
         for (id, member) in membership.nodes() {
-            let own = *id == m.id;
-            let followed = m.replication.as_ref().and_then(|all| all.get(id));
-            let heard = m.heartbeat.as_ref().and_then(|all| all.get(id));
-            let heard =
-                heard.and_then(|at| at.as_ref().map(since)).unwrap_or_else(|| self.leads_since.lock().elapsed());
+            let is_local = *id == raft_metrics.id;
+
+            let silence = since_last_reply(&raft_metrics, *id).unwrap_or_else(|| self.leads_since.lock().elapsed());
             status.replicas.push(ReplicaStatus {
                 node: member.node,
                 endpoint: member.endpoint.clone(),
                 peer_endpoint: member.peer_endpoint.clone(),
-                voter: membership.voter_ids().any(|v| v == *id),
-                matched: if own {
-                    m.last_log_index
-                } else {
-                    followed.and_then(|matched| matched.map(|matched| matched.index))
-                },
-                silent: if own { Some(Duration::ZERO) } else { lead.then_some(heard) },
+                voter: membership.voter_ids().any(|voter| voter == *id),
+                matched: if is_local { raft_metrics.last_log_index } else { matched_index(&raft_metrics, *id) },
+                silent: if is_local { Some(Duration::ZERO) } else { is_leader.then_some(silence) },
             });
         }
-        status.replicas.sort_by_key(|r| r.node);
+        status.replicas.sort_by_key(|replica| replica.node);
         status
     }
 

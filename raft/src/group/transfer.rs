@@ -5,37 +5,34 @@ use std::sync::atomic::Ordering;
 use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, is_alive, led};
+use crate::group::{GroupInner, is_alive, require_leader};
 use crate::metrics;
-use crate::types::{Member, TypeConfig, leads};
+use crate::types::{Member, TypeConfig, leads, matched_index};
 
 /// Most entries that a transfer target may lag behind. The group has no leader while the target catches up.
 const LAG_MAX: u64 = 16;
 
 /// Returns the followers that could take over at once, each with its lag, smallest lag first.
-pub(crate) fn ready(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64, Member)> {
+pub(crate) fn transfer_candidates(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64, Member)> {
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         // Do not transfer during a membership change.
         return Vec::new();
     }
     let last = raft_metrics.last_log_index.unwrap_or(0);
-    let lacks = |id: &u64| {
-        let matched = raft_metrics.replication.as_ref().and_then(|all| *all.get(id)?);
-        last.saturating_sub(matched.map_or(0, |m| m.index))
-    };
-    let mut ready: Vec<(u64, Member)> = membership
+    let lag = |id: &u64| last.saturating_sub(matched_index(raft_metrics, *id).unwrap_or(0));
+    let mut candidates: Vec<(u64, Member)> = membership
         .voter_ids()
-        .filter(|id| *id != raft_metrics.id && is_alive(group, raft_metrics, *id) && lacks(id) <= LAG_MAX)
-        .filter_map(|id| Some((lacks(&id), membership.get_node(&id)?.clone())))
+        .filter(|id| *id != raft_metrics.id && is_alive(group, raft_metrics, *id) && lag(id) <= LAG_MAX)
+        .filter_map(|id| Some((lag(&id), membership.get_node(&id)?.clone())))
         .collect();
-    ready.sort_by_key(|(lacks, member)| (*lacks, member.node));
-    ready
+    candidates.sort_by_key(|(lag, member)| (*lag, member.node));
+    candidates
 }
 
 /// Transfers leadership to the replica on node `to` and waits until it leads.
 pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = led(group)?;
+    let (replica, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
     let target = membership.voter_ids().find(|id| {
         let member = membership.get_node(id);
@@ -45,20 +42,20 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
     if target == raft_metrics.id {
         return Ok(());
     }
-    if !ready(group, &raft_metrics).iter().any(|(_, member)| member.node == to) {
+    if !transfer_candidates(group, &raft_metrics).iter().any(|(_, member)| member.node == to) {
         return Err(ChangeError::Refused(format!(
             "node {to} is not ready to lead: it is more than {LAG_MAX} entries behind, does not respond, or is still becoming a voter"
         )));
     }
     group.handing_over.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
-    let begun = replica.gate.call(replica.raft.trigger().transfer_leader(target)).await;
-    begun.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+    let started = replica.gate.call(replica.raft.trigger().transfer_leader(target)).await;
+    started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
     let limit = group.timing.election_max * 2;
-    let led = leadership.wait_for(|l| l.leader.as_ref().is_some_and(|l| l.node == to));
-    let done = tokio::time::timeout(limit, led).await.is_ok_and(|led| led.is_ok());
-    metrics::transferred(group.partition, done);
-    if !done {
+    let target_leads = leadership.wait_for(|current| current.leader.as_ref().is_some_and(|leader| leader.node == to));
+    let has_succeeded = tokio::time::timeout(limit, target_leads).await.is_ok_and(|outcome| outcome.is_ok());
+    metrics::transferred(group.partition, has_succeeded);
+    if !has_succeeded {
         // openraft cannot cancel a transfer. The old leader accepts no writes and sends no heartbeats until the other
         // replicas elect a leader, which takes one election timeout.
         return Err(ChangeError::TimedOut(format!("node {to} did not become the leader within {limit:?}")));

@@ -29,14 +29,15 @@ pub(crate) struct ClusterId {
     /// Set while this node, as the leader of partition 0, decides whether to choose the id.
     pub(crate) is_choosing: AtomicBool,
     /// Partition 0, whose membership lists all nodes.
-    first: Weak<GroupInner>,
+    partition_zero: Weak<GroupInner>,
 }
 
 impl ClusterId {
-    pub(crate) fn open(dir: &Path, first: &Arc<GroupInner>) -> Result<Self, Error> {
+    pub(crate) fn open(dir: &Path, partition_zero: &Arc<GroupInner>) -> Result<Self, Error> {
         let (id, is_founder) = read(dir).map_err(|reason| Error::Foreign { dir: dir.to_owned(), reason })?;
-        let (dir, first) = (dir.to_owned(), Arc::downgrade(first));
-        Ok(ClusterId { dir, id: id.into(), is_founder: is_founder.into(), first, ..Default::default() })
+        let dir = dir.to_owned();
+        let partition_zero = Arc::downgrade(partition_zero);
+        Ok(ClusterId { dir, id: id.into(), is_founder: is_founder.into(), partition_zero, ..Default::default() })
     }
 
     pub(crate) fn get(&self) -> u64 {
@@ -59,7 +60,7 @@ impl ClusterId {
 
     /// Returns `node` as this node's replica lists it. A hint does not count: an empty node takes those of any cluster.
     pub(crate) fn member(&self, node: u64) -> Option<Member> {
-        let membership = self.first.upgrade()?.own_membership()?;
+        let membership = self.partition_zero.upgrade()?.own_membership()?;
         membership.nodes().map(|(_, member)| member).find(|member| member.node == node).cloned()
     }
 }
@@ -73,7 +74,7 @@ pub(crate) fn read(dir: &Path) -> Result<(u64, bool), String> {
 }
 
 fn parse(text: &str) -> Result<(u64, bool), String> {
-    let line = checksummed::open(text.strip_suffix('\n').ok_or("it ends in the middle of a line")?)?;
+    let line = checksummed::verify(text.strip_suffix('\n').ok_or("it ends in the middle of a line")?)?;
     let digits = line.strip_suffix(FOUNDER).unwrap_or(line);
     let id = u64::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 16);
     Ok((id.ok_or_else(|| format!("an invalid line {line:?}"))?, digits != line))

@@ -25,7 +25,8 @@ const FORMAT: u32 = 1;
 
 pub(crate) const NODE: &str = "NODE";
 const HEARD: &str = "HEARD";
-/// Each message that waits for another write of `HEARD` occupies a thread, and its sender would repeat it anyway.
+/// How long a message waits for an earlier write of `HEARD`. The wait is short because it occupies a thread, and the
+/// sender repeats a rejected message.
 const HEARD_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
 pub const PARTITIONS: &str = "partitions";
@@ -40,9 +41,11 @@ pub(crate) struct Identity {
     dir: PathBuf,
     partitions: u32,
     /// The content to write to `NODE`, if that file does not exist yet.
-    unwritten: Option<String>,
+    unwritten_node_file: Option<String>,
+    /// The ids of the replicas from which this node has ever received a message.
     heard: RwLock<HashSet<u64>>,
-    ledger: Mutex<File>,
+    /// The file `HEARD`, which stores those ids.
+    heard_file: Mutex<File>,
     _lock: File,
 }
 
@@ -50,7 +53,7 @@ impl Identity {
     /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or the
     /// log is missing. Call [`complete`](Self::complete) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
-        match unfit(dir) {
+        match reason_not_to_start(dir) {
             Some(reason) => Err(Error::Foreign { dir: dir.to_owned(), reason: reason.into() }),
             None => Self::open_unchecked(dir, cluster, node, partitions),
         }
@@ -64,17 +67,17 @@ impl Identity {
         };
         let foreign = |reason: String| Error::Foreign { dir: dir.to_owned(), reason };
         make_dir(dir).map_err(io("create the data directory"))?;
-        let held = File::create(dir.join("LOCK")).map_err(io("create LOCK"))?;
-        match held.try_lock() {
+        let lock = File::create(dir.join("LOCK")).map_err(io("create LOCK"))?;
+        match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(foreign("another process has it open".into())),
             Err(TryLockError::Error(e)) => return Err(io("lock LOCK")(e)),
         }
         let ours = format!("format {FORMAT}\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
-        let unwritten = match read_text(&dir.join(NODE)).map_err(io("read NODE"))? {
-            Some(found) => {
-                compare(&found, &ours).map_err(foreign)?;
-                whole(&found).map_err(foreign)?;
+        let unwritten_node_file = match read_text(&dir.join(NODE)).map_err(io("read NODE"))? {
+            Some(content) => {
+                check_same_owner(&content, &ours).map_err(foreign)?;
+                check_node_file(&content).map_err(foreign)?;
                 None
             }
             None => Some(format!("{ours}{CHECKSUM}{:08x}\n", crc32fast::hash(ours.as_bytes()))),
@@ -83,16 +86,20 @@ impl Identity {
         let path = dir.join(HEARD);
         let text = match read_text(&path).map_err(io("read HEARD"))? {
             Some(text) => text,
-            None if unwritten.is_none() => return Err(incomplete(dir, HEARD)),
+            None if unwritten_node_file.is_none() => return Err(incomplete(dir, HEARD)),
             None => String::new(),
         };
-        let (heard, whole) = heard(&text).map_err(foreign)?;
-        let ledger = OpenOptions::new().create(true).append(true).open(&path).map_err(io("open HEARD"))?;
-        ledger.set_len(whole as u64).map_err(io("truncate HEARD"))?;
+        let (heard, complete_bytes) = parse_heard(&text).map_err(foreign)?;
+        let heard_file = OpenOptions::new().create(true).append(true).open(&path).map_err(io("open HEARD"))?;
+        heard_file.set_len(complete_bytes as u64).map_err(io("truncate HEARD"))?;
         sync_dir(dir).map_err(io("sync the data directory"))?;
-        let (heard, ledger) = (RwLock::new(heard), Mutex::new(ledger));
-        let identity = Identity { dir: dir.to_owned(), partitions, unwritten, heard, ledger, _lock: held };
-        if identity.unwritten.is_none() && !crate::log::is_in(&identity.log_dir()).map_err(io("list the log"))? {
+        let heard = RwLock::new(heard);
+        let heard_file = Mutex::new(heard_file);
+        let identity =
+            Identity { dir: dir.to_owned(), partitions, unwritten_node_file, heard, heard_file, _lock: lock };
+        if identity.unwritten_node_file.is_none()
+            && !crate::log::has_segments(&identity.log_dir()).map_err(io("list the log"))?
+        {
             return Err(incomplete(dir, "log"));
         }
         Ok(identity)
@@ -100,7 +107,7 @@ impl Identity {
 
     /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
     pub(crate) fn complete(&mut self, groups: &[u32]) -> Result<(), Error> {
-        let Some(text) = &self.unwritten else {
+        let Some(text) = &self.unwritten_node_file else {
             return match missing_state(&self.dir, self.partitions, groups)? {
                 Some(missing) => Err(incomplete(&self.dir, missing)),
                 None => Ok(()),
@@ -115,7 +122,7 @@ impl Identity {
             make_dir(&self.state_dir(partition)).map_err(io("create the directory of a partition"))?;
         }
         write_atomically(&self.dir, NODE, text.as_bytes()).map_err(io("write NODE"))?;
-        self.unwritten = None;
+        self.unwritten_node_file = None;
         Ok(())
     }
 
@@ -132,32 +139,32 @@ impl Identity {
     ///
     /// A replica that lost its disk has forgotten its votes and acknowledged entries. This record lets its peers
     /// distinguish it from a new one.
-    pub(crate) fn has_heard(&self, replica: u64) -> bool {
+    pub(crate) fn knows_replica(&self, replica: u64) -> bool {
         self.heard.read().contains(&replica)
     }
 
     /// Returns whether this node has ever received a message from any replica of `node`.
-    pub(crate) fn has_heard_node(&self, node: u64) -> bool {
+    pub(crate) fn knows_node(&self, node: u64) -> bool {
         let heard = self.heard.read();
         heard.iter().any(|replica| crate::types::node_of(*replica) == node)
     }
 
     /// Records durably that `replica` sent a message. Only the first call for a replica syncs. Fails with `WouldBlock`
     /// while an earlier record waits for the disk.
-    pub(crate) fn hear(&self, replica: u64) -> io::Result<()> {
-        if self.has_heard(replica) {
+    pub(crate) fn record_sender(&self, replica: u64) -> io::Result<()> {
+        if self.knows_replica(replica) {
             return Ok(());
         }
         crate::files::blocking(|| self.append_heard(replica))
     }
 
     fn append_heard(&self, replica: u64) -> io::Result<()> {
-        let mut ledger = self.ledger.try_lock_for(HEARD_WAIT_MAX).ok_or(io::ErrorKind::WouldBlock)?;
-        if self.has_heard(replica) {
+        let mut heard_file = self.heard_file.try_lock_for(HEARD_WAIT_MAX).ok_or(io::ErrorKind::WouldBlock)?;
+        if self.knows_replica(replica) {
             return Ok(());
         }
-        ledger.write_all(checksummed::line(&replica.to_string()).as_bytes())?;
-        ledger.sync_data()?;
+        heard_file.write_all(checksummed::line(&replica.to_string()).as_bytes())?;
+        heard_file.sync_data()?;
         self.heard.write().insert(replica);
         Ok(())
     }
@@ -185,11 +192,13 @@ fn incomplete(dir: &Path, missing: impl Into<String>) -> Error {
 }
 
 /// Checks the last line break and the checksum of `NODE`.
-fn whole(found: &str) -> Result<(), String> {
-    let Some(lines) = found.strip_suffix('\n') else { return Err("its file NODE ends in the middle of a line".into()) };
+fn check_node_file(content: &str) -> Result<(), String> {
+    let Some(lines) = content.strip_suffix('\n') else {
+        return Err("its file NODE ends in the middle of a line".into());
+    };
     let last = lines.rfind('\n').map_or(0, |at| at + 1);
     let Some(stored) = lines[last..].strip_prefix(CHECKSUM) else { return Ok(()) };
-    let computed = format!("{:08x}", crc32fast::hash(&found.as_bytes()[..last]));
+    let computed = format!("{:08x}", crc32fast::hash(&content.as_bytes()[..last]));
     if computed == stored {
         Ok(())
     } else {
@@ -198,14 +207,14 @@ fn whole(found: &str) -> Result<(), String> {
 }
 
 /// Parses `HEARD`. Returns the replicas and the length of the complete lines. A torn last line was never relied on.
-fn heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
-    let whole = text.rfind('\n').map_or(0, |end| end + 1);
+fn parse_heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
+    let complete_bytes = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {
-        let number = checksummed::open(line)?.parse().map_err(|_| format!("an invalid line {line:?}"))?;
+        let number = checksummed::verify(line)?.parse().map_err(|_| format!("an invalid line {line:?}"))?;
         Ok::<u64, String>(number)
     };
-    let heard = text[..whole].lines().map(replica).collect::<Result<_, _>>();
-    Ok((heard.map_err(|reason| format!("its file HEARD is damaged: {reason}"))?, whole))
+    let heard = text[..complete_bytes].lines().map(replica).collect::<Result<_, _>>();
+    Ok((heard.map_err(|reason| format!("its file HEARD is damaged: {reason}"))?, complete_bytes))
 }
 
 /// Reads the identity files of a data directory without starting a node.
@@ -222,7 +231,7 @@ pub(crate) mod offline {
 
     /// Locks the directory like a node, without writing to it. Returns `None` if a node holds the lock, and
     /// `Some(None)` if there is no `LOCK` file because no node ever used the directory.
-    pub(crate) fn hold(dir: &Path) -> io::Result<Option<Option<File>>> {
+    pub(crate) fn lock(dir: &Path) -> io::Result<Option<Option<File>>> {
         let file = match File::open(dir.join("LOCK")) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Some(None)),
@@ -238,10 +247,10 @@ pub(crate) mod offline {
     /// Parses `NODE`.
     pub(crate) fn owner(dir: &Path) -> Result<Owner, String> {
         let text = read_text(&dir.join(NODE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
-        whole(&text)?;
+        check_node_file(&text)?;
         let field = |name: &str| {
-            let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            found.ok_or_else(|| format!("its file NODE has no line for {name}"))
+            let content = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            content.ok_or_else(|| format!("its file NODE has no line for {name}"))
         };
         let number =
             |name: &str| field(name)?.parse::<u64>().map_err(|_| format!("{name} in its file NODE is not a number"));
@@ -255,16 +264,16 @@ pub(crate) mod offline {
     }
 
     /// Checks `HEARD`. Returns the length of its torn last line in bytes, or 0.
-    pub(crate) fn heard_is_whole(dir: &Path) -> Result<usize, String> {
+    pub(crate) fn torn_heard_bytes(dir: &Path) -> Result<usize, String> {
         let text = read_text(&dir.join(HEARD)).map_err(|e| e.to_string())?.unwrap_or_default();
-        heard(&text).map(|(_, whole)| text.len() - whole)
+        parse_heard(&text).map(|(_, complete_bytes)| text.len() - complete_bytes)
     }
 }
 
-fn compare(found: &str, ours: &str) -> Result<(), String> {
+fn check_same_owner(content: &str, ours: &str) -> Result<(), String> {
     for ours in ours.lines() {
         let (name, value) = ours.split_once(' ').unwrap_or((ours, ""));
-        let theirs = found
+        let theirs = content
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
             .ok_or_else(|| format!("its file NODE has no line for {name}"))?;
@@ -279,7 +288,7 @@ fn compare(found: &str, ours: &str) -> Result<(), String> {
 
 /// Returns the reason why a node must not start on `dir`, if it holds a backup or an unfinished restore. The node would
 /// treat it as empty or serve incomplete data.
-pub(crate) fn unfit(dir: &Path) -> Option<&'static str> {
+pub(crate) fn reason_not_to_start(dir: &Path) -> Option<&'static str> {
     if dir.join(RESTORING).exists() {
         Some("a restore into it has not finished: run `bosingakd restore` again")
     } else if dir.join(PARTITIONS).exists() && !dir.join("NODE").exists() {
@@ -337,7 +346,7 @@ pub(crate) mod tests {
     fn every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let open = || open(dir.path(), ("berlin", 1, 4), &[]).map(drop);
-        self::open(dir.path(), ("berlin", 1, 4), &[]).unwrap().hear(12).unwrap();
+        self::open(dir.path(), ("berlin", 1, 4), &[]).unwrap().record_sender(12).unwrap();
         for name in [NODE, HEARD] {
             let path = dir.path().join(name);
             let original = fs::read(&path).unwrap();
@@ -352,7 +361,7 @@ pub(crate) mod tests {
                         let node = offline::owner(dir.path());
                         assert_eq!(node.unwrap(), offline::Owner { cluster: "berlin".into(), node: 1, partitions: 4 });
                         let torn = name == HEARD && at == original.len() - 1;
-                        let heard = Identity::open(dir.path(), "berlin", 1, 4).unwrap().has_heard(12);
+                        let heard = Identity::open(dir.path(), "berlin", 1, 4).unwrap().knows_replica(12);
                         assert!(heard || torn, "{name}, byte {at}, bit {bit}");
                     }
                     fs::write(&path, &original).unwrap();
@@ -369,7 +378,7 @@ pub(crate) mod tests {
         fs::write(at(NODE), "format 1\nnode 1\npartitions 4\ncluster berlin\n").unwrap();
         fs::write(at(HEARD), "12\n").unwrap();
         let identity = open(dir.path(), ("berlin", 1, 4), &[]).unwrap();
-        assert!(identity.has_heard(12));
+        assert!(identity.knows_replica(12));
         drop(identity);
         fs::write(at(NODE), "format 1\nnode 1\npartitions 4\ncluster berlin").unwrap();
         assert!(refused(dir.path(), "berlin", 1, 4).contains("middle of a line"));
@@ -391,12 +400,12 @@ pub(crate) mod tests {
     fn known_replicas_survive_a_restart_and_a_torn_line_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let open = || Identity::open(dir.path(), "berlin", 1, 4).unwrap();
-        open().hear(12).unwrap();
+        open().record_sender(12).unwrap();
         fs::write(dir.path().join(HEARD), "12\n34").unwrap();
         let identity = open();
-        assert!(identity.has_heard(12) && !identity.has_heard(3) && !identity.has_heard(34));
-        identity.hear(56).unwrap();
+        assert!(identity.knows_replica(12) && !identity.knows_replica(3) && !identity.knows_replica(34));
+        identity.record_sender(56).unwrap();
         drop(identity);
-        assert!(open().has_heard(56));
+        assert!(open().knows_replica(56));
     }
 }

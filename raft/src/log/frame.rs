@@ -9,7 +9,7 @@ use crc32fast::Hasher;
 use openraft::EntryPayload;
 use openraft::impls::leader_id_std::LeaderId;
 
-use super::marks::{Marks, MarksRecord};
+use super::marks::{GroupMarks, MarksRecord};
 use super::membership;
 use super::{Entry, LogId, Vote};
 use crate::types::{self, Payload};
@@ -25,7 +25,7 @@ const BATCH_BODY_BYTES: u32 = 8;
 /// The type of a record. Released numbers never change their meaning, and a new kind needs a new segment format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum RecordKind {
     /// Starts each write. Holds the offset up to which the segment was durable before that write.
     Batch = 1,
     /// Follows the preamble of a segment. Holds the marks of all groups at that point.
@@ -46,10 +46,12 @@ pub enum Kind {
     Forget = 9,
 }
 
-impl Kind {
-    fn of(byte: u8) -> Option<Kind> {
-        use Kind::*;
-        [Batch, Header, Entry, Rewrite, Vote, Truncate, Purge, Committed, Forget].into_iter().find(|k| *k as u8 == byte)
+impl RecordKind {
+    fn from_byte(byte: u8) -> Option<RecordKind> {
+        use RecordKind::*;
+        [Batch, Header, Entry, Rewrite, Vote, Truncate, Purge, Committed, Forget]
+            .into_iter()
+            .find(|kind| *kind as u8 == byte)
     }
 }
 
@@ -58,7 +60,7 @@ impl Kind {
 pub struct Frame<'a> {
     /// The group id, or [`NO_GROUP`].
     pub gid: u32,
-    /// The number of a [`Kind`].
+    /// The number of a [`RecordKind`].
     pub kind: u8,
     pub body: &'a [u8],
 }
@@ -71,7 +73,7 @@ impl Frame<'_> {
 }
 
 /// Appends a record to `buf`; `body` writes what follows the head.
-pub fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: Kind, body: impl FnOnce(&mut Vec<u8>)) {
+pub fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) {
     let start = buf.len();
     buf.extend_from_slice(&[0; 8]);
     buf.extend_from_slice(&gid.to_le_bytes());
@@ -106,7 +108,7 @@ pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static s
     Ok(Frame { gid: u32_at(head, 8), kind: head[12], body })
 }
 
-/// Returns whether a [`Kind::Batch`] record at or after `from` shows that more than `from` bytes were durable.
+/// Returns whether a [`RecordKind::Batch`] record at or after `from` shows that more than `from` bytes were durable.
 ///
 /// This distinguishes corruption from a torn last write. A batch record is written only after the sync that it reports
 /// has returned, so no such record can follow a torn write.
@@ -114,15 +116,17 @@ pub fn durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
     let mut pattern = [0; 9];
     pattern[..4].copy_from_slice(&BATCH_BODY_BYTES.to_le_bytes());
     pattern[4..8].copy_from_slice(&NO_GROUP.to_le_bytes());
-    pattern[8] = Kind::Batch as u8;
+    pattern[8] = RecordKind::Batch as u8;
     // The length of the damaged record cannot be trusted, so try every offset.
-    let mut at = from;
-    while let Some(found) = bytes.get(at + 4..).and_then(|rest| memchr::memmem::find(rest, &pattern)) {
-        at += found;
-        if parse(&bytes[at..], seed).is_ok_and(|f| Record::decode(&f).is_ok_and(|r| r.durable() > from as u64)) {
+    let mut offset = from;
+    while let Some(found) = bytes.get(offset + 4..).and_then(|rest| memchr::memmem::find(rest, &pattern)) {
+        offset += found;
+        if parse(&bytes[offset..], seed)
+            .is_ok_and(|frame| Record::decode(&frame).is_ok_and(|record| record.durable_offset() > from as u64))
+        {
             return true;
         }
-        at += 1;
+        offset += 1;
     }
     false
 }
@@ -130,23 +134,23 @@ pub fn durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
 /// A decoded record, without the payload of an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// [`Kind::Batch`]: the number of bytes of this segment that were already durable.
+    /// [`RecordKind::Batch`]: the number of bytes of this segment that were already durable.
     Batch(u64),
-    /// [`Kind::Header`].
-    Header(Vec<(u32, Marks)>),
-    /// [`Kind::Entry`].
+    /// [`RecordKind::Header`].
+    Header(Vec<(u32, GroupMarks)>),
+    /// [`RecordKind::Entry`].
     Entry(LogId),
-    /// [`Kind::Rewrite`].
+    /// [`RecordKind::Rewrite`].
     Rewrite(LogId),
-    /// [`Kind::Vote`].
+    /// [`RecordKind::Vote`].
     Vote(Vote),
-    /// [`Kind::Truncate`].
+    /// [`RecordKind::Truncate`].
     Truncate(Option<LogId>),
-    /// [`Kind::Purge`].
+    /// [`RecordKind::Purge`].
     Purge(LogId),
-    /// [`Kind::Committed`].
+    /// [`RecordKind::Committed`].
     Committed(Option<LogId>),
-    /// [`Kind::Forget`].
+    /// [`RecordKind::Forget`].
     Forget,
 }
 
@@ -154,22 +158,22 @@ impl Record {
     /// Reads the body of a frame.
     pub fn decode(frame: &Frame<'_>) -> Result<Record, String> {
         let body = frame.body;
-        let kind = Kind::of(frame.kind).ok_or_else(|| format!("unknown kind of record {}", frame.kind))?;
+        let kind = RecordKind::from_byte(frame.kind).ok_or_else(|| format!("unknown kind of record {}", frame.kind))?;
         let record = match kind {
-            Kind::Batch => body.try_into().ok().map(|b| Record::Batch(u64::from_le_bytes(b))),
-            Kind::Header => return Ok(Record::Header(MarksRecord::decode_all(body)?)),
-            Kind::Entry => log_id(body).map(Record::Entry),
-            Kind::Rewrite => log_id(body).map(Record::Rewrite),
-            Kind::Vote => vote(body).map(Record::Vote),
-            Kind::Truncate => optional_log_id(body).map(Record::Truncate),
-            Kind::Purge => log_id(body).map(Record::Purge),
-            Kind::Committed => optional_log_id(body).map(Record::Committed),
-            Kind::Forget => Some(Record::Forget),
+            RecordKind::Batch => body.try_into().ok().map(|b| Record::Batch(u64::from_le_bytes(b))),
+            RecordKind::Header => return Ok(Record::Header(MarksRecord::decode_all(body)?)),
+            RecordKind::Entry => log_id(body).map(Record::Entry),
+            RecordKind::Rewrite => log_id(body).map(Record::Rewrite),
+            RecordKind::Vote => vote(body).map(Record::Vote),
+            RecordKind::Truncate => optional_log_id(body).map(Record::Truncate),
+            RecordKind::Purge => log_id(body).map(Record::Purge),
+            RecordKind::Committed => optional_log_id(body).map(Record::Committed),
+            RecordKind::Forget => Some(Record::Forget),
         };
         record.ok_or_else(|| format!("{kind:?} record of {} bytes", body.len()))
     }
 
-    fn durable(&self) -> u64 {
+    fn durable_offset(&self) -> u64 {
         match self {
             Record::Batch(durable) => *durable,
             _ => 0,
@@ -177,7 +181,7 @@ impl Record {
     }
 }
 
-/// Writes the body of an [`Kind::Entry`] or [`Kind::Rewrite`].
+/// Writes the body of a [`RecordKind::Entry`] or [`RecordKind::Rewrite`].
 pub fn put_entry(buf: &mut Vec<u8>, entry: &Entry) {
     put_log_id(buf, &entry.log_id);
     match &entry.payload {
@@ -194,7 +198,7 @@ pub fn put_entry(buf: &mut Vec<u8>, entry: &Entry) {
 }
 
 /// Reads the body of an entry; its payload shares `body`'s memory.
-pub fn entry(body: Bytes) -> Result<Entry, String> {
+pub fn decode_entry(body: Bytes) -> Result<Entry, String> {
     let log_id = log_id(&body).ok_or("entry too short")?;
     let kind = *body.get(LOG_ID_BYTES).ok_or("entry too short")?;
     let rest = body.slice(LOG_ID_BYTES + 1..);
@@ -242,10 +246,10 @@ fn vote(body: &[u8]) -> Option<Vote> {
     (body[16] <= 1).then_some(Vote { leader_id, committed: body[16] == 1 })
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+pub fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }
 
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+pub fn u64_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
 }

@@ -12,10 +12,10 @@ use fuzz::Target;
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::frame::{self, FRAME_HEAD_BYTES, Frame, Kind, Record};
+use super::frame::{self, FRAME_HEAD_BYTES, Frame, Record, RecordKind};
 use super::io::{LogFile, LogIo};
-use super::marks::{Marks, MarksRecord};
-use super::recover::{self, Recovered, Replay};
+use super::marks::{GroupMarks, MarksRecord};
+use super::recover::{self, RecoveredLog, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
 
 /// Record bodies. The first byte is the kind.
@@ -37,10 +37,10 @@ fn records(input: &[u8]) -> bool {
         MarksRecord::encode_all(groups.iter().map(|(gid, marks)| (*gid, marks)), &mut written);
         assert_eq!(MarksRecord::decode_all(&written).as_ref(), Ok(groups));
     }
-    if let Ok(entry) = frame::entry(Bytes::copy_from_slice(body)) {
+    if let Ok(entry) = frame::decode_entry(Bytes::copy_from_slice(body)) {
         let mut written = Vec::new();
         frame::put_entry(&mut written, &entry);
-        assert_eq!(frame::entry(Bytes::from(written)), Ok(entry));
+        assert_eq!(frame::decode_entry(Bytes::from(written)), Ok(entry));
     }
     // Parsing the raw input must not panic either.
     let _ = frame::parse(input, &Hasher::new());
@@ -83,7 +83,7 @@ pub(crate) struct ScriptRecord {
 /// Appends a record with any kind byte and a valid checksum.
 fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
-    frame::put(buf, seed, gid, Kind::Forget, |buf| buf.extend_from_slice(body));
+    frame::put(buf, seed, gid, RecordKind::Forget, |buf| buf.extend_from_slice(body));
     buf[start + 12] = kind;
     let mut crc = seed.clone();
     crc.update(&buf[start + 4..]);
@@ -92,8 +92,9 @@ fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
 
 fn segments(input: &[u8]) -> bool {
     let Ok(script) = Script::decode(input) else { return false };
-    let (disk, dir) = (Disk::default(), Path::new("log"));
-    let mut replay = Replay::over(4 * SEGMENT_BYTES);
+    let disk = Disk::default();
+    let dir = Path::new("log");
+    let mut replay = Replay::new(4 * SEGMENT_BYTES);
     let mut end = 0;
     for (number, script_segment) in script.segments.iter().take(4).enumerate() {
         let seq = number as u32 + 1;
@@ -107,10 +108,11 @@ fn segments(input: &[u8]) -> bool {
                 Err(_) => return true,
             }
         };
-        let (mut buf, mut at) = (Vec::new(), begin);
+        let mut buf = Vec::new();
+        let mut at = begin;
         if let Some(header) = &script_segment.header {
             at = PREAMBLE_BYTES;
-            put(&mut buf, &segment.seed, frame::NO_GROUP, Kind::Header as u8, header);
+            put(&mut buf, &segment.seed, frame::NO_GROUP, RecordKind::Header as u8, header);
         }
         for record in &script_segment.records {
             let before = buf.len();
@@ -125,7 +127,7 @@ fn segments(input: &[u8]) -> bool {
         segment.file.write_all_at(&buf, at).expect("memory");
         end = at + buf.len() as u64;
         // Replay to get the marks for the next header. Recovery reports an unreadable segment later.
-        if replay.segment(&segment, Some(end)).is_err() {
+        if replay.replay_segment(&segment, Some(end)).is_err() {
             break;
         }
     }
@@ -141,18 +143,18 @@ fn segments(input: &[u8]) -> bool {
 /// finds the same.
 fn settled(disk: &Disk, dir: &Path) -> bool {
     let Ok(first) = recover::recover(disk, dir, SEGMENT_BYTES) else { return false };
-    for (gid, (marks, places)) in &first.groups {
+    for (gid, (marks, locations)) in &first.groups {
         for index in marks.first..marks.next() {
-            let location = places.get(index).expect("no entry is missing");
+            let location = locations.get(index).expect("no entry is missing");
             let segment = first.segments.iter().find(|segment| segment.seq == location.seq).expect("its segment");
             let body = segment.read(*gid, location).expect("an entry that was read once");
-            if let Ok(entry) = frame::entry(body) {
+            if let Ok(entry) = frame::decode_entry(body) {
                 assert_eq!(entry.log_id.index, index);
             }
         }
     }
     let second = recover::recover(disk, dir, SEGMENT_BYTES).expect("what was settled is read again");
-    let marks = |of: &Recovered| -> BTreeMap<u32, Marks> {
+    let marks = |of: &RecoveredLog| -> BTreeMap<u32, GroupMarks> {
         of.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect()
     };
     assert_eq!((marks(&first), first.end), (marks(&second), second.end));
@@ -164,7 +166,8 @@ fn settled(disk: &Disk, dir: &Path) -> bool {
 }
 
 fn file(input: &[u8]) -> bool {
-    let (disk, dir) = (Disk::default(), Path::new("log"));
+    let disk = Disk::default();
+    let dir = Path::new("log");
     let mut bytes = input[..input.len().min(SEGMENT_BYTES as usize)].to_vec();
     if bytes.len() < PREAMBLE_BYTES as usize {
         return false;
@@ -311,14 +314,14 @@ mod tests {
         }
     }
 
-    fn record(gid: u32, kind: Kind, body: impl FnOnce(&mut Vec<u8>)) -> ScriptRecord {
+    fn record(gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) -> ScriptRecord {
         let mut bytes = Vec::new();
         body(&mut bytes);
         ScriptRecord { gid, kind: kind as u32, body: bytes }
     }
 
     fn entry(gid: u32, index: u64) -> ScriptRecord {
-        record(gid, Kind::Entry, |buf| {
+        record(gid, RecordKind::Entry, |buf| {
             frame::put_log_id(buf, &log_id(1, index));
             buf.extend_from_slice(&[1, 0xff]);
         })
@@ -327,19 +330,20 @@ mod tests {
     /// Fails if recovery accepts an impossible record, such as one about an entry that does not exist.
     #[test]
     fn any_log_is_read_or_refused() {
-        let batch =
-            |durable: u64| record(frame::NO_GROUP, Kind::Batch, |buf| buf.extend_from_slice(&durable.to_le_bytes()));
+        let batch = |durable: u64| {
+            record(frame::NO_GROUP, RecordKind::Batch, |buf| buf.extend_from_slice(&durable.to_le_bytes()))
+        };
         let of = |records: Vec<ScriptRecord>| ScriptSegment { records, header: None, previous_end: None };
         let first = of(vec![batch(0), entry(1, 0), entry(1, 1), entry(2, 7), entry(1, 2), batch(64), entry(1, 3)]);
         let second = of(vec![
-            record(1, Kind::Truncate, |buf| frame::put_optional_log_id(buf, Some(&log_id(1, 2)))),
+            record(1, RecordKind::Truncate, |buf| frame::put_optional_log_id(buf, Some(&log_id(1, 2)))),
             entry(1, 3),
-            record(1, Kind::Committed, |buf| frame::put_log_id(buf, &log_id(1, 3))),
-            record(1, Kind::Purge, |buf| frame::put_log_id(buf, &log_id(1, 1))),
-            record(2, Kind::Forget, |_| ()),
-            record(2, Kind::Vote, |buf| buf.extend_from_slice(&[1; 17])),
+            record(1, RecordKind::Committed, |buf| frame::put_log_id(buf, &log_id(1, 3))),
+            record(1, RecordKind::Purge, |buf| frame::put_log_id(buf, &log_id(1, 1))),
+            record(2, RecordKind::Forget, |_| ()),
+            record(2, RecordKind::Vote, |buf| buf.extend_from_slice(&[1; 17])),
         ]);
-        let third = of(vec![record(1, Kind::Rewrite, |buf| {
+        let third = of(vec![record(1, RecordKind::Rewrite, |buf| {
             frame::put_log_id(buf, &log_id(1, 2));
             buf.push(0);
         })]);
@@ -353,7 +357,7 @@ mod tests {
     #[test]
     fn a_header_size_beyond_the_log_is_rejected() {
         let mut header = Vec::new();
-        let marks = Marks { last: Some(log_id(1, 1 << 40)), ..Marks::default() };
+        let marks = GroupMarks { last: Some(log_id(1, 1 << 40)), ..GroupMarks::default() };
         MarksRecord::encode_all([(1, &marks)].into_iter(), &mut header);
         let far = ScriptSegment { header: Some(header), ..ScriptSegment::default() };
         let early = ScriptSegment { previous_end: Some(7), ..ScriptSegment::default() };
@@ -366,7 +370,8 @@ mod tests {
     /// Fails if garbage is accepted as a record, or if damage to durable bytes is taken for the end of the log.
     #[test]
     fn any_file_is_read_or_refused() {
-        let (disk, dir) = (Disk::default(), Path::new("log"));
+        let disk = Disk::default();
+        let dir = Path::new("log");
         let spare = dir.join("spare");
         let space = disk.create(&spare, SEGMENT_BYTES).unwrap();
         let (segment, begin) = Segment::create(&disk, dir, (spare, space), 1, 0, std::iter::empty()).unwrap();
@@ -380,7 +385,7 @@ mod tests {
         let crc = crc.finalize();
         let seed = Hasher::new_with_initial(crc);
         bytes.truncate(PREAMBLE_BYTES as usize);
-        put(&mut bytes, &seed, frame::NO_GROUP, Kind::Header as u8, &[]);
+        put(&mut bytes, &seed, frame::NO_GROUP, RecordKind::Header as u8, &[]);
         for one in [entry(1, 0), entry(1, 1), entry(2, 0)] {
             put(&mut bytes, &seed, one.gid, one.kind as u8, &one.body);
         }

@@ -5,9 +5,9 @@ use crc32fast::Hasher;
 use openraft::EntryPayload;
 use openraft::impls::leader_id_std::LeaderId;
 
-use super::frame::{self, FRAME_HEAD_BYTES, Kind, NO_GROUP, Record};
+use super::frame::{self, FRAME_HEAD_BYTES, NO_GROUP, Record, RecordKind};
 use super::io::{FileIo, LogIo};
-use super::marks::{Marks, MarksRecord};
+use super::marks::{GroupMarks, MarksRecord};
 use super::segment::{PREAMBLE_BYTES, Segment, file_name};
 use super::{Entry, Vote};
 use crate::golden::{area, membership};
@@ -17,9 +17,11 @@ fn vote() -> Vote {
     Vote { leader_id: LeaderId { term: 7, voted_for: 9 << 32 | 1 }, committed: true }
 }
 
-fn marks() -> Marks {
-    let (committed, purged, last) = (Some(log_id(7, 40)), Some(log_id(6, 30)), Some(log_id(7, 41)));
-    Marks { vote: Some(vote()), committed, purged, last, first: 31 }
+fn marks() -> GroupMarks {
+    let committed = Some(log_id(7, 40));
+    let purged = Some(log_id(6, 30));
+    let last = Some(log_id(7, 41));
+    GroupMarks { vote: Some(vote()), committed, purged, last, first: 31 }
 }
 
 fn entries() -> [(&'static str, Entry); 3] {
@@ -41,7 +43,7 @@ fn entries() -> [(&'static str, Entry); 3] {
 fn records_are_read_and_written_the_same() {
     let mut golden = area("log");
     let seed = Hasher::new_with_initial(0x0123_4567);
-    let mut check = |name: &str, gid: u32, kind: Kind, record: Option<Record>, body: &dyn Fn(&mut Vec<u8>)| {
+    let mut check = |name: &str, gid: u32, kind: RecordKind, record: Option<Record>, body: &dyn Fn(&mut Vec<u8>)| {
         let mut today = Vec::new();
         frame::put(&mut today, &seed, gid, kind, body);
         let kept = golden.bytes(name, &today);
@@ -54,34 +56,34 @@ fn records_are_read_and_written_the_same() {
     };
     for (name, entry) in entries() {
         for (kind, record) in
-            [(Kind::Entry, Record::Entry(entry.log_id)), (Kind::Rewrite, Record::Rewrite(entry.log_id))]
+            [(RecordKind::Entry, Record::Entry(entry.log_id)), (RecordKind::Rewrite, Record::Rewrite(entry.log_id))]
         {
-            let name = if kind == Kind::Entry { name.to_owned() } else { format!("rewrite-{name}") };
+            let name = if kind == RecordKind::Entry { name.to_owned() } else { format!("rewrite-{name}") };
             let kept = check(&name, 5, kind, Some(record), &|buf| frame::put_entry(buf, &entry));
-            let back = frame::entry(Bytes::from(kept).slice(FRAME_HEAD_BYTES..)).unwrap();
+            let back = frame::decode_entry(Bytes::from(kept).slice(FRAME_HEAD_BYTES..)).unwrap();
             assert_eq!(back, entry, "{name}");
         }
     }
     let id = log_id(7, 41);
     let body = |buf: &mut Vec<u8>| buf.extend_from_slice(&0x1234u64.to_le_bytes());
-    check("batch", NO_GROUP, Kind::Batch, Some(Record::Batch(0x1234)), &body);
-    let groups = vec![(5, marks()), (6, Marks::default())];
+    check("batch", NO_GROUP, RecordKind::Batch, Some(Record::Batch(0x1234)), &body);
+    let groups = vec![(5, marks()), (6, GroupMarks::default())];
     let all = groups.clone();
-    check("header", NO_GROUP, Kind::Header, Some(Record::Header(groups)), &|buf| {
+    check("header", NO_GROUP, RecordKind::Header, Some(Record::Header(groups)), &|buf| {
         MarksRecord::encode_all(all.iter().map(|(gid, marks)| (*gid, marks)), buf);
     });
-    check("vote", 5, Kind::Vote, Some(Record::Vote(vote())), &|buf| frame::put_vote(buf, &vote()));
-    check("truncate", 5, Kind::Truncate, Some(Record::Truncate(Some(id))), &|buf| {
+    check("vote", 5, RecordKind::Vote, Some(Record::Vote(vote())), &|buf| frame::put_vote(buf, &vote()));
+    check("truncate", 5, RecordKind::Truncate, Some(Record::Truncate(Some(id))), &|buf| {
         frame::put_optional_log_id(buf, Some(&id));
     });
-    check("truncate-all", 5, Kind::Truncate, Some(Record::Truncate(None)), &|buf| {
+    check("truncate-all", 5, RecordKind::Truncate, Some(Record::Truncate(None)), &|buf| {
         frame::put_optional_log_id(buf, None)
     });
-    check("purge", 5, Kind::Purge, Some(Record::Purge(id)), &|buf| frame::put_log_id(buf, &id));
-    check("committed", 5, Kind::Committed, Some(Record::Committed(Some(id))), &|buf| {
+    check("purge", 5, RecordKind::Purge, Some(Record::Purge(id)), &|buf| frame::put_log_id(buf, &id));
+    check("committed", 5, RecordKind::Committed, Some(Record::Committed(Some(id))), &|buf| {
         frame::put_optional_log_id(buf, Some(&id));
     });
-    check("forget", 5, Kind::Forget, Some(Record::Forget), &|_| ());
+    check("forget", 5, RecordKind::Forget, Some(Record::Forget), &|_| ());
     golden.done();
 }
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use openraft::EntryPayload;
 
-use super::marks::Marks;
-use super::segment::Location;
+use super::marks::GroupMarks;
+use super::segment::RecordLocation;
 use super::{Entry, LogId};
 
 /// Live entries of a group in one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Pin {
+pub struct SegmentUsage {
     pub entries: u64,
     /// Total size of their records.
     pub bytes: u64,
@@ -18,44 +18,50 @@ pub struct Pin {
 
 /// The locations of a group's live entries, by index. Each takes twelve bytes.
 #[derive(Debug, Default)]
-pub struct Locations {
+pub struct EntryLocations {
     first: u64,
-    places: VecDeque<Location>,
-    pins: BTreeMap<u32, Pin>,
+    by_index: VecDeque<RecordLocation>,
+    usage_by_segment: BTreeMap<u32, SegmentUsage>,
 }
 
-impl Locations {
+impl EntryLocations {
     /// Creates the entries `first..next`, all without a location.
-    pub fn unknown(first: u64, next: u64) -> Locations {
+    pub fn unwritten(first: u64, next: u64) -> EntryLocations {
         let count = usize::try_from(next.saturating_sub(first)).unwrap_or(usize::MAX);
-        Locations { first, places: std::iter::repeat_n(Location::NOWHERE, count).collect(), pins: BTreeMap::new() }
+        EntryLocations {
+            first,
+            by_index: std::iter::repeat_n(RecordLocation::UNWRITTEN, count).collect(),
+            usage_by_segment: BTreeMap::new(),
+        }
     }
 
     /// Returns the index after the last entry.
     pub fn next(&self) -> u64 {
-        self.first + self.places.len() as u64
+        self.first + self.by_index.len() as u64
     }
 
     /// Returns the location of entry `index`, or `None` if there is no such entry.
-    pub fn get(&self, index: u64) -> Option<Location> {
-        self.places.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
+    pub fn get(&self, index: u64) -> Option<RecordLocation> {
+        self.by_index.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
     }
 
     /// Appends an entry at `location`. The first entry may have any index.
-    pub fn push(&mut self, index: u64, location: Location) {
-        if self.places.is_empty() {
+    pub fn push(&mut self, index: u64, location: RecordLocation) {
+        if self.by_index.is_empty() {
             self.first = index;
         }
         assert_eq!(index, self.next(), "entries are consecutive");
-        self.places.push_back(location);
+        self.by_index.push_back(location);
         self.pin(location);
     }
 
     /// Moves entry `index` to `location`.
-    pub fn set(&mut self, index: u64, location: Location) {
-        let Some(at) = index.checked_sub(self.first).and_then(|at| usize::try_from(at).ok()) else { return };
-        let Some(place) = self.places.get_mut(at) else { return };
-        let old = std::mem::replace(place, location);
+    pub fn set(&mut self, index: u64, location: RecordLocation) {
+        let Some(position) = index.checked_sub(self.first).and_then(|position| usize::try_from(position).ok()) else {
+            return;
+        };
+        let Some(stored) = self.by_index.get_mut(position) else { return };
+        let old = std::mem::replace(stored, location);
         self.unpin(old);
         self.pin(location);
     }
@@ -63,47 +69,47 @@ impl Locations {
     /// Keeps only the entries `first..next`.
     pub fn trim(&mut self, first: u64, next: u64) {
         while self.first < first {
-            let Some(place) = self.places.pop_front() else { break };
+            let Some(location) = self.by_index.pop_front() else { break };
             self.first += 1;
-            self.unpin(place);
+            self.unpin(location);
         }
         while self.next() > next {
-            let Some(place) = self.places.pop_back() else { break };
-            self.unpin(place);
+            let Some(location) = self.by_index.pop_back() else { break };
+            self.unpin(location);
         }
-        if self.places.is_empty() {
+        if self.by_index.is_empty() {
             self.first = first;
         }
     }
 
     /// Returns the count and size of live entries per segment.
-    pub fn pins(&self) -> &BTreeMap<u32, Pin> {
-        &self.pins
+    pub fn usage_by_segment(&self) -> &BTreeMap<u32, SegmentUsage> {
+        &self.usage_by_segment
     }
 
     /// Returns the live entries in segment `seq`.
-    pub fn in_segment(&self, seq: u32) -> Vec<(u64, Location)> {
-        let wanted = self.pins.get(&seq).map_or(0, |pin| pin.entries);
-        let all = (self.first..).zip(self.places.iter().copied());
-        all.filter(|(_, place)| place.seq == seq).take(usize::try_from(wanted).unwrap_or(usize::MAX)).collect()
+    pub fn in_segment(&self, seq: u32) -> Vec<(u64, RecordLocation)> {
+        let count = self.usage_by_segment.get(&seq).map_or(0, |usage| usage.entries);
+        let all = (self.first..).zip(self.by_index.iter().copied());
+        all.filter(|(_, location)| location.seq == seq).take(usize::try_from(count).unwrap_or(usize::MAX)).collect()
     }
 
-    fn pin(&mut self, place: Location) {
-        if place != Location::NOWHERE {
-            let pin = self.pins.entry(place.seq).or_default();
-            pin.entries += 1;
-            pin.bytes += u64::from(place.bytes);
+    fn pin(&mut self, location: RecordLocation) {
+        if location != RecordLocation::UNWRITTEN {
+            let usage = self.usage_by_segment.entry(location.seq).or_default();
+            usage.entries += 1;
+            usage.bytes += u64::from(location.bytes);
         }
     }
 
-    fn unpin(&mut self, place: Location) {
-        if place != Location::NOWHERE
-            && let Some(pin) = self.pins.get_mut(&place.seq)
+    fn unpin(&mut self, location: RecordLocation) {
+        if location != RecordLocation::UNWRITTEN
+            && let Some(usage) = self.usage_by_segment.get_mut(&location.seq)
         {
-            pin.entries -= 1;
-            pin.bytes -= u64::from(place.bytes);
-            if pin.entries == 0 {
-                self.pins.remove(&place.seq);
+            usage.entries -= 1;
+            usage.bytes -= u64::from(location.bytes);
+            if usage.entries == 0 {
+                self.usage_by_segment.remove(&location.seq);
             }
         }
     }
@@ -111,9 +117,9 @@ impl Locations {
 
 /// The state of a group that readers see. It includes changes that are still queued for the disk.
 #[derive(Debug, Default)]
-pub struct State {
-    pub marks: Marks,
-    pub places: Locations,
+pub struct GroupState {
+    pub marks: GroupMarks,
+    pub locations: EntryLocations,
     /// The newest entries, up to the last one.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
@@ -121,18 +127,18 @@ pub struct State {
     durable_next: u64,
 }
 
-impl State {
+impl GroupState {
     /// Creates the state after recovery: every entry is durable and the cache is empty.
-    pub fn recovered(marks: Marks, places: Locations) -> State {
-        let durable_next = places.next();
-        State { marks, places, durable_next, ..State::default() }
+    pub fn recovered(marks: GroupMarks, locations: EntryLocations) -> GroupState {
+        let durable_next = locations.next();
+        GroupState { marks, locations, durable_next, ..GroupState::default() }
     }
 
-    /// Appends entries, which the caller has checked with [`Marks::append`].
-    pub fn append(&mut self, marks: Marks, entries: impl Iterator<Item = Entry>) {
+    /// Appends entries, which the caller has checked with [`GroupMarks::append`].
+    pub fn append(&mut self, marks: GroupMarks, entries: impl Iterator<Item = Entry>) {
         self.marks = marks;
         for entry in entries {
-            self.places.push(entry.log_id.index, Location::NOWHERE);
+            self.locations.push(entry.log_id.index, RecordLocation::UNWRITTEN);
             self.cache_bytes += entry_bytes(&entry);
             self.cache.push_back(entry);
         }
@@ -140,12 +146,13 @@ impl State {
 
     /// Drops the entries that a truncation or purge has removed from the marks.
     pub fn trim(&mut self) {
-        let (first, next) = (self.marks.first, self.marks.next());
-        self.places.trim(first, next);
-        while self.cache.front().is_some_and(|e| e.log_id.index < first) {
+        let first = self.marks.first;
+        let next = self.marks.next();
+        self.locations.trim(first, next);
+        while self.cache.front().is_some_and(|entry| entry.log_id.index < first) {
             self.evict_front();
         }
-        while self.cache.back().is_some_and(|e| e.log_id.index >= next) {
+        while self.cache.back().is_some_and(|entry| entry.log_id.index >= next) {
             let entry = self.cache.pop_back().expect("looked at");
             self.cache_bytes -= entry_bytes(&entry);
         }
@@ -155,16 +162,16 @@ impl State {
     /// Records that entry `id` is durable at `location`.
     ///
     /// Does nothing if another entry replaced it during the write. That entry gets its own record.
-    pub fn written(&mut self, id: LogId, location: Location) {
+    pub fn record_written(&mut self, id: LogId, location: RecordLocation) {
         if self.cached(id.index).is_some_and(|entry| entry.log_id == id) {
-            self.places.set(id.index, location);
+            self.locations.set(id.index, location);
             self.durable_next = self.durable_next.max(id.index + 1);
         }
     }
 
     /// Returns the first cached index. All later entries are cached too.
     pub fn cache_first(&self) -> u64 {
-        self.cache.front().map_or(self.marks.next(), |e| e.log_id.index)
+        self.cache.front().map_or(self.marks.next(), |entry| entry.log_id.index)
     }
 
     /// Returns the entry if it is cached.
@@ -184,10 +191,30 @@ impl State {
         let committed_next = self.marks.committed.map_or(0, |id| id.index + 1);
         let limit = if even_uncommitted { self.durable_next } else { self.durable_next.min(committed_next) };
         let before = self.cache_bytes;
-        while before - self.cache_bytes < bytes && self.cache.front().is_some_and(|e| e.log_id.index < limit) {
+        while before - self.cache_bytes < bytes && self.cache.front().is_some_and(|entry| entry.log_id.index < limit) {
             self.evict_front();
         }
         before - self.cache_bytes
+    }
+
+    /// Panics unless the first four [invariants](super#invariants) of the log hold.
+    pub fn check_invariants(&self) {
+        let live = self.marks.first..self.marks.next();
+        assert_eq!(self.locations.first..self.locations.next(), live, "indexes with a location");
+
+        let mut recounted = EntryLocations::default();
+        for (index, location) in live.clone().zip(&self.locations.by_index) {
+            assert!(
+                *location != RecordLocation::UNWRITTEN || self.cached(index).is_some(),
+                "entry {index} is unreadable"
+            );
+            recounted.pin(*location);
+        }
+        assert_eq!(self.locations.usage_by_segment, recounted.usage_by_segment, "usage of segments");
+
+        let cached = self.cache.iter().map(|entry| entry.log_id.index);
+        assert!(cached.eq(self.cache_first().max(live.start)..live.end), "the cache is not the end of {live:?}");
+        assert_eq!(self.cache_bytes, self.cache.iter().map(entry_bytes).sum::<usize>(), "size of the cache");
     }
 
     fn evict_front(&mut self) {
@@ -203,8 +230,42 @@ pub fn entry_bytes(entry: &Entry) -> usize {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => payload.0.len(),
         EntryPayload::Membership(members) => {
-            members.nodes().map(|(_, m)| 64 + m.endpoint.len() + m.peer_endpoint.len()).sum()
+            members.nodes().map(|(_, member)| 64 + member.endpoint.len() + member.peer_endpoint.len()).sum()
         }
     };
     payload + 96
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use super::*;
+    use crate::types::log_id;
+
+    /// Returns a group with the cached entries 1 to 3, of which only the first is written.
+    fn three_entries() -> GroupState {
+        let mut state = GroupState::default();
+        let marks = GroupMarks { first: 1, last: Some(log_id(1, 3)), ..GroupMarks::default() };
+        state.append(marks, (1..=3).map(|index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }));
+        state.record_written(log_id(1, 1), RecordLocation { seq: 1, offset: 100, bytes: 30 });
+        state
+    }
+
+    #[test]
+    fn the_check_finds_each_broken_invariant() {
+        three_entries().check_invariants();
+        let assert_found = |expected: &str, damage: fn(&mut GroupState)| {
+            let mut state = three_entries();
+            damage(&mut state);
+            let panic = catch_unwind(AssertUnwindSafe(|| state.check_invariants())).expect_err(expected);
+            let message = panic.downcast_ref::<String>().expect("a formatted message");
+            assert!(message.contains(expected), "{message}");
+        };
+        assert_found("indexes with a location", |state| state.marks.first = 2);
+        assert_found("usage of segments", |state| state.locations.usage_by_segment.clear());
+        assert_found("not the end of 1..4", |state| state.cache.swap(1, 2));
+        assert_found("size of the cache", |state| state.cache_bytes += 1);
+        assert_found("entry 2 is unreadable", |state| state.cache.clear());
+    }
 }

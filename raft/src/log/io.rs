@@ -59,12 +59,12 @@ impl LogIo for FileIo {
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
         // Sync every MiB. Otherwise the log's next sync could wait for 64 MiB of dirty pages.
-        let mut at = 0;
-        while at < bytes {
-            let part = ZEROS.len().min(usize::try_from(bytes - at).unwrap_or(usize::MAX));
-            FileExt::write_all_at(&file, &ZEROS[..part], at)?;
+        let mut offset = 0;
+        while offset < bytes {
+            let chunk_bytes = ZEROS.len().min(usize::try_from(bytes - offset).unwrap_or(usize::MAX));
+            FileExt::write_all_at(&file, &ZEROS[..chunk_bytes], offset)?;
             file.sync_data()?;
-            at += part as u64;
+            offset += chunk_bytes as u64;
         }
         file.sync_all()?;
         Ok(Box::new(file))

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The longest time for which a finished write describes the disk.
+/// A finished write counts as the current latency for as long as it took, but at most for this long.
 const REMEMBERED_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Default)]

@@ -10,7 +10,7 @@ use super::{LogId, Vote};
 
 /// Positions of one group at one point of the log.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Marks {
+pub struct GroupMarks {
     /// Last saved vote.
     pub vote: Option<Vote>,
     /// Last saved commit mark.
@@ -23,7 +23,7 @@ pub struct Marks {
     pub first: u64,
 }
 
-impl Marks {
+impl GroupMarks {
     /// Returns the index after the last entry.
     pub fn next(&self) -> u64 {
         self.last.map_or(self.first, |id| id.index + 1)
@@ -52,7 +52,7 @@ impl Marks {
 
     /// Removes the entries up to `upto`, which may be beyond the last entry.
     pub fn purge(&mut self, upto: LogId) {
-        if self.purged.is_some_and(|p| p.index >= upto.index) {
+        if self.purged.is_some_and(|purged| purged.index >= upto.index) {
             return;
         }
         self.purged = Some(upto);
@@ -65,7 +65,7 @@ impl Marks {
     }
 }
 
-/// The stored form of [`Marks`].
+/// The stored form of [`GroupMarks`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MarksRecord {
     #[prost(uint32, tag = "1")]
@@ -108,14 +108,14 @@ struct HeaderRecord {
 
 impl MarksRecord {
     /// Writes the marks of all groups.
-    pub fn encode_all<'a>(groups: impl Iterator<Item = (u32, &'a Marks)>, buf: &mut Vec<u8>) {
+    pub fn encode_all<'a>(groups: impl Iterator<Item = (u32, &'a GroupMarks)>, buf: &mut Vec<u8>) {
         let log_id = |id: LogId| LogIdRecord { term: id.leader_id.term, index: id.index };
         let groups = groups.map(|(gid, marks)| MarksRecord {
             gid,
-            vote: marks.vote.map(|v| VoteRecord {
-                term: v.leader_id.term,
-                node: v.leader_id.voted_for,
-                committed: v.committed,
+            vote: marks.vote.map(|vote| VoteRecord {
+                term: vote.leader_id.term,
+                node: vote.leader_id.voted_for,
+                committed: vote.committed,
             }),
             committed: marks.committed.map(log_id),
             purged: marks.purged.map(log_id),
@@ -126,25 +126,26 @@ impl MarksRecord {
     }
 
     /// Reads what [`encode_all`](Self::encode_all) wrote.
-    pub fn decode_all(bytes: &[u8]) -> Result<Vec<(u32, Marks)>, String> {
+    pub fn decode_all(bytes: &[u8]) -> Result<Vec<(u32, GroupMarks)>, String> {
         let log_id = |id: LogIdRecord| crate::types::log_id(id.term, id.index);
         let header = HeaderRecord::decode(bytes).map_err(|e| format!("header: {e}"))?;
-        let mut ids = header.groups.iter().flat_map(|g| [g.committed, g.purged, g.last]).flatten();
+        let mut ids = header.groups.iter().flat_map(|group| [group.committed, group.purged, group.last]).flatten();
         if ids.any(|id| id.index == u64::MAX) {
             return Err("header: an index is out of range".to_owned());
         }
-        let groups = header.groups.into_iter().map(|g| {
-            let vote = g
-                .vote
-                .map(|v| Vote { leader_id: LeaderId { term: v.term, voted_for: v.node }, committed: v.committed });
-            let marks = Marks {
+        let groups = header.groups.into_iter().map(|group| {
+            let vote = group.vote.map(|vote| Vote {
+                leader_id: LeaderId { term: vote.term, voted_for: vote.node },
+                committed: vote.committed,
+            });
+            let marks = GroupMarks {
                 vote,
-                committed: g.committed.map(log_id),
-                purged: g.purged.map(log_id),
-                last: g.last.map(log_id),
-                first: g.first,
+                committed: group.committed.map(log_id),
+                purged: group.purged.map(log_id),
+                last: group.last.map(log_id),
+                first: group.first,
             };
-            (g.gid, marks)
+            (group.gid, marks)
         });
         Ok(groups.collect())
     }
@@ -160,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_hole_is_refused_and_a_start_anywhere_is_not() {
-        let mut marks = Marks::default();
+        let mut marks = GroupMarks::default();
         marks.append(id(1, 5)).expect("first entry");
         assert_eq!(marks.first, 5);
         assert!(marks.append(id(1, 7)).is_err());
@@ -170,7 +171,7 @@ mod tests {
 
     #[test]
     fn purge_beyond_the_end_moves_the_end() {
-        let mut marks = Marks::default();
+        let mut marks = GroupMarks::default();
         marks.append(id(1, 1)).expect("entry");
         marks.purge(id(2, 9));
         assert_eq!((marks.first, marks.last, marks.purged), (10, Some(id(2, 9)), Some(id(2, 9))));
@@ -182,7 +183,7 @@ mod tests {
 
     #[test]
     fn truncate_stops_at_the_purged_end() {
-        let mut marks = Marks::default();
+        let mut marks = GroupMarks::default();
         for index in 1..=9 {
             marks.append(id(1, index)).expect("entry");
         }
@@ -197,20 +198,23 @@ mod tests {
 
     #[test]
     fn marks_survive_a_round_trip() {
-        let mut marks = Marks {
+        let mut marks = GroupMarks {
             vote: Some(Vote { leader_id: LeaderId { term: 7, voted_for: 1 << 40 }, committed: true }),
-            ..Marks::default()
+            ..GroupMarks::default()
         };
         marks.purge(id(3, u64::MAX - 1));
         let mut buf = Vec::new();
-        MarksRecord::encode_all([(9, &marks), (u32::MAX - 1, &Marks::default())].into_iter(), &mut buf);
-        assert_eq!(MarksRecord::decode_all(&buf).expect("decodes"), vec![(9, marks), (u32::MAX - 1, Marks::default())]);
+        MarksRecord::encode_all([(9, &marks), (u32::MAX - 1, &GroupMarks::default())].into_iter(), &mut buf);
+        assert_eq!(
+            MarksRecord::decode_all(&buf).expect("decodes"),
+            vec![(9, marks), (u32::MAX - 1, GroupMarks::default())]
+        );
     }
 
     /// Fails if an index is accepted whose successor overflows.
     #[test]
     fn no_entry_has_the_maximum_index() {
-        let marks = Marks { last: Some(id(1, u64::MAX)), ..Marks::default() };
+        let marks = GroupMarks { last: Some(id(1, u64::MAX)), ..GroupMarks::default() };
         let mut buf = Vec::new();
         MarksRecord::encode_all([(9, &marks)].into_iter(), &mut buf);
         assert!(MarksRecord::decode_all(&buf).is_err());

@@ -54,11 +54,11 @@ pub fn encode(membership: &Membership, buf: &mut Vec<u8>) {
 /// Reads what [`encode`] wrote.
 pub fn decode(bytes: &[u8]) -> Result<Membership, String> {
     let record = MembershipRecord::decode(bytes).map_err(|e| format!("membership: {e}"))?;
-    let configs: Vec<BTreeSet<u64>> = record.configs.into_iter().map(|c| c.ids.into_iter().collect()).collect();
-    let members = record
-        .replicas
-        .into_iter()
-        .map(|r| (r.id, Member { node: r.node, endpoint: r.endpoint, peer_endpoint: r.peer_endpoint }));
+    let configs: Vec<BTreeSet<u64>> =
+        record.configs.into_iter().map(|voters| voters.ids.into_iter().collect()).collect();
+    let members = record.replicas.into_iter().map(|replica| {
+        (replica.id, Member { node: replica.node, endpoint: replica.endpoint, peer_endpoint: replica.peer_endpoint })
+    });
     Membership::new(configs, members.collect::<BTreeMap<_, _>>()).map_err(|e| format!("membership: {e}"))
 }
 

@@ -28,16 +28,16 @@ pub fn describe() {
 }
 
 /// The metrics of writes, which are too frequent to look them up each time.
-pub(super) struct Writes {
+pub(super) struct WriteMetrics {
     batch_bytes: Histogram,
     bytes: Counter,
     batch_requests: Histogram,
     sync_seconds: Histogram,
 }
 
-impl Writes {
-    pub(super) fn new() -> Writes {
-        Writes {
+impl WriteMetrics {
+    pub(super) fn new() -> WriteMetrics {
+        WriteMetrics {
             batch_bytes: histogram!(BATCH_BYTES),
             bytes: counter!(BYTES),
             batch_requests: histogram!(BATCH_REQUESTS),

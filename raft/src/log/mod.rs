@@ -1,5 +1,38 @@
-//! The Raft log of a node, shared by all its groups. One thread writes it, and one sync covers all waiting requests
-//! (group commit).
+//! The Raft log of a node, shared by all its groups.
+//!
+//! A group must sync each entry before it acknowledges it. With a file per group, a node with 64 busy groups would need
+//! 64 syncs where one is enough. So all groups append to the same file. One thread writes it, and one sync covers all
+//! waiting requests (group commit).
+//!
+//! The price is that the groups' entries are mixed, while each group purges at its own pace:
+//!
+//! ```text
+//!  segment 7            segment 8            segment 9, being written
+//! | A1 B1 A2 A3 |      | A4 B2 A5 A6 |      | A7 purge(A, up to 6) B3 ...
+//! ```
+//!
+//! Group A needs only A7, but B1 and B2 keep both old files. Segments are deleted oldest first. Segment 7 can go when B
+//! purges B1, or when the writer has copied B1 to the end of the log.
+//!
+//! # Terms
+//!
+//! - A **segment** is one file of the log. It is **sealed** once the writer has moved on to the next one.
+//! - An entry is **live** until its group purges, truncates or forgets it. A live entry **pins** its segment.
+//! - The **marks** of a group are its vote, and the positions of its first, last, committed and purged entries.
+//! - A `gid` is a group's id in the log. Each replica that a node creates gets a new one.
+//! - A **torn** write is one of which only a part reached the disk before a crash.
+//!
+//! # Invariants
+//!
+//! These hold whenever a group's lock is free. Tests call [`GroupLog::check_invariants`] after their steps.
+//!
+//! 1. A group has one location for each index from its first entry to its last. It may still be "unwritten".
+//! 2. Its usage of each segment is the sum of the entries that it has there.
+//! 3. Its cache holds its newest entries without a gap, and knows their size.
+//! 4. Each live entry is cached or written, so it can be read.
+//! 5. Each pinned segment is still part of the log.
+//!
+//! # Parts
 //!
 //! - A [`Log`] is a directory of segment files (`segment`). A record (`frame`) is a vote, an entry, a truncation, a
 //!   purge or a commit mark of one group. Each segment's header repeats the marks (`marks`) of all groups, so that
@@ -47,11 +80,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use self::group::State;
+use self::group::GroupState;
 use self::latency::WriteLatency;
-use self::queue::Queue;
+use self::queue::WriteQueue;
 use self::segment::Segment;
-use self::spare::Spares;
+use self::spare::SpareFiles;
 use self::writer::Writer;
 use crate::types::{Entry, LogId, Vote};
 
@@ -113,14 +146,14 @@ impl LogConfig {
 }
 
 /// Returns whether `dir` contains a segment.
-pub(crate) fn is_in(dir: &Path) -> std::io::Result<bool> {
+pub(crate) fn has_segments(dir: &Path) -> std::io::Result<bool> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(false),
         Err(e) => return Err(e),
     };
     let names: Vec<_> = entries.map(|entry| entry.map(|e| e.file_name())).collect::<Result<_, _>>()?;
-    Ok(names.iter().any(|name| segment::seq_of(Path::new(name)).is_some()))
+    Ok(names.iter().any(|name| segment::parse_file_name(Path::new(name)).is_some()))
 }
 
 /// Current statistics of a log.
@@ -140,7 +173,7 @@ pub struct Stats {
 /// The log of a node. Dropping it writes and syncs the queued requests and waits for that. A remaining [`GroupLog`] can
 /// then read but not write.
 pub struct Log {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLog>,
     writer: Option<JoinHandle<()>>,
     /// Released after the writer has ended.
     _lock: Box<dyn Any + Send + Sync>,
@@ -158,28 +191,28 @@ impl Log {
         io.list(dir).map_err(Error::io("list", dir))?;
         let lock = io.lock(dir).map_err(Error::io("lock", dir))?.ok_or_else(|| Error::InUse { dir: dir.to_owned() })?;
 
-        let found = recover::recover(&*io, dir, config.segment_bytes)?;
-        let mut spares = Spares::new(io.clone(), dir, config.segment_bytes, found.spare);
-        let (mut segments, mut end) = (found.segments, found.end);
+        let recovered = recover::recover(&*io, dir, config.segment_bytes)?;
+        let mut spares = SpareFiles::new(io.clone(), dir, config.segment_bytes, recovered.spare);
+        let mut segments = recovered.segments;
+        let mut end = recovered.end;
         if segments.is_empty() {
-            let (first, begin) = Segment::create(&*io, dir, spares.take()?, 1, 0, std::iter::empty())?;
+            let (first, header_end) = Segment::create(&*io, dir, spares.take()?, 1, 0, std::iter::empty())?;
             segments.push(first);
-            end = begin;
+            end = header_end;
         }
         metrics::segments(segments.len());
-        let marks = found.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect();
-        let groups = found
-            .groups
-            .into_iter()
-            .map(|(gid, (marks, places))| (gid, Arc::new(Group { state: State::recovered(marks, places).into() })));
-        let shared = Arc::new(Shared {
+        let marks = recovered.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect();
+        let groups = recovered.groups.into_iter().map(|(gid, (marks, locations))| {
+            (gid, Arc::new(LockedGroup { state: GroupState::recovered(marks, locations).into() }))
+        });
+        let shared = Arc::new(SharedLog {
             dir: dir.to_owned(),
             io,
-            queue: Queue::new(config.queue_bytes),
+            queue: WriteQueue::new(config.queue_bytes),
             config,
             groups: Mutex::new(groups.collect()),
-            segments: Mutex::new(segments.into_iter().map(|s| (s.seq, Arc::new(s))).collect()),
-            fresh: AtomicU32::new(0),
+            segments: Mutex::new(segments.into_iter().map(|segment| (segment.seq, Arc::new(segment))).collect()),
+            first_scrubbed_seq: AtomicU32::new(0),
             cached_bytes: AtomicUsize::new(0),
             write_latency: Mutex::default(),
             failed: watch::Sender::new(None),
@@ -205,7 +238,7 @@ impl Log {
     /// Returns the groups that have any state in the log, in ascending order.
     pub fn group_ids(&self) -> Vec<u32> {
         let groups = self.shared.groups();
-        groups.into_iter().filter(|(_, g)| g.lock().marks != Default::default()).map(|(gid, _)| gid).collect()
+        groups.into_iter().filter(|(_, group)| group.lock().marks != Default::default()).map(|(gid, _)| gid).collect()
     }
 
     /// Returns the vote and the last entry of each group that has a vote.
@@ -217,13 +250,14 @@ impl Log {
     pub fn stats(&self) -> Stats {
         let (segments, bytes) = {
             let segments = self.shared.segments.lock();
-            (segments.len(), segments.values().map(|s| s.bytes).sum())
+            (segments.len(), segments.values().map(|segment| segment.bytes).sum())
         };
-        let pinned = |g: &Group| g.lock().places.pins().values().map(|pin| pin.bytes).sum();
+        let pinned =
+            |group: &LockedGroup| group.lock().locations.usage_by_segment().values().map(|usage| usage.bytes).sum();
         Stats {
             segments,
             bytes,
-            pinned_bytes: self.shared.groups().into_iter().map(|(gid, g)| (gid, pinned(&g))).collect(),
+            pinned_bytes: self.shared.groups().into_iter().map(|(gid, group)| (gid, pinned(&group))).collect(),
             cached_bytes: self.shared.cached_bytes.load(Ordering::Relaxed),
             queued_bytes: self.shared.queue.bytes(),
         }
@@ -258,45 +292,46 @@ impl fmt::Debug for Log {
 }
 
 /// The state shared by the writer and the groups' handles.
-struct Shared {
+struct SharedLog {
     dir: PathBuf,
     io: Arc<dyn LogIo>,
     config: LogConfig,
-    queue: Queue,
-    groups: Mutex<BTreeMap<u32, Arc<Group>>>,
+    queue: WriteQueue,
+    groups: Mutex<BTreeMap<u32, Arc<LockedGroup>>>,
     segments: Mutex<BTreeMap<u32, Arc<Segment>>>,
-    /// The segment with which the last scrub continued the log, or 0.
-    fresh: AtomicU32,
+    /// The segment that the last scrub began, or 0. Earlier ones may hold erased data, so they are never recycled.
+    first_scrubbed_seq: AtomicU32,
     cached_bytes: AtomicUsize,
     write_latency: Mutex<WriteLatency>,
     failed: watch::Sender<Option<Arc<Error>>>,
 }
 
-impl Shared {
-    fn group(&self, gid: u32) -> Arc<Group> {
+impl SharedLog {
+    fn group(&self, gid: u32) -> Arc<LockedGroup> {
         let mut groups = self.groups.lock();
-        groups.entry(gid).or_insert_with(|| Arc::new(Group { state: Default::default() })).clone()
+        groups.entry(gid).or_insert_with(|| Arc::new(LockedGroup { state: Default::default() })).clone()
     }
 
-    fn groups(&self) -> BTreeMap<u32, Arc<Group>> {
+    fn groups(&self) -> BTreeMap<u32, Arc<LockedGroup>> {
         self.groups.lock().clone()
     }
 }
 
 /// One group's state. Requests are queued under this lock, so they reach the disk in the order of the changes in
 /// memory.
-struct Group {
+struct LockedGroup {
     /// The lock of the standard library, because it is poisoned if a change panics halfway.
-    state: std::sync::Mutex<State>,
+    state: std::sync::Mutex<GroupState>,
 }
 
-impl Group {
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+impl LockedGroup {
+    fn lock(&self) -> std::sync::MutexGuard<'_, GroupState> {
         self.state.lock().expect("a change of a group's log panicked halfway")
     }
 }
 
-struct WriterGuard(Arc<Shared>);
+/// Fails the log and releases all waiters if the writer thread panics.
+struct WriterGuard(Arc<SharedLog>);
 
 impl Drop for WriterGuard {
     fn drop(&mut self) {

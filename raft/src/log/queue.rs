@@ -16,14 +16,14 @@ use crate::error::log::Error;
 use crate::types::TypeConfig;
 
 /// Reports whether a request became durable.
-pub type Done = oneshot::Sender<io::Result<()>>;
+pub type ReplySender = oneshot::Sender<io::Result<()>>;
 
 /// An operation on one group's log.
-pub enum Op {
+pub enum WriteOp {
     /// Append entries, sync and reply.
     Append(Vec<Entry>, IOFlushed<TypeConfig>),
     /// Save a vote, sync and reply.
-    Vote(Vote, Done),
+    Vote(Vote, ReplySender),
     /// Drop entries after this one.
     Truncate(Option<LogId>),
     /// Drop entries up to this one.
@@ -31,25 +31,25 @@ pub enum Op {
     /// Save a commit mark together with the next write.
     Committed(Option<LogId>),
     /// Drop the whole group, sync and reply.
-    Forget(Done),
+    Forget(ReplySender),
     /// Sync all earlier requests and reply.
-    Barrier(Done),
-    /// Continue in the new file at this path, and reply. No earlier file is recycled after that.
-    Seal(PathBuf, Done),
-    /// Reply, and then copy some of the live entries that precede the last [`Op::Seal`].
-    Evacuate(Done),
+    Barrier(ReplySender),
+    /// Begin a scrub: continue in the new file at this path, and reply. No earlier file is recycled after that.
+    BeginScrub(PathBuf, ReplySender),
+    /// Reply, and then copy some of the live entries that precede the last [`WriteOp::BeginScrub`].
+    CopyForScrub(ReplySender),
 }
 
-/// An [`Op`] of a group.
-pub struct Request {
+/// A [`WriteOp`] of a group.
+pub struct WriteRequest {
     pub gid: u32,
-    pub op: Op,
+    pub op: WriteOp,
 }
 
-impl Op {
+impl WriteOp {
     fn bytes(&self) -> usize {
         match self {
-            Op::Append(entries, _) => entries.iter().map(entry_bytes).sum(),
+            WriteOp::Append(entries, _) => entries.iter().map(entry_bytes).sum(),
             _ => 96,
         }
     }
@@ -57,57 +57,63 @@ impl Op {
     /// Returns whether this should wake the writer. A commit mark alone does not, because after a crash the leader
     /// sends it again.
     fn is_urgent(&self) -> bool {
-        !matches!(self, Op::Committed(_))
+        !matches!(self, WriteOp::Committed(_))
     }
 
     /// Reports the error to the waiter, if there is one.
     pub fn fail(self, error: &Arc<Error>) {
         let error = || io::Error::other(error.clone());
         match self {
-            Op::Append(_, done) => done.io_completed(Err(error())),
-            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) | Op::Seal(_, done) | Op::Evacuate(done) => {
+            WriteOp::Append(_, done) => done.io_completed(Err(error())),
+            WriteOp::Vote(_, done)
+            | WriteOp::Forget(done)
+            | WriteOp::Barrier(done)
+            | WriteOp::BeginScrub(_, done)
+            | WriteOp::CopyForScrub(done) => {
                 drop(done.send(Err(error())));
             }
-            Op::Truncate(_) | Op::Purge(_) | Op::Committed(_) => {}
+            WriteOp::Truncate(_) | WriteOp::Purge(_) | WriteOp::Committed(_) => {}
         }
     }
 }
 
-pub struct Queue {
-    inner: Mutex<Inner>,
-    ready: Arc<Condvar>,
-    space: Notify,
+/// The requests of all groups, in the order in which the writer must handle them.
+pub struct WriteQueue {
+    state: Mutex<QueueState>,
+    work_ready: Arc<Condvar>,
+    space_freed: Notify,
     bytes_max: usize,
 }
 
 #[derive(Default)]
-struct Inner {
-    requests: VecDeque<Request>,
+struct QueueState {
+    requests: VecDeque<WriteRequest>,
     bytes: usize,
     pushed: u64,
-    urgent: bool,
-    closed: Option<Arc<Error>>,
+    /// Whether the writer has a reason to take the requests. See [`WriteOp::is_urgent`].
+    has_urgent_request: bool,
+    close_reason: Option<Arc<Error>>,
 }
 
 /// Wakes the writer when it is dropped, so also if its task never runs.
-struct Wake(Arc<Condvar>);
+struct WakeWriterOnDrop(Arc<Condvar>);
 
-impl Drop for Wake {
+impl Drop for WakeWriterOnDrop {
     fn drop(&mut self) {
         self.0.notify_one();
     }
 }
 
-impl Queue {
+impl WriteQueue {
     /// Creates a queue that is full at `bytes_max` bytes.
-    pub fn new(bytes_max: usize) -> Queue {
-        Queue { inner: Mutex::default(), ready: Arc::default(), space: Notify::new(), bytes_max }
+    pub fn new(bytes_max: usize) -> WriteQueue {
+        WriteQueue { state: Mutex::default(), work_ready: Arc::default(), space_freed: Notify::new(), bytes_max }
     }
 
     /// Waits until the queue is not full. Each caller may then add one request of any size.
-    pub async fn space(&self) {
+    pub async fn wait_for_space(&self) {
         loop {
-            let freed = self.space.notified();
+            let freed = self.space_freed.notified();
             tokio::pin!(freed);
             freed.as_mut().enable();
             if self.has_space() {
@@ -118,25 +124,25 @@ impl Queue {
     }
 
     fn has_space(&self) -> bool {
-        let inner = self.inner.lock();
-        inner.bytes < self.bytes_max || inner.closed.is_some()
+        let state = self.state.lock();
+        state.bytes < self.bytes_max || state.close_reason.is_some()
     }
 
     /// Adds a request. Fails if the queue is closed.
-    pub fn push(&self, gid: u32, op: Op) -> Result<(), Arc<Error>> {
-        let is_append = matches!(op, Op::Append(..));
-        let mut inner = self.inner.lock();
-        if let Some(error) = &inner.closed {
+    pub fn push(&self, gid: u32, op: WriteOp) -> Result<(), Arc<Error>> {
+        let is_append = matches!(op, WriteOp::Append(..));
+        let mut state = self.state.lock();
+        if let Some(error) = &state.close_reason {
             return Err(error.clone());
         }
-        inner.bytes += op.bytes();
-        inner.pushed += 1;
-        let wake = op.is_urgent() && !inner.urgent;
-        inner.urgent |= wake;
-        inner.requests.push_back(Request { gid, op });
-        drop(inner);
+        state.bytes += op.bytes();
+        state.pushed += 1;
+        let wake = op.is_urgent() && !state.has_urgent_request;
+        state.has_urgent_request |= wake;
+        state.requests.push_back(WriteRequest { gid, op });
+        drop(state);
         if wake {
-            let wake = Wake(self.ready.clone());
+            let wake = WakeWriterOnDrop(self.work_ready.clone());
             if is_append && let Ok(runtime) = Handle::try_current() {
                 // Let the other groups of this round append first, so that one sync serves them all.
                 runtime.spawn(async move {
@@ -150,38 +156,38 @@ impl Queue {
 
     /// Returns the total number of requests added so far.
     pub fn pushed(&self) -> u64 {
-        self.inner.lock().pushed
+        self.state.lock().pushed
     }
 
     /// Returns the size of the queued requests.
     pub fn bytes(&self) -> usize {
-        self.inner.lock().bytes
+        self.state.lock().bytes
     }
 
     /// Waits for an urgent request, then moves about `bytes_max` bytes into `batch`, at least one request. Moves
     /// nothing if the queue is closed and empty.
-    pub fn take(&self, bytes_max: usize, batch: &mut Vec<Request>) {
-        let mut inner = self.inner.lock();
-        while !inner.urgent && inner.closed.is_none() {
-            self.ready.wait(&mut inner);
+    pub fn take(&self, bytes_max: usize, batch: &mut Vec<WriteRequest>) {
+        let mut state = self.state.lock();
+        while !state.has_urgent_request && state.close_reason.is_none() {
+            self.work_ready.wait(&mut state);
         }
         let mut bytes = 0;
         while bytes < bytes_max
-            && let Some(request) = inner.requests.pop_front()
+            && let Some(request) = state.requests.pop_front()
         {
             bytes += request.op.bytes();
             batch.push(request);
         }
-        inner.bytes -= bytes;
-        inner.urgent = !inner.requests.is_empty();
-        drop(inner);
-        self.space.notify_waiters();
+        state.bytes -= bytes;
+        state.has_urgent_request = !state.requests.is_empty();
+        drop(state);
+        self.space_freed.notify_waiters();
     }
 
     /// Rejects further requests with `error`. Queued requests can still be taken. The first error is kept.
     pub fn close(&self, error: Arc<Error>) {
-        self.inner.lock().closed.get_or_insert(error);
-        self.ready.notify_one();
-        self.space.notify_waiters();
+        self.state.lock().close_reason.get_or_insert(error);
+        self.work_ready.notify_one();
+        self.space_freed.notify_waiters();
     }
 }

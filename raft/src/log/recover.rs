@@ -5,55 +5,63 @@
 //!
 //! One case cannot be detected: corruption inside the very last write, if the process was killed before another write
 //! or a clean shutdown recorded that it was durable.
+//!
+//! Each write begins with a batch record, which holds the offset that was durable before it:
+//!
+//! ```text
+//! offset 100                200
+//! | batch(100) A1 ??? |     zeros                torn: the log ends after A1
+//! | batch(100) A1 ??? |     batch(200) A3 |      corrupt: the unreadable record had been synced
+//! ```
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::frame::{self, FRAME_HEAD_BYTES, Record};
-use super::group::Locations;
+use super::group::EntryLocations;
 use super::io::LogIo;
-use super::marks::Marks;
-use super::segment::{self, Location, PREAMBLE_BYTES, Segment};
-use super::spare::Spare;
+use super::marks::GroupMarks;
+use super::segment::{self, PREAMBLE_BYTES, RecordLocation, Segment};
+use super::spare::SpareFile;
 use crate::error::log::Error;
 
 /// File name prefix of files that may become segments.
-pub const SPARE: &str = "spare-";
+pub const SPARE_PREFIX: &str = "spare-";
 
 /// The result of recovery.
-pub struct Recovered {
+pub struct RecoveredLog {
     /// Oldest first; empty in a new directory.
     pub segments: Vec<Segment>,
     /// The offset in the last segment at which writing continues. Everything before it is durable.
     pub end: u64,
     /// The marks and entry locations of every group.
-    pub groups: BTreeMap<u32, (Marks, Locations)>,
+    pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
     /// A file of the right size that may become a segment.
-    pub spare: Option<Spare>,
+    pub spare: Option<SpareFile>,
 }
 
 /// Reads the log in `dir` and makes what it found durable.
-pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<Recovered, Error> {
+pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<RecoveredLog, Error> {
     let names = io.list(dir).map_err(Error::io("list", dir))?;
-    let segments = open_all(io, dir, &names)?;
-    let mut replay = Replay::over(segments.iter().map(|segment| segment.bytes).sum());
+    let segments = open_segments(io, dir, &names)?;
+    let mut replay = Replay::new(segments.iter().map(|segment| segment.bytes).sum());
     let mut end = 0;
     for (at, segment) in segments.iter().enumerate() {
-        let sealed_at = segments.get(at + 1).map(|next| next.previous_end);
-        let read = replay.segment(segment, sealed_at)?;
-        if sealed_at.is_none() {
-            settle(segment, &read)?;
+        let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
+        let content = replay.replay_segment(segment, sealed_end)?;
+        if sealed_end.is_none() {
+            repair_tail(segment, &content)?;
         }
-        end = read.end as u64;
+        end = content.end as u64;
     }
-    replay.whole()?;
+    replay.check_complete()?;
     let spare = reuse_spares(io, dir, &names, segment_bytes)?;
-    Ok(Recovered { segments, end, groups: replay.groups, spare })
+    Ok(RecoveredLog { segments, end, groups: replay.groups, spare })
 }
 
 /// Opens every segment among `names`, oldest first. Fails if their sequence has a gap.
-pub fn open_all(io: &dyn LogIo, dir: &Path, names: &[PathBuf]) -> Result<Vec<Segment>, Error> {
-    let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::seq_of(name)).collect();
+pub fn open_segments(io: &dyn LogIo, dir: &Path, names: &[PathBuf]) -> Result<Vec<Segment>, Error> {
+    let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     seqs.sort_unstable();
     if let Some(gap) = seqs.windows(2).find(|pair| pair[1] != pair[0] + 1) {
         return Err(Error::MissingSegment { dir: dir.to_owned(), seq: gap[0] + 1 });
@@ -62,30 +70,30 @@ pub fn open_all(io: &dyn LogIo, dir: &Path, names: &[PathBuf]) -> Result<Vec<Seg
 }
 
 /// Keeps one spare file of the right size, removes the others.
-fn reuse_spares(io: &dyn LogIo, dir: &Path, names: &[PathBuf], segment_bytes: u64) -> Result<Option<Spare>, Error> {
-    let mut kept = None;
-    for name in names.iter().filter(|name| name.to_string_lossy().starts_with(SPARE)) {
+fn reuse_spares(io: &dyn LogIo, dir: &Path, names: &[PathBuf], segment_bytes: u64) -> Result<Option<SpareFile>, Error> {
+    let mut reused = None;
+    for name in names.iter().filter(|name| name.to_string_lossy().starts_with(SPARE_PREFIX)) {
         let path = dir.join(name);
         let file = io.open(&path).map_err(Error::io("open", &path))?;
-        if kept.is_none() && file.size().map_err(Error::io("read size of", &path))? == segment_bytes {
-            kept = Some((path, file));
+        if reused.is_none() && file.size().map_err(Error::io("read size of", &path))? == segment_bytes {
+            reused = Some((path, file));
         } else {
             io.remove(&path).map_err(Error::io("remove", &path))?;
         }
     }
-    Ok(kept)
+    Ok(reused)
 }
 
 /// The state built by replaying segments, oldest first.
 pub struct Replay {
     /// The marks and entry locations of every group.
-    pub groups: BTreeMap<u32, (Marks, Locations)>,
-    begun: bool,
+    pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
+    has_first_header: bool,
     entries_max: u64,
 }
 
 /// A segment that was read.
-pub struct Read {
+pub struct SegmentContent {
     /// The content, up to the end that the next segment records, if there is one.
     pub bytes: Vec<u8>,
     /// The highest offset that a batch record reports as durable.
@@ -94,9 +102,9 @@ pub struct Read {
     pub end: usize,
 }
 
-impl Read {
+impl SegmentContent {
     /// Returns the length of the torn write after `end`, or 0.
-    pub fn torn(&self) -> usize {
+    pub fn torn_bytes(&self) -> usize {
         const ZEROS: [u8; 4096] = [0; 4096];
         // Most of the last segment is preallocated zeros. Comparing whole blocks is fast in every build profile.
         let mut rest = &self.bytes[self.end..];
@@ -109,71 +117,73 @@ impl Read {
 
 impl Replay {
     /// Starts a replay of segments with a total size of `bytes`.
-    pub fn over(bytes: u64) -> Replay {
-        Replay { groups: BTreeMap::new(), begun: false, entries_max: bytes / FRAME_HEAD_BYTES as u64 }
+    pub fn new(bytes: u64) -> Replay {
+        Replay { groups: BTreeMap::new(), has_first_header: false, entries_max: bytes / FRAME_HEAD_BYTES as u64 }
     }
 
     /// Checks that every live entry was found.
-    pub fn whole(&self) -> Result<(), Error> {
-        for (gid, (marks, places)) in &self.groups {
-            let missing = |i: &u64| places.get(*i).is_none_or(|p| p == Location::NOWHERE);
+    pub fn check_complete(&self) -> Result<(), Error> {
+        for (gid, (marks, locations)) in &self.groups {
+            let missing = |i: &u64| locations.get(*i).is_none_or(|location| location == RecordLocation::UNWRITTEN);
             if let Some(index) = (marks.first..marks.next()).find(missing) {
-                let (purged, last) = (marks.purged.map(|id| id.index), marks.last.map(|id| id.index));
+                let purged = marks.purged.map(|id| id.index);
+                let last = marks.last.map(|id| id.index);
                 return Err(Error::Missing { gid: *gid, index, purged, last });
             }
         }
         Ok(())
     }
 
-    /// Replays one segment. `sealed_at` is its end as recorded by the next segment.
-    pub fn segment(&mut self, segment: &Segment, sealed_at: Option<u64>) -> Result<Read, Error> {
+    /// Replays one segment. `sealed_end` is its end as recorded by the next segment.
+    pub fn replay_segment(&mut self, segment: &Segment, sealed_end: Option<u64>) -> Result<SegmentContent, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
         };
-        if sealed_at.is_some_and(|end| end > segment.bytes) {
+        if sealed_end.is_some_and(|end| end > segment.bytes) {
             return corrupt(0, "the file is shorter than the end recorded in the next segment".to_owned());
         }
-        if sealed_at.is_some_and(|end| end <= PREAMBLE_BYTES) {
+        if sealed_end.is_some_and(|end| end <= PREAMBLE_BYTES) {
             return corrupt(0, "the end recorded in the next segment lies before this one's header".to_owned());
         }
-        let mut bytes = vec![0; sealed_at.unwrap_or(segment.bytes) as usize];
+        let mut bytes = vec![0; sealed_end.unwrap_or(segment.bytes) as usize];
         segment.file.read_exact_at(&mut bytes, 0).map_err(Error::io("read", &segment.path))?;
 
-        let (mut at, mut durable) = (PREAMBLE_BYTES as usize, PREAMBLE_BYTES);
+        let mut at = PREAMBLE_BYTES as usize;
+        let mut durable = PREAMBLE_BYTES;
         while at < bytes.len() {
             let frame = match frame::parse(&bytes[at..], &segment.seed) {
                 Ok(frame) => frame,
-                Err(_) if self.is_torn_end(segment, sealed_at, &bytes, at) => break,
+                Err(_) if self.is_torn_end(segment, sealed_end, &bytes, at) => break,
                 Err(reason) => return corrupt(at, reason.to_owned()),
             };
-            let location = Location { seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
+            let location = RecordLocation { seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
             let is_header = at as u64 == PREAMBLE_BYTES;
             let record = Record::decode(&frame);
             if let Err(reason) =
-                record.and_then(|record| self.record(frame.gid, record, location, is_header, &mut durable))
+                record.and_then(|record| self.replay_record(frame.gid, record, location, is_header, &mut durable))
             {
                 return corrupt(at, reason);
             }
             at += frame.size();
         }
-        self.begun = true;
-        Ok(Read { bytes, durable: durable as usize, end: at })
+        self.has_first_header = true;
+        Ok(SegmentContent { bytes, durable: durable as usize, end: at })
     }
 
-    fn is_torn_end(&self, segment: &Segment, sealed_at: Option<u64>, bytes: &[u8], at: usize) -> bool {
-        sealed_at.is_none() && at as u64 > PREAMBLE_BYTES && !frame::durable_beyond(bytes, at, &segment.seed)
+    fn is_torn_end(&self, segment: &Segment, sealed_end: Option<u64>, bytes: &[u8], at: usize) -> bool {
+        sealed_end.is_none() && at as u64 > PREAMBLE_BYTES && !frame::durable_beyond(bytes, at, &segment.seed)
     }
 
-    fn record(
+    fn replay_record(
         &mut self,
         gid: u32,
         record: Record,
-        location: Location,
+        location: RecordLocation,
         is_header: bool,
         durable: &mut u64,
     ) -> Result<(), String> {
         match record {
-            Record::Header(groups) if is_header => return self.header(groups),
+            Record::Header(groups) if is_header => return self.replay_header(groups),
             Record::Header(_) => return Err("unexpected header in the middle of the segment".to_owned()),
             _ if is_header => return Err("no header".to_owned()),
             Record::Batch(before) => {
@@ -186,41 +196,41 @@ impl Replay {
             }
             _ => {}
         }
-        let (marks, places) = self.groups.entry(gid).or_default();
+        let (marks, locations) = self.groups.entry(gid).or_default();
         match record {
             Record::Entry(id) => {
                 marks.append(id)?;
-                places.push(id.index, location);
+                locations.push(id.index, location);
             }
             // The group may have dropped the entry during the copy. A later record then removes it.
-            Record::Rewrite(id) => places.set(id.index, location),
+            Record::Rewrite(id) => locations.set(id.index, location),
             Record::Vote(vote) => marks.vote = Some(vote),
             Record::Truncate(after) => marks.truncate(after),
             Record::Purge(upto) => marks.purge(upto),
             Record::Committed(id) => marks.committed = id,
             Record::Batch(_) | Record::Header(_) | Record::Forget => unreachable!("answered above"),
         }
-        places.trim(marks.first, marks.next());
+        locations.trim(marks.first, marks.next());
         Ok(())
     }
 
     /// Takes the initial marks from the first header, and checks every later header against the replayed marks.
-    fn header(&mut self, groups: Vec<(u32, Marks)>) -> Result<(), String> {
-        if !self.begun {
+    fn replay_header(&mut self, groups: Vec<(u32, GroupMarks)>) -> Result<(), String> {
+        if !self.has_first_header {
             // Memory is allocated up front for every entry that the header claims, so limit their number.
-            let named = |marks: &Marks| marks.next().saturating_sub(marks.first);
-            let named = groups.iter().map(|(_, marks)| named(marks)).fold(0, u64::saturating_add);
-            if named > self.entries_max {
+            let claimed = |marks: &GroupMarks| marks.next().saturating_sub(marks.first);
+            let claimed = groups.iter().map(|(_, marks)| claimed(marks)).fold(0, u64::saturating_add);
+            if claimed > self.entries_max {
                 return Err(format!(
-                    "the header claims {named} entries, but the log can hold only {}",
+                    "the header claims {claimed} entries, but the log can hold only {}",
                     self.entries_max
                 ));
             }
-            let known = |marks: Marks| {
-                let places = Locations::unknown(marks.first, marks.next());
-                (marks, places)
+            let with_locations = |marks: GroupMarks| {
+                let locations = EntryLocations::unwritten(marks.first, marks.next());
+                (marks, locations)
             };
-            self.groups = groups.into_iter().map(|(gid, marks)| (gid, known(marks))).collect();
+            self.groups = groups.into_iter().map(|(gid, marks)| (gid, with_locations(marks))).collect();
             return Ok(());
         }
         let replayed = self.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
@@ -236,15 +246,16 @@ impl Replay {
 /// The last write is repeated before the sync: if its first sync failed, the kernel may treat its pages as clean
 /// although they never reached the disk. The rest is zeroed, because a torn write may have left whole records there.
 /// They would become valid again if a later write ended exactly where they begin.
-fn settle(segment: &Segment, read: &Read) -> Result<(), Error> {
-    let Read { bytes, durable, end } = read;
-    let (durable, end) = (*durable, *end);
+fn repair_tail(segment: &Segment, content: &SegmentContent) -> Result<(), Error> {
+    let SegmentContent { bytes, durable, end } = content;
+    let durable = *durable;
+    let end = *end;
     let write =
         |buf: &[u8], at: usize| segment.file.write_all_at(buf, at as u64).map_err(Error::io("write", &segment.path));
     if durable < end {
         write(&bytes[durable..end], durable)?;
     }
-    let torn = read.torn();
+    let torn = content.torn_bytes();
     if torn > 0 {
         tracing::warn!(segment = %segment.path.display(), offset = end, bytes = torn, "discarding an incomplete write at the end of the log");
         write(&vec![0; torn], end)?;

@@ -3,6 +3,11 @@
 //! The preamble has 64 bytes: magic, format, sequence number, nonce, end of the previous segment, file size, checksum
 //! and zeros. A file is renamed to a segment only after its preamble and header are durable, so an unreadable preamble
 //! or header always means corruption.
+//!
+//! ```text
+//! offset  0       8        12    16      24             32     40         44      64
+//!         | magic | format | seq | nonce | previous end | size | checksum | zeros | header record | records ...
+//! ```
 
 use std::hash::{BuildHasher, Hasher as _, RandomState};
 use std::io;
@@ -11,10 +16,10 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use crc32fast::Hasher;
 
-use super::frame::{self, FRAME_HEAD_BYTES, Kind, NO_GROUP};
+use super::frame::{self, FRAME_HEAD_BYTES, NO_GROUP, RecordKind};
 use super::io::{LogFile, LogIo};
-use super::marks::{Marks, MarksRecord};
-use super::spare::Spare;
+use super::marks::{GroupMarks, MarksRecord};
+use super::spare::SpareFile;
 use crate::error::log::Error;
 
 /// Newest format this program writes and reads.
@@ -26,7 +31,7 @@ const MAGIC: &[u8; 8] = b"bosinlog";
 
 /// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Location {
+pub struct RecordLocation {
     /// Sequence number of the segment, or 0 if the record is not written yet.
     pub seq: u32,
     /// Byte offset in the segment.
@@ -35,9 +40,9 @@ pub struct Location {
     pub bytes: u32,
 }
 
-impl Location {
+impl RecordLocation {
     /// Not written yet.
-    pub const NOWHERE: Location = Location { seq: 0, offset: 0, bytes: 0 };
+    pub const UNWRITTEN: RecordLocation = RecordLocation { seq: 0, offset: 0, bytes: 0 };
 }
 
 /// An open segment.
@@ -60,7 +65,7 @@ pub fn file_name(seq: u32) -> String {
 }
 
 /// Parses the sequence number from a file name. Returns `None` if the file is not a segment.
-pub fn seq_of(name: &Path) -> Option<u32> {
+pub fn parse_file_name(name: &Path) -> Option<u32> {
     let digits = name.to_str()?.strip_prefix("segment-")?.strip_suffix(".log")?;
     digits.parse().ok().filter(|seq| file_name(*seq) == name.to_str().unwrap_or_default())
 }
@@ -70,10 +75,10 @@ impl Segment {
     pub fn create<'a>(
         io: &dyn LogIo,
         dir: &Path,
-        (spare, file): Spare,
+        (spare, file): SpareFile,
         seq: u32,
         previous_end: u64,
-        groups: impl Iterator<Item = (u32, &'a Marks)>,
+        groups: impl Iterator<Item = (u32, &'a GroupMarks)>,
     ) -> Result<(Segment, u64), Error> {
         let path = dir.join(file_name(seq));
         let bytes = file.size().map_err(Error::io("read size of", &spare))?;
@@ -85,13 +90,11 @@ impl Segment {
         buf.extend_from_slice(&RandomState::new().build_hasher().finish().to_le_bytes());
         buf.extend_from_slice(&previous_end.to_le_bytes());
         buf.extend_from_slice(&bytes.to_le_bytes());
-        let mut crc = Hasher::new();
-        crc.update(&buf);
-        let crc = crc.finalize();
+        let crc = crc32fast::hash(&buf);
         buf.extend_from_slice(&crc.to_le_bytes());
         buf.resize(PREAMBLE_BYTES as usize, 0);
         let seed = Hasher::new_with_initial(crc);
-        frame::put(&mut buf, &seed, NO_GROUP, Kind::Header, |buf| MarksRecord::encode_all(groups, buf));
+        frame::put(&mut buf, &seed, NO_GROUP, RecordKind::Header, |buf| MarksRecord::encode_all(groups, buf));
 
         if buf.len() as u64 > bytes {
             let source = io::Error::new(io::ErrorKind::FileTooLarge, "the header does not fit");
@@ -118,37 +121,36 @@ impl Segment {
         if &preamble[..8] != MAGIC {
             return Err(corrupt("not a log segment"));
         }
-        let word = |at: usize| u32::from_le_bytes(preamble[at..at + 4].try_into().expect("four bytes"));
-        let long = |at: usize| u64::from_le_bytes(preamble[at..at + 8].try_into().expect("eight bytes"));
+        let u32_at = |offset| frame::u32_at(&preamble, offset);
+        let u64_at = |offset| frame::u64_at(&preamble, offset);
         // Before the checksum: a newer format may keep it elsewhere.
-        let found = word(8);
+        let found = u32_at(8);
         if found > FORMAT {
             return Err(Error::NewerFormat { path, found, known: FORMAT });
         }
-        let mut crc = Hasher::new();
-        crc.update(&preamble[..40]);
-        if crc.finalize() != word(40) {
+        if crc32fast::hash(&preamble[..40]) != u32_at(40) {
             return Err(corrupt("wrong checksum in the preamble"));
         }
-        if word(12) != seq {
+        if u32_at(12) != seq {
             return Err(corrupt("the file name does not match the segment's sequence number"));
         }
-        if long(32) != bytes {
-            return Err(corrupt(&format!("the file has {bytes} bytes instead of {}", long(32))));
+        if u64_at(32) != bytes {
+            return Err(corrupt(&format!("the file has {bytes} bytes instead of {}", u64_at(32))));
         }
-        let (seed, previous_end) = (Hasher::new_with_initial(word(40)), long(24));
+        let seed = Hasher::new_with_initial(u32_at(40));
+        let previous_end = u64_at(24);
         Ok(Segment { seq, path, file, seed, bytes, previous_end })
     }
 
     /// Reads the body of the record at `location`, checking its checksum.
-    pub fn read(&self, gid: u32, location: Location) -> io::Result<Bytes> {
+    pub fn read(&self, gid: u32, location: RecordLocation) -> io::Result<Bytes> {
         let mut buf = vec![0; location.bytes as usize];
         self.file.read_exact_at(&mut buf, u64::from(location.offset))?;
         let parsed = frame::parse(&buf, &self.seed).map(|f| (f.gid, f.size()));
         if parsed != Ok((gid, buf.len())) {
             let reason = parsed.err().unwrap_or("found a different record");
-            let what = format!("{} is damaged at offset {}: {reason}", self.path.display(), location.offset);
-            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            let message = format!("{} is damaged at offset {}: {reason}", self.path.display(), location.offset);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         Ok(Bytes::from(buf).slice(FRAME_HEAD_BYTES..))
     }

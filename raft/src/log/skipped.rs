@@ -18,20 +18,20 @@ use crate::types::{Entry, StoredMembership};
 pub(crate) const FILE: &str = "SKIPPED";
 
 #[derive(Default)]
-pub(crate) struct Skipped(Mutex<State>);
+pub(crate) struct SkippedEntries(Mutex<SkipState>);
 
 #[derive(Default)]
-struct State {
+struct SkipState {
     /// Digests by index.
     entries: BTreeMap<u64, u32>,
     /// The last index that is applied or being applied.
-    taken: u64,
-    poison: Option<Poison>,
+    applying_index: u64,
+    halting_entry: Option<HaltingEntry>,
 }
 
 /// The entry at which the replica has halted.
 #[derive(Clone)]
-pub(crate) struct Poison {
+pub(crate) struct HaltingEntry {
     pub(crate) index: u64,
     pub(crate) digest: u32,
     /// The group's members. A halted replica has no Raft core to ask for them.
@@ -43,7 +43,7 @@ pub(crate) fn digest(payload: &[u8]) -> u32 {
     crc32fast::hash(payload)
 }
 
-impl Skipped {
+impl SkippedEntries {
     /// Reads the file in the directory of a group whose replica is about to open.
     pub(crate) fn load(&self, dir: &Path) -> Result<(), Error> {
         let path = dir.join(FILE);
@@ -52,17 +52,17 @@ impl Skipped {
             read => read.map_err(|error| Error::io(format!("read {}", path.display()), error))?,
         };
         let entry = |line| {
-            let (index, digest) = checksummed::open(line).ok()?.split_once(' ')?;
+            let (index, digest) = checksummed::verify(line).ok()?.split_once(' ')?;
             Some((index.parse().ok()?, u32::from_str_radix(digest, 16).ok()?))
         };
         let entries = text.lines().map(entry).collect::<Option<_>>();
         let entries = entries.ok_or(Error::Foreign { dir: path, reason: "it is damaged".into() })?;
-        *self.0.lock() = State { entries, ..State::default() };
+        *self.0.lock() = SkipState { entries, ..SkipState::default() };
         Ok(())
     }
 
     /// Replaces the skipped entries among these with empty ones.
-    pub(crate) fn blank<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
+    pub(crate) fn blank_skipped<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
         let state = self.0.lock();
         if state.entries.is_empty() {
             return;
@@ -77,19 +77,19 @@ impl Skipped {
     }
 
     /// Records that the entries up to `index` can no longer be skipped.
-    pub(crate) fn take(&self, index: u64) {
-        self.0.lock().taken = index;
+    pub(crate) fn begin_applying(&self, index: u64) {
+        self.0.lock().applying_index = index;
     }
 
     /// Records that the state machine could not apply an entry.
-    pub(crate) fn halt(&self, poison: Poison) {
+    pub(crate) fn halt(&self, halting_entry: HaltingEntry) {
         let mut state = self.0.lock();
-        state.taken = poison.index.saturating_sub(1);
-        state.poison = Some(poison);
+        state.applying_index = halting_entry.index.saturating_sub(1);
+        state.halting_entry = Some(halting_entry);
     }
 
-    pub(crate) fn poison(&self) -> Option<Poison> {
-        self.0.lock().poison.clone()
+    pub(crate) fn halting_entry(&self) -> Option<HaltingEntry> {
+        self.0.lock().halting_entry.clone()
     }
 
     pub(crate) fn contains(&self, index: u64, digest: u32) -> bool {
@@ -117,13 +117,13 @@ impl Skipped {
     }
 }
 
-impl State {
+impl SkipState {
     fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
-        let halted = self.poison.as_ref().filter(|poison| poison.index == index).map(|poison| poison.digest);
-        match halted.or(self.entries.get(&index).copied()) {
-            Some(found) if found == digest => Ok(true),
+        let halting_digest = self.halting_entry.as_ref().filter(|entry| entry.index == index).map(|entry| entry.digest);
+        match halting_digest.or(self.entries.get(&index).copied()) {
+            Some(actual) if actual == digest => Ok(true),
             Some(_) => Err(format!("has another digest than {digest:08x} for entry {index}: copy it from the alarm")),
-            None if self.taken >= index => Err(format!("has applied entry {index}, so it cannot be skipped")),
+            None if self.applying_index >= index => Err(format!("has applied entry {index}, so it cannot be skipped")),
             None => Ok(false),
         }
     }
@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn the_file_keeps_its_format_and_damage_is_refused() {
-        let (dir, skipped) = (tempfile::tempdir().unwrap(), Skipped::default());
+        let dir = tempfile::tempdir().unwrap();
+        let skipped = SkippedEntries::default();
         skipped.add(dir.path(), 12, 0xab).unwrap();
         assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "12 000000ab crc=ef7bfb31\n");
         fs::write(dir.path().join(FILE), "13 000000ab crc=ef7bfb31\n").unwrap();

@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::io::{LogFile, LogIo};
-use super::recover::SPARE;
+use super::recover::SPARE_PREFIX;
 use super::segment::Segment;
 use crate::error::log::Error;
 
@@ -21,71 +21,76 @@ const QUIET_FOR: Duration = Duration::from_millis(200);
 const QUIET_BYTES: u64 = 64 << 10;
 
 /// An unused file, open, and its path.
-pub type Spare = (PathBuf, Box<dyn LogFile>);
+pub type SpareFile = (PathBuf, Box<dyn LogFile>);
 
 /// At most one ready file, and one that is being created.
-pub struct Spares {
+pub struct SpareFiles {
     io: Arc<dyn LogIo>,
     dir: PathBuf,
     bytes: u64,
-    ready: Option<Spare>,
-    coming: Option<Coming>,
-    made: u64,
+    ready: Option<SpareFile>,
+    task: Option<SpareFileTask>,
+    /// The number in the name of the newest spare file.
+    last_file_number: u64,
 }
 
 /// A thread that creates a file when the log is quiet.
-struct Coming {
-    thread: JoinHandle<io::Result<Spare>>,
+struct SpareFileTask {
+    thread: JoinHandle<io::Result<SpareFile>>,
     /// The used bytes of the current segment.
     used: Arc<AtomicU64>,
     /// Ends the thread's wait. Dropping it cancels a creation that has not begun.
     hurry: SyncSender<()>,
 }
 
-impl Spares {
+impl SpareFiles {
     /// Creates a supply of files of `bytes` bytes. `ready` is a file found during recovery.
-    pub fn new(io: Arc<dyn LogIo>, dir: &Path, bytes: u64, ready: Option<Spare>) -> Spares {
-        Spares { io, dir: dir.to_owned(), bytes, ready, coming: None, made: 0 }
+    pub fn new(io: Arc<dyn LogIo>, dir: &Path, bytes: u64, ready: Option<SpareFile>) -> SpareFiles {
+        SpareFiles { io, dir: dir.to_owned(), bytes, ready, task: None, last_file_number: 0 }
     }
 
-    /// Has the next file created in time. Call it after each write, when `used` of the segment's `size` bytes are used.
+    /// Starts to create the next file when a quarter of the segment is used, and stops waiting for a quiet log at half.
+    /// Call it after each write.
     pub fn prepare(&mut self, used: u64, size: u64) {
-        if used > size / 4 && self.ready.is_none() && self.coming.is_none() {
+        if used > size / 4 && self.ready.is_none() && self.task.is_none() {
             // If the thread cannot start, `take` creates the file.
-            self.coming = self.start().ok();
+            self.task = self.start().ok();
         }
-        if let Some(coming) = &self.coming {
-            coming.used.store(used, Ordering::Relaxed);
+        if let Some(task) = &self.task {
+            task.used.store(used, Ordering::Relaxed);
             if used > size / 2 {
-                let _ = coming.hurry.try_send(());
+                let _ = task.hurry.try_send(());
             }
         }
     }
 
-    fn start(&mut self) -> io::Result<Coming> {
-        let (io, path, bytes) = (self.io.clone(), self.fresh_path(), self.bytes);
-        let (used, (hurry, hurried)) = (Arc::new(AtomicU64::new(0)), mpsc::sync_channel(1));
-        let watched = used.clone();
-        let make = move || {
-            wait_until_quiet(|| watched.load(Ordering::Relaxed), &hurried)?;
+    fn start(&mut self) -> io::Result<SpareFileTask> {
+        let io = self.io.clone();
+        let path = self.unused_path();
+        let bytes = self.bytes;
+        let used = Arc::new(AtomicU64::new(0));
+        let (hurry, hurry_signal) = mpsc::sync_channel(1);
+        let used_bytes = used.clone();
+        let create_file = move || {
+            wait_until_quiet(|| used_bytes.load(Ordering::Relaxed), &hurry_signal)?;
             io.create(&path, bytes).map(|file| (path, file))
         };
-        let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(make)?;
-        Ok(Coming { thread, used, hurry })
+        let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(create_file)?;
+        Ok(SpareFileTask { thread, used, hurry })
     }
 
     /// Returns a spare file, and creates one if necessary.
-    pub fn take(&mut self) -> Result<Spare, Error> {
+    pub fn take(&mut self) -> Result<SpareFile, Error> {
         if let Some(spare) = self.ready.take() {
             return Ok(spare);
         }
-        if let Some(Coming { thread, hurry, .. }) = self.coming.take() {
+        if let Some(SpareFileTask { thread, hurry, .. }) = self.task.take() {
             let _ = hurry.try_send(());
             if let Ok(Ok(spare)) = thread.join() {
                 return Ok(spare);
             }
         }
-        let path = self.fresh_path();
+        let path = self.unused_path();
         let file = self.io.create(&path, self.bytes).map_err(Error::io("create", &path))?;
         Ok((path, file))
     }
@@ -96,17 +101,17 @@ impl Spares {
         if self.ready.is_some() || segment.bytes != self.bytes {
             return self.remove(&segment.path);
         }
-        let path = self.fresh_path();
+        let path = self.unused_path();
         self.io.rename(&segment.path, &path).map_err(Error::io("rename", &segment.path))?;
         self.io.sync_dir(&self.dir).map_err(Error::io("sync", &self.dir))?;
         self.ready = Some((path, segment.file));
         Ok(())
     }
 
-    /// Makes `fresh` the next file, and deletes the ready one, which may hold old records.
-    pub fn replace(&mut self, fresh: &Path) -> Result<(), Error> {
-        let file = self.io.open(fresh).map_err(Error::io("open", fresh))?;
-        match self.ready.replace((fresh.to_owned(), file)) {
+    /// Makes `new_file` the next file, and deletes the ready one, which may hold old records.
+    pub fn replace(&mut self, new_file: &Path) -> Result<(), Error> {
+        let file = self.io.open(new_file).map_err(Error::io("open", new_file))?;
+        match self.ready.replace((new_file.to_owned(), file)) {
             Some((path, _)) => self.remove(&path),
             None => Ok(()),
         }
@@ -118,10 +123,10 @@ impl Spares {
         self.io.sync_dir(&self.dir).map_err(Error::io("sync", &self.dir))
     }
 
-    fn fresh_path(&mut self) -> PathBuf {
+    fn unused_path(&mut self) -> PathBuf {
         loop {
-            self.made += 1;
-            let path = self.dir.join(format!("{SPARE}{}", self.made));
+            self.last_file_number += 1;
+            let path = self.dir.join(format!("{SPARE_PREFIX}{}", self.last_file_number));
             if self.ready.as_ref().is_none_or(|(ready, _)| *ready != path) {
                 return path;
             }
@@ -129,21 +134,22 @@ impl Spares {
     }
 }
 
-impl Drop for Spares {
+impl Drop for SpareFiles {
     fn drop(&mut self) {
         // Finish creating the file before another process can lock the directory.
-        if let Some(Coming { thread, hurry, .. }) = self.coming.take() {
+        if let Some(SpareFileTask { thread, hurry, .. }) = self.task.take() {
             drop(hurry);
             drop(thread.join());
         }
     }
 }
 
-/// Waits until the `used` bytes of the segment hardly change, or until it is `hurried`. Fails if it is cancelled.
-fn wait_until_quiet(mut used: impl FnMut() -> u64, hurried: &Receiver<()>) -> io::Result<()> {
+/// Waits until the `used` bytes of the segment hardly change, or until `hurry_signal` arrives. Fails if it is
+/// cancelled.
+fn wait_until_quiet(mut used: impl FnMut() -> u64, hurry_signal: &Receiver<()>) -> io::Result<()> {
     let mut before = used();
     loop {
-        match hurried.recv_timeout(QUIET_FOR) {
+        match hurry_signal.recv_timeout(QUIET_FOR) {
             Ok(()) => return Ok(()),
             Err(RecvTimeoutError::Disconnected) => return Err(io::ErrorKind::Interrupted.into()),
             Err(RecvTimeoutError::Timeout) => {}
@@ -163,18 +169,18 @@ mod tests {
     #[test]
     fn a_quiet_log_gets_its_next_file_after_a_quarter_of_the_segment() {
         let dir = tempfile::tempdir().unwrap();
-        let mut spares = Spares::new(Arc::new(FileIo), dir.path(), 4_096, None);
+        let mut spares = SpareFiles::new(Arc::new(FileIo), dir.path(), 4_096, None);
         spares.prepare(1_024, 4_096);
-        assert!(spares.coming.is_none());
+        assert!(spares.task.is_none());
         spares.prepare(1_025, 4_096);
-        let Coming { thread, hurry: _hurry, .. } = spares.coming.take().unwrap();
+        let SpareFileTask { thread, hurry: _hurry, .. } = spares.task.take().unwrap();
         let (path, _) = thread.join().unwrap().unwrap();
         assert_eq!(path.metadata().unwrap().len(), 4_096);
     }
 
     #[test]
     fn a_busy_log_postpones_the_file_until_it_is_needed() {
-        let (hurry, hurried) = mpsc::sync_channel(1);
+        let (hurry, hurry_signal) = mpsc::sync_channel(1);
         let mut looks: u64 = 0;
         let growing = || {
             looks += 1;
@@ -183,9 +189,9 @@ mod tests {
             }
             looks * QUIET_BYTES
         };
-        wait_until_quiet(growing, &hurried).unwrap();
+        wait_until_quiet(growing, &hurry_signal).unwrap();
         assert_eq!(looks, 3);
         drop(hurry);
-        assert!(wait_until_quiet(|| 0, &hurried).is_err());
+        assert!(wait_until_quiet(|| 0, &hurry_signal).is_err());
     }
 }

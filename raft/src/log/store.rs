@@ -11,12 +11,12 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use super::group::{State, entry_bytes};
-use super::queue::{Done, Op};
-use super::segment::{Location, Segment};
-use super::{Entry, Group, LogId, Shared, Vote, frame};
+use super::group::{GroupState, entry_bytes};
+use super::queue::{ReplySender, WriteOp};
+use super::segment::{RecordLocation, Segment};
+use super::{Entry, LockedGroup, LogId, SharedLog, Vote, frame};
 use crate::error::log::Error;
-use crate::log::skipped::Skipped;
+use crate::log::skipped::SkippedEntries;
 use crate::types::TypeConfig;
 
 /// The log of one group, which is both openraft's storage and its reader. Clones share the same log.
@@ -30,24 +30,24 @@ use crate::types::TypeConfig;
 #[derive(Clone)]
 pub struct GroupLog {
     gid: u32,
-    group: Arc<Group>,
-    shared: Arc<Shared>,
-    skipped: Arc<Skipped>,
+    group: Arc<LockedGroup>,
+    shared: Arc<SharedLog>,
+    skipped: Arc<SkippedEntries>,
 }
 
 impl GroupLog {
-    pub(super) fn new(gid: u32, group: Arc<Group>, shared: Arc<Shared>) -> GroupLog {
+    pub(super) fn new(gid: u32, group: Arc<LockedGroup>, shared: Arc<SharedLog>) -> GroupLog {
         GroupLog { gid, group, shared, skipped: Arc::default() }
     }
 
     /// Returns the same log, but replication reads the `skipped` entries as empty ones.
-    pub(crate) fn without(self, skipped: Arc<Skipped>) -> GroupLog {
+    pub(crate) fn with_skipped(self, skipped: Arc<SkippedEntries>) -> GroupLog {
         GroupLog { skipped, ..self }
     }
 
-    async fn read(&self, plan: Plan) -> io::Result<Vec<Entry>> {
+    async fn read(&self, plan: ReadPlan) -> io::Result<Vec<Entry>> {
         let mut entries = plan.read().await?;
-        self.skipped.blank(&mut entries);
+        self.skipped.blank_skipped(&mut entries);
         Ok(entries)
     }
 
@@ -55,58 +55,64 @@ impl GroupLog {
         self.gid
     }
 
+    /// Panics if an [invariant](super#invariants) of the log is broken for this group. It visits every live entry, so
+    /// only tests call it. The writer may run meanwhile.
+    pub fn check_invariants(&self) {
+        let state = self.group.lock();
+        state.check_invariants();
+        for seq in state.locations.usage_by_segment().keys() {
+            assert!(self.shared.segments.lock().contains_key(seq), "pinned segment {seq} is gone");
+        }
+    }
+
     /// Waits until all earlier requests of this group are durable.
     ///
     /// Call it between stopping a group and opening it again.
     pub async fn flush(&self) -> io::Result<()> {
-        self.wait_for(Op::Barrier).await
+        self.shared.request(self.gid, WriteOp::Barrier).await
     }
 
     /// Durably deletes the group's entries and its vote. Use it only for a replica that has left this node permanently.
     /// One that is still a member could vote twice and lose acknowledged entries.
     pub async fn forget(&self) -> io::Result<()> {
-        let (done, told) = oneshot::channel();
+        let (done, reply) = oneshot::channel();
         {
             let mut state = self.group.lock();
-            self.push(Op::Forget(done))?;
-            *state = State::default();
+            self.push(WriteOp::Forget(done))?;
+            *state = GroupState::default();
         }
-        heard(told.await)
-    }
-
-    async fn wait_for(&self, op: impl FnOnce(Done) -> Op) -> io::Result<()> {
-        let (done, told) = oneshot::channel();
-        self.push(op(done))?;
-        heard(told.await)
+        writer_result(reply.await)
     }
 
     /// Queues a request. Hold the group's lock if the request changes the group.
-    fn push(&self, op: Op) -> io::Result<()> {
+    fn push(&self, op: WriteOp) -> io::Result<()> {
         self.shared.queue.push(self.gid, op).map_err(io::Error::other)
     }
 
     /// Plans a read of the entries in `start..end` that the log has: older ones from disk, newer ones from the cache.
     /// Stops before exceeding `bytes_max`, but always includes the first entry.
-    fn plan(&self, start: u64, end: u64, bytes_max: usize) -> Plan {
+    fn plan_read(&self, start: u64, end: u64, bytes_max: usize) -> ReadPlan {
         let state = self.group.lock();
-        let (start, end) = (start.max(state.marks.first), end.min(state.marks.next()));
-        let in_memory = state.cache_first().max(start);
-        let mut plan = Plan { gid: self.gid, start, places: Vec::new(), segments: BTreeMap::new(), cached: Vec::new() };
+        let start = start.max(state.marks.first);
+        let end = end.min(state.marks.next());
+        let first_cached = state.cache_first().max(start);
+        let mut plan =
+            ReadPlan { gid: self.gid, start, locations: Vec::new(), segments: BTreeMap::new(), cached: Vec::new() };
         let mut bytes = 0;
-        let mut fits = |more: usize| {
-            bytes += more;
-            bytes == more || bytes <= bytes_max
+        let mut fits = |entry_size: usize| {
+            bytes += entry_size;
+            bytes == entry_size || bytes <= bytes_max
         };
-        for index in start..end.min(in_memory) {
-            let place = state.places.get(index).expect("an index of the log");
-            if !fits(place.bytes as usize) {
+        for index in start..end.min(first_cached) {
+            let location = state.locations.get(index).expect("an index of the log");
+            if !fits(location.bytes as usize) {
                 return plan;
             }
-            plan.places.push(place);
+            plan.locations.push(location);
             // The group is still locked, and the segment of a live entry always exists.
-            plan.segments.entry(place.seq).or_insert_with(|| self.shared.segments.lock()[&place.seq].clone());
+            plan.segments.entry(location.seq).or_insert_with(|| self.shared.segments.lock()[&location.seq].clone());
         }
-        for index in in_memory..end {
+        for index in first_cached..end {
             let entry = state.cached(index).expect("in memory from here on");
             if !fits(entry_bytes(entry)) {
                 break;
@@ -129,7 +135,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        self.read(self.plan(start, end, usize::MAX)).await
+        self.read(self.plan_read(start, end, usize::MAX)).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -139,7 +145,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     /// Stops at [`LogConfig::read_bytes`](super::LogConfig::read_bytes). Returns nothing if `start` has been purged,
     /// because the follower would treat later entries as if they followed its own.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let plan = self.plan(start, end, self.shared.config.read_bytes);
+        let plan = self.plan_read(start, end, self.shared.config.read_bytes);
         if plan.start > start {
             return Ok(Vec::new());
         }
@@ -153,15 +159,15 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        let plan = self.plan(start, end, usize::MAX);
-        let gone = plan.start > start && start < end && self.group.lock().marks.purged.is_some();
-        let purged = gone.then(|| {
-            let what = format!("entries from {start} were requested, but those before {} are purged", plan.start);
-            Err(io::Error::new(io::ErrorKind::NotFound, what))
+        let plan = self.plan_read(start, end, usize::MAX);
+        let starts_in_purged = plan.start > start && start < end && self.group.lock().marks.purged.is_some();
+        let purged = starts_in_purged.then(|| {
+            let message = format!("entries from {start} were requested, but those before {} are purged", plan.start);
+            Err(io::Error::new(io::ErrorKind::NotFound, message))
         });
         let read_bytes = self.shared.config.read_bytes;
         let (disk, cached) = plan.split(read_bytes);
-        let from_disk = stream::iter(disk).then(Plan::read).flat_map(|read| match read {
+        let from_disk = stream::iter(disk).then(ReadPlan::read).flat_map(|read| match read {
             Ok(entries) => stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()),
             Err(error) => stream::iter(vec![Err(error)]),
         });
@@ -182,18 +188,18 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let (done, told) = oneshot::channel();
+        let (done, reply) = oneshot::channel();
         {
             let mut state = self.group.lock();
-            self.push(Op::Vote(*vote, done))?;
+            self.push(WriteOp::Vote(*vote, done))?;
             state.marks.vote = Some(*vote);
         }
-        heard(told.await)
+        writer_result(reply.await)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(Op::Committed(committed))?;
+        self.push(WriteOp::Committed(committed))?;
         state.marks.committed = committed;
         Ok(())
     }
@@ -212,24 +218,24 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let limit = self.shared.config.entry_bytes_max();
         if let Some(entry) = entries.iter().find(|e| entry_bytes(e) > limit) {
-            let what = format!("entry {} is larger than {limit} bytes", entry.log_id.index);
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
+            let message = format!("entry {} is larger than {limit} bytes", entry.log_id.index);
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
-        self.shared.queue.space().await;
+        self.shared.queue.wait_for_space().await;
         let mut state = self.group.lock();
         let mut marks = state.marks.clone();
         for entry in &entries {
-            marks.append(entry.log_id).map_err(|what| io::Error::new(io::ErrorKind::InvalidInput, what))?;
+            marks.append(entry.log_id).map_err(|message| io::Error::new(io::ErrorKind::InvalidInput, message))?;
         }
         let copies = entries.clone();
-        self.push(Op::Append(entries, callback))?;
+        self.push(WriteOp::Append(entries, callback))?;
         state.append(marks, copies.into_iter());
         Ok(())
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(Op::Truncate(last_log_id))?;
+        self.push(WriteOp::Truncate(last_log_id))?;
         state.marks.truncate(last_log_id);
         state.trim();
         Ok(())
@@ -237,7 +243,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.push(Op::Purge(upto))?;
+        self.push(WriteOp::Purge(upto))?;
         state.marks.purge(upto);
         state.trim();
         Ok(())
@@ -245,29 +251,29 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 }
 
 /// A consistent view of the entries to read: their locations on disk, then the cached ones.
-struct Plan {
+struct ReadPlan {
     gid: u32,
     start: u64,
-    places: Vec<Location>,
+    locations: Vec<RecordLocation>,
     segments: BTreeMap<u32, Arc<Segment>>,
     cached: Vec<Entry>,
 }
 
-impl Plan {
+impl ReadPlan {
     /// Reads the entries on disk on a blocking thread, and appends the cached ones.
     async fn read(self) -> io::Result<Vec<Entry>> {
-        let Plan { gid, start, places, segments, cached } = self;
-        if places.is_empty() {
+        let ReadPlan { gid, start, locations, segments, cached } = self;
+        if locations.is_empty() {
             return Ok(cached);
         }
         let read = move || {
-            let entries = (start..).zip(places).map(|(index, place)| {
-                let segment = &segments[&place.seq];
-                let damaged = |what: String| {
-                    let what = format!("{} at offset {}: {what}", segment.path.display(), place.offset);
-                    io::Error::new(io::ErrorKind::InvalidData, what)
+            let entries = (start..).zip(locations).map(|(index, location)| {
+                let segment = &segments[&location.seq];
+                let damaged = |message: String| {
+                    let message = format!("{} at offset {}: {message}", segment.path.display(), location.offset);
+                    io::Error::new(io::ErrorKind::InvalidData, message)
                 };
-                let entry = frame::entry(segment.read(gid, place)?).map_err(damaged)?;
+                let entry = frame::decode_entry(segment.read(gid, location)?).map_err(damaged)?;
                 match entry.log_id.index == index {
                     true => Ok(entry),
                     false => Err(damaged(format!("entry {} instead of {index}", entry.log_id.index))),
@@ -281,22 +287,31 @@ impl Plan {
     }
 
     /// Splits the plan into disk reads of about `bytes` each, and the cached entries.
-    fn split(self, bytes: usize) -> (Vec<Plan>, Vec<Entry>) {
-        let Plan { gid, start, places, segments, cached } = self;
-        let mut parts: Vec<Plan> = Vec::new();
-        let mut filled = usize::MAX;
-        for (index, place) in (start..).zip(places) {
-            if filled >= bytes {
-                filled = 0;
+    fn split(self, bytes: usize) -> (Vec<ReadPlan>, Vec<Entry>) {
+        let ReadPlan { gid, start, locations, segments, cached } = self;
+        let mut parts: Vec<ReadPlan> = Vec::new();
+        let mut part_bytes = usize::MAX;
+        for (index, location) in (start..).zip(locations) {
+            if part_bytes >= bytes {
+                part_bytes = 0;
                 let segments = BTreeMap::new();
-                parts.push(Plan { gid, start: index, places: Vec::new(), segments, cached: Vec::new() });
+                parts.push(ReadPlan { gid, start: index, locations: Vec::new(), segments, cached: Vec::new() });
             }
             let part = parts.last_mut().expect("one was just begun");
-            part.places.push(place);
-            part.segments.entry(place.seq).or_insert_with(|| segments[&place.seq].clone());
-            filled += place.bytes as usize;
+            part.locations.push(location);
+            part.segments.entry(location.seq).or_insert_with(|| segments[&location.seq].clone());
+            part_bytes += location.bytes as usize;
         }
         (parts, cached)
+    }
+}
+
+impl SharedLog {
+    /// Queues a request that changes no group's state, and waits for the writer's reply.
+    pub(super) async fn request(&self, gid: u32, op: impl FnOnce(ReplySender) -> WriteOp) -> io::Result<()> {
+        let (done, reply) = oneshot::channel();
+        self.queue.push(gid, op(done)).map_err(io::Error::other)?;
+        writer_result(reply.await)
     }
 }
 
@@ -316,6 +331,6 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 /// Returns the writer's reply, or [`Error::Closed`] if the writer has ended.
-pub(super) fn heard(told: Result<io::Result<()>, oneshot::error::RecvError>) -> io::Result<()> {
-    told.unwrap_or_else(|_| Err(io::Error::other(Error::Closed)))
+fn writer_result(reply: Result<io::Result<()>, oneshot::error::RecvError>) -> io::Result<()> {
+    reply.unwrap_or_else(|_| Err(io::Error::other(Error::Closed)))
 }

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::frame::{self, FRAME_HEAD_BYTES, Kind};
+use super::frame::{self, FRAME_HEAD_BYTES, RecordKind};
 use super::io::{LogFile, LogIo};
-use super::marks::Marks;
+use super::marks::GroupMarks;
 use super::recover::{self, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
 use super::{Entry, LogId};
@@ -18,11 +18,11 @@ use crate::error::log::Error;
 
 /// The result of checking a log.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct LogReport {
     pub segments: usize,
     pub records: u64,
     /// The state of every group, or `None` if the log is damaged.
-    pub groups: Option<BTreeMap<u32, GroupMarks>>,
+    pub groups: Option<BTreeMap<u32, GroupSummary>>,
     /// The file, offset and length of a torn last write, which recovery would cut off.
     pub torn: Option<(PathBuf, u64, u64)>,
     /// The first damage in each segment. Record boundaries after it are unknown.
@@ -31,21 +31,21 @@ pub struct Report {
 
 /// The state of a group in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupMarks {
+pub struct GroupSummary {
     /// The last purged index, or 0.
     pub purged: u64,
 }
 
 /// Reads entries from the log of a stopped node.
-pub struct Reader {
+pub struct OfflineLogReader {
     segments: Vec<Segment>,
     replay: Replay,
 }
 
-impl Reader {
+impl OfflineLogReader {
     /// Reads the log in `dir`; fails at the first damage.
-    pub fn open(dir: &Path) -> Result<Reader, Error> {
-        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut Report::default())
+    pub fn open(dir: &Path) -> Result<OfflineLogReader, Error> {
+        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut LogReport::default())
     }
 
     /// Returns the id of a group's last entry.
@@ -56,60 +56,61 @@ impl Reader {
     /// Reads one entry of a group.
     pub fn entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
         let missing = || io::Error::other("the entry is not in the log");
-        let place = self.replay.groups.get(&gid).and_then(|(_, places)| places.get(index)).ok_or_else(missing)?;
-        let segment = self.segments.iter().find(|segment| segment.seq == place.seq).ok_or_else(missing)?;
-        frame::entry(segment.read(gid, place)?).map_err(io::Error::other)
+        let location =
+            self.replay.groups.get(&gid).and_then(|(_, locations)| locations.get(index)).ok_or_else(missing)?;
+        let segment = self.segments.iter().find(|segment| segment.seq == location.seq).ok_or_else(missing)?;
+        frame::decode_entry(segment.read(gid, location)?).map_err(io::Error::other)
     }
 }
 
 /// Checks every segment in `dir`. An unreadable segment counts as damaged.
-pub fn look(dir: &Path) -> io::Result<Report> {
-    let mut report = Report::default();
+pub fn check_log(dir: &Path) -> io::Result<LogReport> {
+    let mut report = LogReport::default();
     let names = ReadOnly.list(dir)?;
-    let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::seq_of(name)).collect();
+    let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     seqs.sort_unstable();
     report.segments = seqs.len();
     match replay(dir, &names, &mut report) {
-        Ok(Reader { replay, .. }) => {
-            let purged = |marks: &Marks| marks.purged.map_or(0, |id| id.index);
-            let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != Marks::default());
+        Ok(OfflineLogReader { replay, .. }) => {
+            let purged = |marks: &GroupMarks| marks.purged.map_or(0, |id| id.index);
+            let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != GroupMarks::default());
             report.groups =
-                Some(groups.map(|(gid, (marks, _))| (*gid, GroupMarks { purged: purged(marks) })).collect());
+                Some(groups.map(|(gid, (marks, _))| (*gid, GroupSummary { purged: purged(marks) })).collect());
         }
         Err(first) => {
-            let told = path_of(&first).map(Path::to_owned);
+            let reported_path = path_of(&first).map(Path::to_owned);
             report.damage.push(first);
             // Look for damage in the other segments, although checks across segments are no longer possible.
-            alone(dir, &seqs, told.as_deref(), &mut report);
+            check_segments_separately(dir, &seqs, reported_path.as_deref(), &mut report);
         }
     }
     Ok(report)
 }
 
-fn replay(dir: &Path, names: &[PathBuf], report: &mut Report) -> Result<Reader, Error> {
-    let segments = recover::open_all(&ReadOnly, dir, names)?;
-    let mut replay = Replay::over(segments.iter().map(|segment| segment.bytes).sum());
+fn replay(dir: &Path, names: &[PathBuf], report: &mut LogReport) -> Result<OfflineLogReader, Error> {
+    let segments = recover::open_segments(&ReadOnly, dir, names)?;
+    let mut replay = Replay::new(segments.iter().map(|segment| segment.bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
-        let sealed_at = segments.get(at + 1).map(|next| next.previous_end);
-        let read = replay.segment(segment, sealed_at)?;
-        report.records += contents(segment, &read.bytes[..read.end])?;
-        if sealed_at.is_none() && read.torn() > 0 {
-            report.torn = Some((segment.path.clone(), read.end as u64, read.torn() as u64));
+        let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
+        let content = replay.replay_segment(segment, sealed_end)?;
+        report.records += check_records(segment, &content.bytes[..content.end])?;
+        if sealed_end.is_none() && content.torn_bytes() > 0 {
+            report.torn = Some((segment.path.clone(), content.end as u64, content.torn_bytes() as u64));
         }
     }
-    replay.whole()?;
-    Ok(Reader { segments, replay })
+    replay.check_complete()?;
+    Ok(OfflineLogReader { segments, replay })
 }
 
 /// Decodes the entries' payloads, which replay skips. Returns the number of records.
-fn contents(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
+fn check_records(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
     let mut records = 0;
     let mut at = PREAMBLE_BYTES as usize;
     while at < bytes.len() {
         let corrupt = |reason: String| Error::Corrupt { path: segment.path.clone(), offset: at as u64, reason };
         let frame = frame::parse(&bytes[at..], &segment.seed).map_err(|reason| corrupt(reason.to_owned()))?;
-        if frame.kind == Kind::Entry as u8 || frame.kind == Kind::Rewrite as u8 {
-            frame::entry(Bytes::copy_from_slice(frame.body)).map_err(corrupt)?;
+        if frame.kind == RecordKind::Entry as u8 || frame.kind == RecordKind::Rewrite as u8 {
+            frame::decode_entry(Bytes::copy_from_slice(frame.body)).map_err(corrupt)?;
         }
         records += 1;
         at += FRAME_HEAD_BYTES + frame.body.len();
@@ -118,25 +119,25 @@ fn contents(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
 }
 
 /// Checks each segment separately, except the one that was already reported.
-fn alone(dir: &Path, seqs: &[u32], told: Option<&Path>, report: &mut Report) {
+fn check_segments_separately(dir: &Path, seqs: &[u32], reported_path: Option<&Path>, report: &mut LogReport) {
     let mut next: Option<u64> = None;
     let opened: Vec<_> = seqs.iter().map(|seq| Segment::open(&ReadOnly, dir, *seq)).collect();
     let bytes = opened.iter().flatten().map(|segment| segment.bytes).sum();
-    for (place, segment) in opened.into_iter().enumerate().rev() {
-        let sealed_at = next.take();
-        let is_last = place + 1 == seqs.len();
+    for (position, segment) in opened.into_iter().enumerate().rev() {
+        let sealed_end = next.take();
+        let is_last = position + 1 == seqs.len();
         match segment {
             Ok(segment) => {
                 next = Some(segment.previous_end);
-                if told == Some(&segment.path) || (sealed_at.is_none() && !is_last) {
+                if reported_path == Some(&segment.path) || (sealed_end.is_none() && !is_last) {
                     continue;
                 }
                 // Replay it as the first segment of a log, so that earlier segments do not matter.
-                if let Err(error) = Replay::over(bytes).segment(&segment, sealed_at) {
+                if let Err(error) = Replay::new(bytes).replay_segment(&segment, sealed_end) {
                     report.damage.push(error);
                 }
             }
-            Err(error) if path_of(&error) != told => report.damage.push(error),
+            Err(error) if path_of(&error) != reported_path => report.damage.push(error),
             Err(_) => {}
         }
     }
@@ -155,13 +156,13 @@ pub fn path_of(error: &Error) -> Option<&Path> {
 #[derive(Clone, Copy, Debug)]
 struct ReadOnly;
 
-fn refused<T>() -> io::Result<T> {
+fn read_only_error<T>() -> io::Result<T> {
     Err(io::ErrorKind::ReadOnlyFilesystem.into())
 }
 
 impl LogIo for ReadOnly {
     fn create(&self, _: &Path, _: u64) -> io::Result<Box<dyn LogFile>> {
-        refused()
+        read_only_error()
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
@@ -169,15 +170,15 @@ impl LogIo for ReadOnly {
     }
 
     fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn remove(&self, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
@@ -185,6 +186,6 @@ impl LogIo for ReadOnly {
     }
 
     fn lock(&self, _: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
-        refused()
+        read_only_error()
     }
 }

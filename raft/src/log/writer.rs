@@ -1,6 +1,10 @@
 //! The writer thread. It writes the queued requests of all groups at once, then syncs once.
 //!
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
+//!
+//! ```text
+//! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments
+//! ```
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -10,56 +14,63 @@ use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
 
-use super::frame::{self, Kind, NO_GROUP};
-use super::marks::Marks;
-use super::queue::{Op, Request};
-use super::segment::{Location, Segment};
-use super::spare::Spares;
-use super::{LogId, Shared, metrics};
+use super::frame::{self, NO_GROUP, RecordKind};
+use super::marks::GroupMarks;
+use super::queue::{WriteOp, WriteRequest};
+use super::segment::{RecordLocation, Segment};
+use super::spare::SpareFiles;
+use super::{LogId, SharedLog, metrics};
 use crate::crash;
 use crate::error::log::Error;
 
 /// Most bytes taken from the queue for one write.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Bytes copied for one [`Op::Evacuate`], which delays the next write.
-const EVACUATE_BYTES: u64 = 1 << 20;
-/// How often the entry cache is checked while as many bytes are written as it holds.
-const CACHE_CHECKS: usize = 1024;
+/// Bytes copied for one [`WriteOp::CopyForScrub`], which delays the next write.
+const SCRUB_COPY_BYTES: u64 = 1 << 20;
+/// The size of the entry cache is checked each time that its budget, divided by this, has been written.
+const CACHE_CHECK_DIVISOR: usize = 1024;
 /// A sync that takes longer is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
 /// Appends to the log and deletes old segments.
 pub struct Writer {
-    shared: Arc<Shared>,
-    spares: Spares,
+    shared: Arc<SharedLog>,
+    spares: SpareFiles,
     /// The segment being written.
     segment: Arc<Segment>,
     /// Offset of the next write.
     end: u64,
     /// Offset up to which the segment is durable.
-    synced: u64,
+    synced_end: u64,
     /// Full segments, oldest first.
     sealed: VecDeque<u32>,
     /// The marks of every group after the last encoded record, for the next segment's header.
-    marks: BTreeMap<u32, Marks>,
+    marks: BTreeMap<u32, GroupMarks>,
     /// Records that are encoded but not yet written.
     buf: Vec<u8>,
     /// The locations of the entries in this batch.
-    places: Vec<(u32, LogId, Location)>,
+    batch_locations: Vec<(u32, LogId, RecordLocation)>,
     /// Whether a vote is encoded or written but not yet synced.
-    voting: bool,
-    /// Number of requests handled, comparable with `Queue::pushed`.
-    handled: u64,
-    /// The oldest segment, if it is unused, and the value of `handled` from which it can be deleted.
-    condemned: Option<(u32, u64)>,
+    has_unsynced_vote: bool,
+    /// Number of requests handled, comparable with `WriteQueue::pushed`.
+    handled_requests: u64,
+    /// The oldest segment, if it is unused, and the value of `handled_requests` from which it can be deleted.
+    pending_deletion: Option<(u32, u64)>,
     /// Bytes written since the size of the entry cache was checked.
     unchecked_bytes: usize,
-    metrics: metrics::Writes,
+    metrics: metrics::WriteMetrics,
+}
+
+/// Whether a write is followed by a sync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Durability {
+    Synced,
+    Unsynced,
 }
 
 impl Writer {
     /// Continues at offset `end` of the last segment in `shared`. Everything before that is durable.
-    pub fn new(shared: Arc<Shared>, spares: Spares, end: u64, marks: BTreeMap<u32, Marks>) -> Writer {
+    pub fn new(shared: Arc<SharedLog>, spares: SpareFiles, end: u64, marks: BTreeMap<u32, GroupMarks>) -> Writer {
         let mut sealed: VecDeque<u32> = shared.segments.lock().keys().copied().collect();
         let last = sealed.pop_back().expect("a log has a segment");
         let segment = shared.segments.lock()[&last].clone();
@@ -68,16 +79,16 @@ impl Writer {
             spares,
             segment,
             end,
-            synced: end,
+            synced_end: end,
             sealed,
             marks,
             buf: Vec::new(),
-            places: Vec::new(),
-            voting: false,
-            handled: 0,
-            condemned: None,
+            batch_locations: Vec::new(),
+            has_unsynced_vote: false,
+            handled_requests: 0,
+            pending_deletion: None,
             unchecked_bytes: 0,
-            metrics: metrics::Writes::new(),
+            metrics: metrics::WriteMetrics::new(),
         }
     }
 
@@ -88,7 +99,7 @@ impl Writer {
             self.shared.queue.take(BATCH_BYTES_MAX, &mut batch);
             let closed = batch.is_empty();
             self.shared.write_latency.lock().busy_since = Some(Instant::now());
-            let result = if closed { self.close() } else { self.step(&mut batch) };
+            let result = if closed { self.close() } else { self.handle_batch(&mut batch) };
             self.shared.write_latency.lock().busy_since = None;
             match result {
                 Ok(()) if closed => return,
@@ -100,108 +111,126 @@ impl Writer {
 
     /// Writes a batch, syncs if a request needs it, replies, and frees cache and segments. On an error, `batch` keeps
     /// the requests that got no reply.
-    fn step(&mut self, batch: &mut Vec<Request>) -> Result<(), Error> {
-        let mut sync = false;
+    fn handle_batch(&mut self, batch: &mut Vec<WriteRequest>) -> Result<(), Error> {
+        let mut needs_sync = false;
         for request in batch.iter() {
-            sync |= self.encode(request)?;
+            needs_sync |= self.encode(request)?;
         }
-        self.flush(sync)?;
+        self.flush(if needs_sync { Durability::Synced } else { Durability::Unsynced })?;
         self.metrics.batch(batch.len());
-        self.handled += batch.len() as u64;
-        for group in self.places.chunk_by(|a, b| a.0 == b.0) {
-            let shared = self.shared.group(group[0].0);
-            let mut state = shared.lock();
-            group.iter().for_each(|(_, id, place)| state.written(*id, *place));
+        self.handled_requests += batch.len() as u64;
+        for entries in self.batch_locations.chunk_by(|(gid, ..), (next_gid, ..)| gid == next_gid) {
+            let (gid, ..) = entries[0];
+            let group = self.shared.group(gid);
+            let mut state = group.lock();
+            entries.iter().for_each(|(_, id, location)| state.record_written(*id, *location));
         }
-        self.places.clear();
-        if batch.iter().any(|request| matches!(request.op, Op::Purge(_))) {
+        self.batch_locations.clear();
+        if batch.iter().any(|request| matches!(request.op, WriteOp::Purge(_))) {
             crash::point("purge-written");
         }
-        let freed = batch.iter().any(|r| matches!(r.op, Op::Purge(_) | Op::Truncate(_) | Op::Forget(_)));
-        let evacuates = batch.iter().any(|request| matches!(request.op, Op::Evacuate(_)));
-        tell(batch);
+        let drops_entries = batch
+            .iter()
+            .any(|request| matches!(request.op, WriteOp::Purge(_) | WriteOp::Truncate(_) | WriteOp::Forget(_)));
+        let copies_for_scrub = batch.iter().any(|request| matches!(request.op, WriteOp::CopyForScrub(_)));
+        reply_to_batch(batch);
         crash::point("log-told");
         // The check locks every group, so most small writes skip it.
-        if freed || self.unchecked_bytes >= self.shared.config.cache_bytes / CACHE_CHECKS {
+        if drops_entries || self.unchecked_bytes >= self.shared.config.cache_bytes / CACHE_CHECK_DIVISOR {
             self.unchecked_bytes = 0;
-            self.evict();
+            self.shrink_cache();
         }
-        if freed || evacuates || self.condemned.is_some() || self.sealed.len() > self.shared.config.segments_max {
-            self.collect(evacuates)?;
+        if drops_entries
+            || copies_for_scrub
+            || self.pending_deletion.is_some()
+            || self.sealed.len() > self.shared.config.segments_max
+        {
+            self.reclaim_segments(copies_for_scrub)?;
         }
         Ok(())
     }
 
     /// Encodes one request. Returns whether it needs a sync.
-    fn encode(&mut self, request: &Request) -> Result<bool, Error> {
+    fn encode(&mut self, request: &WriteRequest) -> Result<bool, Error> {
         let gid = request.gid;
         match &request.op {
-            Op::Append(entries, _) => {
+            WriteOp::Append(entries, _) => {
                 for entry in entries {
-                    let place = self.put(gid, Kind::Entry, &|buf| frame::put_entry(buf, entry))?;
-                    self.places.push((gid, entry.log_id, place));
+                    let location = self.encode_record(gid, RecordKind::Entry, &|buf| frame::put_entry(buf, entry))?;
+                    self.batch_locations.push((gid, entry.log_id, location));
                     let marks = self.marks.entry(gid).or_default();
                     marks.append(entry.log_id).expect("checked when it was queued");
                 }
             }
-            Op::Vote(vote, _) => {
-                self.put(gid, Kind::Vote, &|buf| frame::put_vote(buf, vote))?;
-                self.voting = true;
+            WriteOp::Vote(vote, _) => {
+                self.encode_record(gid, RecordKind::Vote, &|buf| frame::put_vote(buf, vote))?;
+                self.has_unsynced_vote = true;
                 self.marks.entry(gid).or_default().vote = Some(*vote);
             }
-            Op::Truncate(after) => {
-                self.put(gid, Kind::Truncate, &|buf| frame::put_optional_log_id(buf, after.as_ref()))?;
+            WriteOp::Truncate(after) => {
+                self.encode_record(gid, RecordKind::Truncate, &|buf| frame::put_optional_log_id(buf, after.as_ref()))?;
                 self.marks.entry(gid).or_default().truncate(*after);
             }
-            Op::Purge(upto) => {
-                self.put(gid, Kind::Purge, &|buf| frame::put_log_id(buf, upto))?;
+            WriteOp::Purge(upto) => {
+                self.encode_record(gid, RecordKind::Purge, &|buf| frame::put_log_id(buf, upto))?;
                 self.marks.entry(gid).or_default().purge(*upto);
             }
-            Op::Committed(id) => {
-                self.put(gid, Kind::Committed, &|buf| frame::put_optional_log_id(buf, id.as_ref()))?;
+            WriteOp::Committed(id) => {
+                self.encode_record(gid, RecordKind::Committed, &|buf| frame::put_optional_log_id(buf, id.as_ref()))?;
                 self.marks.entry(gid).or_default().committed = *id;
             }
-            Op::Forget(_) => {
-                self.put(gid, Kind::Forget, &|_| {})?;
+            WriteOp::Forget(_) => {
+                self.encode_record(gid, RecordKind::Forget, &|_| {})?;
                 self.marks.remove(&gid);
             }
-            Op::Seal(path, _) => {
-                self.flush(true)?;
+            WriteOp::BeginScrub(path, _) => {
+                self.flush(Durability::Synced)?;
                 self.spares.replace(path)?;
-                self.roll()?;
-                self.shared.fresh.store(self.segment.seq, Ordering::Relaxed);
+                self.start_segment()?;
+                self.shared.first_scrubbed_seq.store(self.segment.seq, Ordering::Relaxed);
             }
-            Op::Barrier(_) | Op::Evacuate(_) => {}
+            WriteOp::Barrier(_) | WriteOp::CopyForScrub(_) => {}
         }
-        Ok(matches!(request.op, Op::Append(..) | Op::Vote(..) | Op::Forget(_) | Op::Barrier(_)))
+        Ok(matches!(request.op, WriteOp::Append(..) | WriteOp::Vote(..) | WriteOp::Forget(_) | WriteOp::Barrier(_)))
     }
 
     /// Encodes a record and returns its future location. Starts a new segment if the current one is full.
-    fn put(&mut self, gid: u32, kind: Kind, body: &dyn Fn(&mut Vec<u8>)) -> Result<Location, Error> {
+    fn encode_record(
+        &mut self,
+        gid: u32,
+        kind: RecordKind,
+        body: &dyn Fn(&mut Vec<u8>),
+    ) -> Result<RecordLocation, Error> {
+        // The second attempt is made in a new segment.
         for _ in 0..2 {
             let start = self.buf.len();
             if start == 0 {
-                let durable = self.synced;
-                frame::put(&mut self.buf, &self.segment.seed, NO_GROUP, Kind::Batch, |buf| {
-                    buf.extend_from_slice(&durable.to_le_bytes());
-                });
+                self.encode_batch_start();
             }
-            let at = self.buf.len();
+            let record_start = self.buf.len();
             frame::put(&mut self.buf, &self.segment.seed, gid, kind, body);
             if self.end + self.buf.len() as u64 <= self.segment.bytes {
-                let (offset, bytes) = (self.end as usize + at, self.buf.len() - at);
-                return Ok(Location { seq: self.segment.seq, offset: offset as u32, bytes: bytes as u32 });
+                let offset = self.end as usize + record_start;
+                let bytes = self.buf.len() - record_start;
+                return Ok(RecordLocation { seq: self.segment.seq, offset: offset as u32, bytes: bytes as u32 });
             }
             self.buf.truncate(start);
-            self.flush(true)?;
-            self.roll()?;
+            self.flush(Durability::Synced)?;
+            self.start_segment()?;
         }
         let source = io::Error::new(io::ErrorKind::FileTooLarge, "a record is larger than a segment");
         Err(Error::Io { action: "write", path: self.segment.path.clone(), source })
     }
 
-    /// Writes the encoded records, and syncs the segment if `sync` is set.
-    fn flush(&mut self, sync: bool) -> Result<(), Error> {
+    /// Encodes the record that begins each write, from which recovery learns how much was durable before it.
+    fn encode_batch_start(&mut self) {
+        frame::put(&mut self.buf, &self.segment.seed, NO_GROUP, RecordKind::Batch, |buf| {
+            buf.extend_from_slice(&self.synced_end.to_le_bytes());
+        });
+    }
+
+    /// Writes the encoded records.
+    fn flush(&mut self, durability: Durability) -> Result<(), Error> {
         if !self.buf.is_empty() {
             crash::point("log-encoded");
             if crash::is_armed("log-half-written") {
@@ -216,9 +245,9 @@ impl Writer {
             self.buf.clear();
             self.buf.shrink_to(2 * BATCH_BYTES_MAX);
         }
-        if sync && self.synced < self.end {
+        if durability == Durability::Synced && self.synced_end < self.end {
             crash::point("log-written");
-            if self.voting {
+            if self.has_unsynced_vote {
                 crash::point("vote-written");
             }
             let began = Instant::now();
@@ -229,9 +258,9 @@ impl Writer {
             if took > SLOW_SYNC {
                 tracing::warn!(milliseconds = took.as_millis() as u64, "slow sync of the log");
             }
-            self.synced = self.end;
+            self.synced_end = self.end;
             crash::point("log-synced");
-            if std::mem::take(&mut self.voting) {
+            if std::mem::take(&mut self.has_unsynced_vote) {
                 crash::point("vote-synced");
             }
         }
@@ -240,35 +269,37 @@ impl Writer {
     }
 
     /// Starts a new segment. The current one must be fully durable.
-    fn roll(&mut self) -> Result<(), Error> {
+    fn start_segment(&mut self) -> Result<(), Error> {
         let spare = self.spares.take()?;
         let seq = self.segment.seq.checked_add(1).expect("2^32 segments");
         let groups = self.marks.iter().map(|(gid, marks)| (*gid, marks));
-        let (io, dir) = (&*self.shared.io, &self.shared.dir);
+        let io = &*self.shared.io;
+        let dir = &self.shared.dir;
         crash::point("segment-taken");
         let (segment, end) = Segment::create(io, dir, spare, seq, self.end, groups)?;
         crash::point("segment-created");
         self.sealed.push_back(self.segment.seq);
         self.segment = Arc::new(segment);
-        (self.end, self.synced) = (end, end);
+        self.end = end;
+        self.synced_end = end;
         self.shared.segments.lock().insert(seq, self.segment.clone());
         metrics::segments(self.sealed.len() + 1);
         Ok(())
     }
 
     /// Keeps the entry cache near its budget, evicting from the largest group first.
-    fn evict(&self) {
+    fn shrink_cache(&self) {
         let groups = self.shared.groups();
         let budget = self.shared.config.cache_bytes;
-        let mut by_size: Vec<_> = groups.values().map(|g| (g.lock().cache_bytes(), g)).collect();
+        let mut by_size: Vec<_> = groups.values().map(|group| (group.lock().cache_bytes(), group)).collect();
         by_size.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         let mut cached: usize = by_size.iter().map(|(bytes, _)| bytes).sum();
         // Above twice the budget, evict uncommitted entries too. Reading them from disk is better than running out of
         // memory.
-        for (limit, hard) in [(budget, false), (2 * budget, true)] {
+        for (limit, even_uncommitted) in [(budget, false), (2 * budget, true)] {
             for (_, group) in &by_size {
                 if cached > limit {
-                    cached -= group.lock().evict(cached - limit, hard).min(cached);
+                    cached -= group.lock().evict(cached - limit, even_uncommitted).min(cached);
                 }
             }
         }
@@ -276,33 +307,39 @@ impl Writer {
         metrics::cached(cached);
     }
 
-    /// Deletes the oldest segments while they hold no live entries, and compacts them if there are too many. With
-    /// `evacuates`, it compacts a part of one that precedes the last [`Op::Seal`].
-    fn collect(&mut self, mut evacuates: bool) -> Result<(), Error> {
+    /// Deletes the oldest segments while they hold no live entries. If there are too many segments, it first copies the
+    /// live entries out of the oldest. With `copies_for_scrub`, it also copies some out of a segment that a scrub waits
+    /// for.
+    fn reclaim_segments(&mut self, mut copies_for_scrub: bool) -> Result<(), Error> {
         while let Some(&oldest) = self.sealed.front() {
-            if let Some((seq, after)) = self.condemned
+            if let Some((seq, after)) = self.pending_deletion
                 && seq == oldest
             {
                 // The groups' state in memory is ahead of the disk. The purge that freed the segment may still be
                 // queued, and after a crash recovery would look for the purged entries.
-                if self.handled < after {
+                if self.handled_requests < after {
                     return Ok(());
                 }
-                self.flush(true)?;
+                self.flush(Durability::Synced)?;
                 crash::point("segment-condemned");
                 self.drop_segment(oldest)?;
                 crash::point("segment-dropped");
                 continue;
             }
             let groups = self.shared.groups();
-            let pins: Vec<_> = groups.values().filter_map(|g| g.lock().places.pins().get(&oldest).copied()).collect();
-            let bytes: u64 = pins.iter().map(|pin| pin.bytes).sum();
-            if pins.is_empty() {
-                self.condemned = Some((oldest, self.shared.queue.pushed()));
+            let usages: Vec<_> = groups
+                .values()
+                .filter_map(|group| group.lock().locations.usage_by_segment().get(&oldest).copied())
+                .collect();
+            let bytes: u64 = usages.iter().map(|usage| usage.bytes).sum();
+            if usages.is_empty() {
+                self.pending_deletion = Some((oldest, self.shared.queue.pushed()));
             } else if self.sealed.len() > self.shared.config.segments_max && 4 * bytes <= self.segment.bytes {
-                self.rewrite(oldest, u64::MAX)?;
-            } else if oldest < self.shared.fresh.load(Ordering::Relaxed) && std::mem::take(&mut evacuates) {
-                self.rewrite(oldest, EVACUATE_BYTES)?;
+                self.copy_live_entries(oldest, u64::MAX)?;
+            } else if oldest < self.shared.first_scrubbed_seq.load(Ordering::Relaxed)
+                && std::mem::take(&mut copies_for_scrub)
+            {
+                self.copy_live_entries(oldest, SCRUB_COPY_BYTES)?;
             } else {
                 return Ok(());
             }
@@ -311,28 +348,28 @@ impl Writer {
     }
 
     /// Copies the live entries of a segment to the end of the log, until it has copied `bytes_max`.
-    fn rewrite(&mut self, seq: u32, bytes_max: u64) -> Result<(), Error> {
+    fn copy_live_entries(&mut self, seq: u32, bytes_max: u64) -> Result<(), Error> {
         let segment = self.shared.segments.lock()[&seq].clone();
         let mut moved = Vec::new();
         let mut bytes = 0;
         for (gid, group) in self.shared.groups() {
-            let live = group.lock().places.in_segment(seq);
+            let live = group.lock().locations.in_segment(seq);
             for (index, old) in live {
                 if bytes >= bytes_max {
                     break;
                 }
                 let body = segment.read(gid, old).map_err(Error::io("read", &segment.path))?;
-                let new = self.put(gid, Kind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
+                let new = self.encode_record(gid, RecordKind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
                 bytes += u64::from(new.bytes);
                 moved.push((group.clone(), index, old, new));
             }
         }
         // The copies are readable after this, and are synced before the old segment is deleted.
-        self.flush(false)?;
+        self.flush(Durability::Unsynced)?;
         for (group, index, old, new) in moved {
             let mut group = group.lock();
-            if group.places.get(index) == Some(old) {
-                group.places.set(index, new);
+            if group.locations.get(index) == Some(old) {
+                group.locations.set(index, new);
             }
         }
         metrics::rewrote(bytes);
@@ -343,11 +380,13 @@ impl Writer {
     /// Removes the oldest segment from the log.
     fn drop_segment(&mut self, seq: u32) -> Result<(), Error> {
         self.sealed.pop_front();
-        self.condemned = None;
+        self.pending_deletion = None;
         let segment = self.shared.segments.lock().remove(&seq);
         metrics::segments(self.sealed.len() + 1);
         match segment.map(Arc::try_unwrap) {
-            Some(Ok(segment)) if seq < self.shared.fresh.load(Ordering::Relaxed) => self.spares.remove(&segment.path),
+            Some(Ok(segment)) if seq < self.shared.first_scrubbed_seq.load(Ordering::Relaxed) => {
+                self.spares.remove(&segment.path)
+            }
             Some(Ok(segment)) => self.spares.recycle(segment),
             // A reader still uses the file, so it can be unlinked but not recycled.
             Some(Err(segment)) => self.spares.remove(&segment.path),
@@ -358,30 +397,27 @@ impl Writer {
     /// Syncs, then records that everything is durable, so that recovery can distinguish damage in the last write from a
     /// torn write.
     fn close(&mut self) -> Result<(), Error> {
-        self.flush(true)?;
+        self.flush(Durability::Synced)?;
         if self.end + 64 <= self.segment.bytes {
-            let durable = self.synced;
-            frame::put(&mut self.buf, &self.segment.seed, NO_GROUP, Kind::Batch, |buf| {
-                buf.extend_from_slice(&durable.to_le_bytes());
-            });
-            self.flush(true)?;
+            self.encode_batch_start();
+            self.flush(Durability::Synced)?;
         }
         Ok(())
     }
 
     /// Stops the log and fails all waiting requests.
-    fn fail(self, error: Error, batch: Vec<Request>) {
+    fn fail(self, error: Error, batch: Vec<WriteRequest>) {
         tracing::error!(%error, "the log has failed and accepts no more writes");
         let error = Arc::new(error);
         self.shared.queue.close(error.clone());
         self.shared.failed.send_replace(Some(error.clone()));
-        let mut left = batch;
+        let mut unanswered = batch;
         loop {
-            for request in left.drain(..) {
+            for request in unanswered.drain(..) {
                 request.op.fail(&error);
             }
-            self.shared.queue.take(usize::MAX, &mut left);
-            if left.is_empty() {
+            self.shared.queue.take(usize::MAX, &mut unanswered);
+            if unanswered.is_empty() {
                 return;
             }
         }
@@ -389,16 +425,20 @@ impl Writer {
 }
 
 /// Reports in order that the batch is durable. For appends, a group's last notification covers its earlier ones.
-fn tell(batch: &mut Vec<Request>) {
+fn reply_to_batch(batch: &mut Vec<WriteRequest>) {
     let mut appended = BTreeMap::new();
     for request in batch.drain(..) {
         match request.op {
-            Op::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.gid, done)),
-            Op::Append(_, done) => done.io_completed(Ok(())),
-            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) | Op::Seal(_, done) | Op::Evacuate(done) => {
+            WriteOp::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.gid, done)),
+            WriteOp::Append(_, done) => done.io_completed(Ok(())),
+            WriteOp::Vote(_, done)
+            | WriteOp::Forget(done)
+            | WriteOp::Barrier(done)
+            | WriteOp::BeginScrub(_, done)
+            | WriteOp::CopyForScrub(done) => {
                 drop(done.send(Ok(())));
             }
-            Op::Truncate(_) | Op::Purge(_) | Op::Committed(_) => {}
+            WriteOp::Truncate(_) | WriteOp::Purge(_) | WriteOp::Committed(_) => {}
         }
     }
     for done in appended.into_values() {

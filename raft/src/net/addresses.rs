@@ -9,43 +9,51 @@ use crate::types::Member;
 
 /// The addresses that other nodes have announced.
 #[derive(Default)]
-pub(crate) struct Addresses {
-    moved: RwLock<BTreeMap<u64, Moved>>,
+pub(crate) struct AnnouncedAddresses {
+    announced: RwLock<BTreeMap<u64, Announcement>>,
     changes: AtomicU64,
 }
 
-struct Moved {
-    now: Member,
+struct Announcement {
+    current: Member,
     /// The addresses that this announcement overrides. Any other address in a membership is newer.
-    before: Vec<Member>,
+    overridden: Vec<Member>,
 }
 
-impl Addresses {
-    /// Records that a node is at `now`. `written` holds its addresses in the current memberships.
-    pub(crate) fn record(&self, now: Member, written: impl IntoIterator<Item = Member>) {
-        let mut moved = self.moved.write();
-        let known = moved.get(&now.node);
+impl AnnouncedAddresses {
+    /// Records that a node is at `current`. `stored` holds its addresses in the current memberships.
+    pub(crate) fn record(&self, current: Member, stored: impl IntoIterator<Item = Member>) {
+        let mut announced = self.announced.write();
+        let previous = announced.get(&current.node);
         // Also override addresses from earlier announcements, which may have reached a membership since.
-        let earlier = known.into_iter().flat_map(|known| known.before.iter().chain([&known.now])).cloned();
-        let mut before: Vec<Member> = Vec::new();
-        for member in earlier.chain(written) {
-            if member != now && !before.contains(&member) {
-                before.push(member);
+        let earlier =
+            previous.into_iter().flat_map(|previous| previous.overridden.iter().chain([&previous.current])).cloned();
+        let mut overridden: Vec<Member> = Vec::new();
+        for member in earlier.chain(stored) {
+            if member != current && !overridden.contains(&member) {
+                overridden.push(member);
             }
         }
-        if known.map_or(before.is_empty(), |known| known.now == now && known.before == before) {
+        if previous
+            .map_or(overridden.is_empty(), |previous| previous.current == current && previous.overridden == overridden)
+        {
             return;
         }
-        tracing::info!(node = now.node, client = now.endpoint, peers = now.peer_endpoint, "a node has a new address");
-        moved.insert(now.node, Moved { now, before });
+        tracing::info!(
+            node = current.node,
+            client = current.endpoint,
+            peers = current.peer_endpoint,
+            "a node has a new address"
+        );
+        announced.insert(current.node, Announcement { current, overridden });
         self.changes.fetch_add(1, Ordering::Release);
     }
 
     /// Returns the member with its current addresses.
-    pub(crate) fn of(&self, member: &Member) -> Member {
-        let moved = self.moved.read();
-        let found = moved.get(&member.node).filter(|moved| moved.before.contains(member));
-        found.map_or(member, |moved| &moved.now).clone()
+    pub(crate) fn resolve(&self, member: &Member) -> Member {
+        let announced = self.announced.read();
+        let found = announced.get(&member.node).filter(|announced| announced.overridden.contains(member));
+        found.map_or(member, |announced| &announced.current).clone()
     }
 
     /// Returns a counter that grows with every recorded change.
@@ -66,15 +74,15 @@ mod tests {
     /// unreachable.
     #[test]
     fn an_announcement_overrides_only_older_addresses() {
-        let addresses = Addresses::default();
-        assert_eq!(addresses.of(&at("a")), at("a"));
+        let addresses = AnnouncedAddresses::default();
+        assert_eq!(addresses.resolve(&at("a")), at("a"));
         addresses.record(at("b"), [at("a"), at("b")]);
-        assert_eq!((addresses.of(&at("a")), addresses.of(&at("b"))), (at("b"), at("b")));
-        assert_eq!(addresses.of(&at("c")), at("c"));
+        assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("b"), at("b")));
+        assert_eq!(addresses.resolve(&at("c")), at("c"));
         let changes = addresses.changes();
         addresses.record(at("b"), [at("a"), at("b")]);
         assert_eq!(addresses.changes(), changes, "nothing new");
         addresses.record(at("a"), [at("b")]);
-        assert_eq!((addresses.of(&at("a")), addresses.of(&at("b"))), (at("a"), at("a")));
+        assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("a"), at("a")));
     }
 }

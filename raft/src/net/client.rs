@@ -1,4 +1,7 @@
 //! The sending side of openraft's network: pipelined appends on the log lane, and small requests on the control lane.
+//!
+//! A **session** is one stream of appends to one replica. Many sessions share a connection, and the receiver keeps the
+//! order within each.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,12 +20,12 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::Notify;
 
-use super::link::{Answer, Link, Links, OnReply, OpenLink, Unreachable};
+use super::link::{Link, Links, OnReply, OpenLink, PendingReply, Unreachable};
 use super::snapshot::SendError;
 use super::{APPEND_DEADLINE, Host, Lane};
 use crate::replica::adapter::SnapshotData;
-use crate::replica::copies::Copies;
-use crate::replica::gate::Gate;
+use crate::replica::copies::OutgoingCopies;
+use crate::replica::gate::CoreGate;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
@@ -32,9 +35,9 @@ use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
-const PIPELINE: usize = 32;
+const IN_FLIGHT_MAX: usize = 32;
 
-const PAUSED: &str = "the copy to this replica has failed, and will start again later";
+const COPY_PAUSED: &str = "the copy to this replica has failed, and will start again later";
 
 /// Creates the clients of one replica.
 #[derive(Clone)]
@@ -44,16 +47,16 @@ pub(crate) struct Network {
     pub(crate) partition: u32,
     pub(crate) me: u64,
     pub(crate) acks: Arc<Acks>,
-    pub(crate) copies: Arc<Copies>,
+    pub(crate) copies: Arc<OutgoingCopies>,
     /// While set, no appends are sent. See [`elections`](crate::node::leaders::elections).
-    pub(crate) silent: Arc<AtomicBool>,
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) appends_paused: Arc<AtomicBool>,
+    pub(crate) gate: Arc<CoreGate>,
 }
 
 impl Network {
     fn client(&self, target: u64, node: &Member, lane: Lane) -> Client {
-        let known = self.links.addresses.changes();
-        let address = self.links.addresses.of(node).peer_endpoint;
+        let address_version = self.links.addresses.changes();
+        let address = self.links.addresses.resolve(node).peer_endpoint;
         Client {
             network: self.clone(),
             target,
@@ -62,7 +65,7 @@ impl Network {
             address,
             node: node.clone(),
             lane,
-            known,
+            address_version,
             heartbeat_accepted: (lane == Lane::Control).then(Arc::default),
         }
     }
@@ -93,8 +96,8 @@ pub(crate) struct Client {
     /// The target's addresses in the group's membership.
     node: Member,
     lane: Lane,
-    /// The value of `Addresses::changes` when `address` was resolved.
-    known: u64,
+    /// The value of `AnnouncedAddresses::changes` when `address` was resolved.
+    address_version: u64,
     appends: Arc<Link>,
     control: Arc<Link>,
     /// On the control lane: signals that the follower has accepted a heartbeat. See [`reply_or_earlier`].
@@ -105,24 +108,36 @@ fn unreachable(e: Unreachable) -> RPCError<TypeConfig> {
     RPCError::Unreachable(RaftUnreachable::from_string(e.0))
 }
 
-fn odd(what: impl ToString) -> RPCError<TypeConfig> {
+fn network_error(what: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(what))
 }
 
 impl Client {
     /// Switches to the target's new address if it has announced one.
-    fn follow(&mut self) {
+    fn refresh_address(&mut self) {
         let addresses = &self.network.links.addresses;
-        if addresses.changes() == self.known {
+        if addresses.changes() == self.address_version {
             return;
         }
-        self.known = addresses.changes();
-        let address = addresses.of(&self.node).peer_endpoint;
+        self.address_version = addresses.changes();
+        let address = addresses.resolve(&self.node).peer_endpoint;
         if address != self.address {
             self.appends = self.network.links.get(self.node.node, &address, self.lane);
             self.control = self.network.links.get(self.node.node, &address, Lane::Control);
             self.address = address;
         }
+    }
+
+    /// Fails while no appends may be sent to the target.
+    fn check_not_paused(&self) -> Result<(), Unreachable> {
+        if self.network.appends_paused.load(Ordering::Relaxed) {
+            return Err(Unreachable("this leader has paused its appends".into()));
+        }
+        // openraft purges no entry that a running stream needs, so the stream must end.
+        if self.lane == Lane::Log && self.network.copies.is_paused(self.target, Instant::now()) {
+            return Err(Unreachable(COPY_PAUSED.into()));
+        }
+        Ok(())
     }
 
     fn frame(&self, session: u64, body: Body) -> Frame {
@@ -138,17 +153,20 @@ impl Client {
 
     /// Returns a callback that records the follower's acknowledgement of a request sent now. openraft abandons a
     /// heartbeat quickly, but a late reply still counts for the lease.
-    fn acknowledged(&self, term: u64) -> OnReply {
+    fn ack_recorder(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
-        let (host, acks, target, sent) =
-            (self.network.host.clone(), self.network.acks.clone(), self.target, TypeConfig::uptime());
+        let host = self.network.host.clone();
+        let acks = self.network.acks.clone();
+        let target = self.target;
+        let sent = TypeConfig::uptime();
         let heartbeat_accepted = self.heartbeat_accepted.clone();
         Box::new(move |frame| {
-            let Some(Body::Appended(answer)) = &frame.body else { return };
-            let loyal = matches!(appended::Result::try_from(answer.result), Ok(Success | Partial | Conflict));
-            if loyal && host.heard(frame.from).is_ok() {
-                acks.note(target, term, sent);
-                if let Some(accepted) = heartbeat_accepted.filter(|_| answer.result() != Conflict) {
+            let Some(Body::Appended(response)) = &frame.body else { return };
+            let accepts_leader =
+                matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
+            if accepts_leader && host.record_sender(frame.from).is_ok() {
+                acks.record(target, term, sent);
+                if let Some(accepted) = heartbeat_accepted.filter(|_| response.result() != Conflict) {
                     accepted.notify_one();
                 }
             }
@@ -156,39 +174,39 @@ impl Client {
     }
 
     async fn ask(&mut self, body: Body, kind: RPCTypes, option: &RPCOption) -> Result<Body, RPCError<TypeConfig>> {
-        self.follow();
-        let answer = self.control.open().and_then(|c| c.ask(self.frame(0, body))).map_err(unreachable)?;
+        self.refresh_address();
+        let response = self.control.open().and_then(|link| link.ask(self.frame(0, body))).map_err(unreachable)?;
         let timeout = Timeout { action: kind, id: self.network.me, target: self.target, timeout: option.hard_ttl() };
-        let frame = within(timeout, answer).await?;
-        accept(&*self.network.host, frame)
+        let frame = await_reply(timeout, response).await?;
+        reply_body(&*self.network.host, frame)
     }
 }
 
 /// Waits for a reply, or fails with `timeout` after its duration.
-async fn within(timeout: Timeout<TypeConfig>, answer: Answer) -> Result<Frame, RPCError<TypeConfig>> {
-    let frame = tokio::time::timeout(timeout.timeout, answer.get()).await;
+async fn await_reply(timeout: Timeout<TypeConfig>, response: PendingReply) -> Result<Frame, RPCError<TypeConfig>> {
+    let frame = tokio::time::timeout(timeout.timeout, response.get()).await;
     frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable)
 }
 
 /// Records the sender of a reply and returns its body.
-fn accept(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
+fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
     match frame.body {
         Some(Body::Refusal(refusal)) => Err(unreachable(Unreachable(refusal.reason))),
         Some(body) => {
-            host.heard(frame.from).map_err(odd)?;
+            host.record_sender(frame.from).map_err(network_error)?;
             Ok(body)
         }
-        None => Err(odd("empty reply")),
+        None => Err(network_error("empty reply")),
     }
 }
 
 /// Ends the session at the receiver when the stream is dropped.
-struct Session {
+struct SessionGuard {
     link: OpenLink,
     end: Option<Frame>,
 }
 
-impl Drop for Session {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         if let Some(end) = self.end.take() {
             self.link.send(end);
@@ -205,8 +223,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Append(request.into()), RPCTypes::AppendEntries, &option).await? {
-            Body::Appended(answer) => answer.try_into().map_err(odd),
-            _ => Err(odd("unexpected reply type")),
+            Body::Appended(response) => response.try_into().map_err(network_error),
+            _ => Err(network_error("unexpected reply type")),
         }
     }
 
@@ -221,68 +239,64 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        self.follow();
+        self.refresh_address();
         async move {
             static SESSIONS: AtomicU64 = AtomicU64::new(1);
-            let number = SESSIONS.fetch_add(1, Ordering::Relaxed);
+            let session_id = SESSIONS.fetch_add(1, Ordering::Relaxed);
             // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
             // backs off only before it yields a request, and would otherwise retry in a busy loop.
-            let mut session: Option<Session> = None;
-            let answers = batch_commits(input, self.appends.beat.clone())
+            let mut session: Option<SessionGuard> = None;
+            let responses = batch_commits(input, self.appends.beat.clone())
                 .map(move |request| {
-                    let (prev, term) = (request.prev_log_id, request.vote.leader_id.term);
+                    let prev = request.prev_log_id;
+                    let term = request.vote.leader_id.term;
                     let last = request.entries.last().map(|e| e.log_id).or(prev);
-                    let begun = match &session {
+                    let connection = match &session {
                         Some(session) => Ok(session.link.clone()),
                         None => self.appends.open().inspect(|link| {
                             // The control lane keeps no state for a session.
-                            let end = (self.lane == Lane::Log).then(|| self.frame(number, Body::End(EndSession {})));
-                            session = Some(Session { link: link.clone(), end });
+                            let end =
+                                (self.lane == Lane::Log).then(|| self.frame(session_id, Body::End(EndSession {})));
+                            session = Some(SessionGuard { link: link.clone(), end });
                         }),
                     };
-                    let begun = match self.network.silent.load(Ordering::Relaxed) {
-                        true => Err(Unreachable("this leader has paused its appends".into())),
-                        // openraft purges no entry that a running stream needs, so the stream must end.
-                        false
-                            if self.lane == Lane::Log && self.network.copies.is_paused(self.target, Instant::now()) =>
-                        {
-                            Err(Unreachable(PAUSED.into()))
-                        }
-                        false => begun,
-                    };
+                    let connection = self.check_not_paused().and(connection);
                     // Take the send time before sending. If the process stalled in between, the leader's lease would
                     // start later than the follower's.
-                    let acknowledged = self.acknowledged(term);
+                    let ack_recorder = self.ack_recorder(term);
                     // Queue the request here, to keep the order. Only waiting for replies is concurrent.
-                    let request = self.frame(number, Body::Append(request.into()));
-                    let answer = begun.and_then(|c| c.ask_with(Some(acknowledged), request));
-                    let (host, gate) = (self.network.host.clone(), self.network.gate.clone());
-                    let (id, target) = (self.network.me, self.target);
+                    let request = self.frame(session_id, Body::Append(request.into()));
+                    let response = connection.and_then(|link| link.ask_with(Some(ack_recorder), request));
+                    let host = self.network.host.clone();
+                    let gate = self.network.gate.clone();
+                    let id = self.network.me;
+                    let target = self.target;
                     let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_DEADLINE };
                     let heartbeat_accepted = self.heartbeat_accepted.clone();
                     async move {
-                        let reply = within(timeout, answer.map_err(unreachable)?);
+                        let reply = await_reply(timeout, response.map_err(unreachable)?);
                         let frame = reply_or_earlier(reply, heartbeat_accepted).await.transpose()?;
                         // openraft's heartbeat task outlives the core, and would pass the reply to it.
                         if gate.is_closed() {
                             return Err(unreachable(Unreachable("this replica is stopping".into())));
                         }
                         let Some(frame) = frame else { return Ok(Ok(prev)) };
-                        match accept(&*host, frame)? {
-                            Body::Appended(answer) => {
-                                let answer: AppendEntriesResponse<TypeConfig> = answer.try_into().map_err(odd)?;
-                                if prev.is_none() && answer.is_conflict() {
-                                    return Err(odd("conflict reported at the start of the log"));
+                        match reply_body(&*host, frame)? {
+                            Body::Appended(response) => {
+                                let response: AppendEntriesResponse<TypeConfig> =
+                                    response.try_into().map_err(network_error)?;
+                                if prev.is_none() && response.is_conflict() {
+                                    return Err(network_error("conflict reported at the start of the log"));
                                 }
-                                Ok(answer.into_stream_result(prev, last))
+                                Ok(response.into_stream_result(prev, last))
                             }
-                            _ => Err(odd("unexpected reply type")),
+                            _ => Err(network_error("unexpected reply type")),
                         }
                     }
                 })
-                .buffered(PIPELINE);
-            let answers: BoxStream<'s, _> = Box::pin(answers);
-            Ok(answers)
+                .buffered(IN_FLIGHT_MAX);
+            let responses: BoxStream<'s, _> = Box::pin(responses);
+            Ok(responses)
         }
         .boxed()
     }
@@ -293,8 +307,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Vote(request.into()), RPCTypes::Vote, &option).await? {
-            Body::BallotReply(reply) => reply.try_into().map_err(odd),
-            _ => Err(odd("unexpected reply type")),
+            Body::BallotReply(reply) => reply.try_into().map_err(network_error),
+            _ => Err(network_error("unexpected reply type")),
         }
     }
 
@@ -304,8 +318,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::PreVote(request.into()), RPCTypes::Vote, &option).await? {
-            Body::BallotReply(reply) => reply.try_into().map_err(odd),
-            _ => Err(odd("unexpected reply type")),
+            Body::BallotReply(reply) => reply.try_into().map_err(network_error),
+            _ => Err(network_error("unexpected reply type")),
         }
     }
 
@@ -316,20 +330,20 @@ impl RaftNetworkV2<TypeConfig> for Client {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.follow();
+        self.refresh_address();
         let SnapshotData::Own { rows, hold } = snapshot.snapshot else {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
         let failed = |reason: &str| StreamingError::Unreachable(RaftUnreachable::from_string(reason));
         if self.network.copies.is_paused(self.target, Instant::now()) {
-            return Err(failed(PAUSED));
+            return Err(failed(COPY_PAUSED));
         }
         let pacer = self.network.host.pacer(self.network.partition, self.target);
         let transfer = self.network.copies.begin(self.target, snapshot.meta.last_log_id.map_or(0, |id| id.index));
         // Only the steps have timeouts. One for the whole transfer would restart a large snapshot forever.
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            () = transfer.abandoned() => return Err(failed(PAUSED)),
+            () = transfer.abandoned() => return Err(failed(COPY_PAUSED)),
             sent = super::snapshot::send(self, vote, rows, pacer, &transfer) => sent,
         };
         drop(hold);
@@ -340,7 +354,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             }
             Err(SendError::NotBegun(reason)) => reason,
             Err(SendError::Broken(reason)) => {
-                transfer.broke(&reason, Instant::now());
+                transfer.record_broken(&reason, Instant::now());
                 reason
             }
         };
@@ -356,7 +370,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
             Body::TransferReply(reply) => Ok(reply.into_result(&request)),
-            _ => Err(odd("unexpected reply type")),
+            _ => Err(network_error("unexpected reply type")),
         }
     }
 }
@@ -391,13 +405,13 @@ mod tests {
             Err("offline".into())
         }
 
-        fn heard(&self, _: u64) -> Result<(), String> {
+        fn record_sender(&self, _: u64) -> Result<(), String> {
             Ok(())
         }
 
-        fn parted(&self, _: u64) {}
+        fn record_disconnect(&self, _: u64) {}
 
-        fn pacer(&self, _: u32, _: u64) -> Option<&super::super::pacer::Pacer> {
+        fn pacer(&self, _: u32, _: u64) -> Option<&super::super::pacer::BandwidthLimiter> {
             None
         }
 
@@ -425,7 +439,7 @@ mod tests {
     /// Fails if `stream_append` connects before it takes a request, which would bypass openraft's backoff.
     #[tokio::test]
     async fn an_unreachable_peer_fails_the_first_request() {
-        let dialer = Dialer::new("test", 1, Arc::new(crate::Plain));
+        let dialer = Dialer::new("test", 1, Arc::new(crate::PlainTcp));
         let mut network = Network {
             host: Arc::new(Offline),
             links: Arc::new(Links::new(dialer, Default::default())),
@@ -433,7 +447,7 @@ mod tests {
             me: 1,
             acks: Arc::default(),
             copies: Arc::default(),
-            silent: Arc::default(),
+            appends_paused: Arc::default(),
             gate: Arc::default(),
         };
         // Nothing listens on a port that was just released.
@@ -449,8 +463,8 @@ mod tests {
                 leader_commit: None,
             };
             let input = Box::pin(stream::iter([request]));
-            let mut answers = client.stream_append(input, option()).await.expect("begins without a connection");
-            let first = answers.next().await.expect("an answer");
+            let mut responses = client.stream_append(input, option()).await.expect("begins without a connection");
+            let first = responses.next().await.expect("an answer");
             assert!(matches!(first, Err(RPCError::Unreachable(_))), "{first:?}");
         }
     }

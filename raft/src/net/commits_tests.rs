@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::types::{Entry, TypeConfig, Vote, log_id};
-use raft_tuning::commits::{Beat, COMMIT_INTERVAL, QUIET_FOR, batch_commits};
+use raft_tuning::commits::{COMMIT_INTERVAL, CommitBeat, QUIET_FOR, batch_commits};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
@@ -32,8 +32,8 @@ fn seen(append: Append) -> (u64, u64) {
 }
 
 /// Returns a beat on which another group has just sent its commit index.
-async fn just_beaten() -> Beat<TypeConfig> {
-    let beat = Beat::default();
+async fn just_beaten() -> CommitBeat<TypeConfig> {
+    let beat = CommitBeat::default();
     let appends = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
     let begun = Instant::now();
     assert_eq!(batch_commits(appends, beat.clone()).skip(1).next().await.map(seen), Some((1, 1)));
@@ -45,7 +45,8 @@ async fn just_beaten() -> Beat<TypeConfig> {
 /// Fails if a lightly loaded group sends its commit at once, although its node is busy.
 #[tokio::test(start_paused = true)]
 async fn the_groups_of_a_node_send_their_commits_on_the_same_beat() {
-    let (begun, beat) = (Instant::now(), just_beaten().await);
+    let begun = Instant::now();
+    let beat = just_beaten().await;
     let groups = [0, 3, 11].map(|after_ms| {
         let commit = stream::once(async move {
             tokio::time::sleep(Duration::from_millis(after_ms)).await;
@@ -108,7 +109,7 @@ async fn nothing_is_held_at_either_end() {
     let begun = Instant::now();
     // Like openraft's stream, this one panics if it is polled after its end.
     let appends = stream::unfold(5, |commit| async move { (commit < 7).then(|| (append(5, 5, commit), commit + 1)) });
-    let mut sent = batch_commits(Box::pin(appends), Beat::default());
+    let mut sent = batch_commits(Box::pin(appends), CommitBeat::default());
     assert_eq!(seen(sent.next().await.unwrap()), (5, 5));
     assert_eq!(seen(sent.next().await.unwrap()), (5, 6));
     assert!(sent.next().await.is_none());
@@ -119,7 +120,7 @@ async fn nothing_is_held_at_either_end() {
 #[tokio::test(start_paused = true)]
 async fn committed_entries_are_sent_with_their_commit_index() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), Beat::default());
+    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), CommitBeat::default());
     send.send(append(0, 1, 0)).unwrap();
     send.send(append(1, 9, 9)).unwrap();
     assert_eq!(seen(sent.next().await.unwrap()), (1, 0));

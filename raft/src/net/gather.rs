@@ -2,8 +2,8 @@
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 
-/// Returns `frames`, but after a pause the first frame waits until the other ready tasks have run. Theirs follow it
-/// without a pause, so the connection writes them together. On an idle thread, nothing waits.
+/// Returns the same frames, in bursts. The first frame after a pause yields once to the other ready tasks, which may
+/// add their frames. The connection then writes them all together.
 pub(super) fn gather<S: Stream + Unpin>(frames: S) -> impl Stream<Item = S::Item> {
     stream::unfold(frames, |mut frames| async move {
         if let Some(ready) = frames.next().now_or_never() {

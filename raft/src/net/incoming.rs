@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::Connected;
 
-use super::throttle::Throttle;
-use super::transport::{Accepted, Transport};
+use super::throttle::LogThrottle;
+use super::transport::{AcceptedConnection, Transport};
 
 /// Most connections from one node, plus one per partition for snapshots.
 const CONNECTIONS_MAX: usize = 8;
@@ -24,37 +24,42 @@ const CONNECTIONS_MAX: usize = 8;
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
 /// Delay after a failed accept. Without a free file descriptor, the next one would fail at once.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Decides which connections are served.
 pub(crate) struct Acceptor {
     transport: Arc<dyn Transport>,
     connections_max: usize,
     permits: Mutex<HashMap<u64, Arc<Semaphore>>>,
-    refusals: Throttle,
+    log_throttle: LogThrottle,
 }
 
 /// An accepted connection.
 pub(crate) struct Incoming {
-    accepted: Accepted,
+    accepted: AcceptedConnection,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// A request extension with the authenticated node id of the caller, if any.
 #[derive(Clone, Copy)]
-pub(crate) struct Proven(pub(super) Option<u64>);
+pub(crate) struct AuthenticatedNode(pub(super) Option<u64>);
 
 impl Acceptor {
     pub(crate) fn new(transport: Arc<dyn Transport>, partitions: u32) -> Arc<Acceptor> {
         let connections_max = CONNECTIONS_MAX + partitions as usize;
-        Arc::new(Acceptor { transport, connections_max, permits: Mutex::default(), refusals: Throttle::default() })
+        Arc::new(Acceptor {
+            transport,
+            connections_max,
+            permits: Mutex::default(),
+            log_throttle: LogThrottle::default(),
+        })
     }
 
-    /// Sends accepted connections to `served` until `stop` is cancelled.
+    /// Sends accepted connections to `connections` until `stop` is cancelled.
     pub(crate) async fn run(
         self: Arc<Self>,
         listener: TcpListener,
-        served: mpsc::Sender<io::Result<Incoming>>,
+        connections: mpsc::Sender<io::Result<Incoming>>,
         stop: CancellationToken,
     ) {
         let mut handshakes: VecDeque<AbortOnDropHandle<()>> = VecDeque::new();
@@ -62,10 +67,10 @@ impl Acceptor {
             let (stream, from) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    if self.refusals.allows("accept", Instant::now()) {
+                    if self.log_throttle.allows("accept", Instant::now()) {
                         tracing::warn!(%error, "the peer port cannot accept a connection");
                     }
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
             };
@@ -73,13 +78,14 @@ impl Acceptor {
             if handshakes.len() >= HANDSHAKES_MAX {
                 handshakes.pop_front();
             }
-            let (this, served) = (self.clone(), served.clone());
+            let acceptor = self.clone();
+            let connections = connections.clone();
             handshakes.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
-                match this.admit(stream).await {
-                    Ok(incoming) => drop(served.send(Ok(incoming)).await),
+                match acceptor.admit(stream).await {
+                    Ok(incoming) => drop(connections.send(Ok(incoming)).await),
                     Err(error) => {
                         let refused = error.kind() == io::ErrorKind::InvalidData;
-                        if refused && this.refusals.allows(&from.ip().to_string(), Instant::now()) {
+                        if refused && acceptor.log_throttle.allows(&from.ip().to_string(), Instant::now()) {
                             tracing::warn!(%from, %error, "the peer port rejected a connection");
                         }
                     }
@@ -97,23 +103,23 @@ impl Acceptor {
     }
 
     fn permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
-        let most = self.connections_max;
-        let permits = self.permits.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(most))).clone();
-        let full = |_| {
+        let limit = self.connections_max;
+        let permits = self.permits.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(limit))).clone();
+        let limit_error = |_| {
             io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("node {node} has reached its limit of {most} connections"),
+                format!("node {node} has reached its limit of {limit} connections"),
             )
         };
-        permits.try_acquire_owned().map_err(full)
+        permits.try_acquire_owned().map_err(limit_error)
     }
 }
 
 impl Connected for Incoming {
-    type ConnectInfo = Proven;
+    type ConnectInfo = AuthenticatedNode;
 
-    fn connect_info(&self) -> Proven {
-        Proven(self.accepted.node)
+    fn connect_info(&self) -> AuthenticatedNode {
+        AuthenticatedNode(self.accepted.node)
     }
 }
 

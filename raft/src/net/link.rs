@@ -1,4 +1,7 @@
 //! Connections to peers, opened on demand. Retrying is up to the caller.
+//!
+//! A [`Link`] stands for one lane to one peer, and outlives its connections. An [`OpenLink`] is its current connection.
+//! Each request has a sequence number, by which its reply finds the waiter.
 
 use std::collections::HashMap;
 use std::io;
@@ -9,7 +12,7 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use raft_tuning::commits::Beat;
+use raft_tuning::commits::CommitBeat;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -20,13 +23,13 @@ use tonic::{Code, Request};
 
 use super::admission::Admission;
 use super::gather::gather;
-use super::throttle::Throttle;
+use super::throttle::LogThrottle;
 use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::error::CallError;
 use crate::identity::cluster_id::ClusterId;
 use crate::identity::counters::KnownCounters;
-use crate::net::addresses::Addresses;
+use crate::net::addresses::AnnouncedAddresses;
 use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
@@ -36,13 +39,13 @@ use crate::wire::{Call, CallReply, Frame, call_reply};
 pub(super) const CLUSTER: &str = "bosingak-cluster-bin";
 pub(super) const NODE: &str = "bosingak-node";
 pub(super) const CLUSTER_ID: &str = "bosingak-cluster-id";
-/// The called node as the caller's membership lists it, if it does. See [`claim`].
+/// The called node as the caller's membership lists it, if it does. See [`membership_claim`].
 pub(super) const MEMBER: &str = "bosingak-member-bin";
 
 const CONNECT_DEADLINE: Duration = timeouts::CONNECT;
 
 /// How long requests fail at once after a connection failed. Otherwise every group would reconnect.
-const REST: Duration = Duration::from_millis(50);
+const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
 /// This node's identity for its peers, and the transport that reaches them.
 #[derive(Clone, Debug)]
@@ -53,7 +56,7 @@ pub(crate) struct Dialer {
     pub(crate) counters: Arc<KnownCounters>,
     transport: Arc<dyn Transport>,
     admission: Option<Arc<dyn Admission>>,
-    refusals: Arc<Throttle>,
+    log_throttle: Arc<LogThrottle>,
     /// For each peer, the reason why it has rejected the latest connection.
     rejections: Arc<Mutex<HashMap<u64, String>>>,
 }
@@ -67,7 +70,7 @@ impl Dialer {
             counters: Arc::default(),
             transport,
             admission: None,
-            refusals: Arc::default(),
+            log_throttle: Arc::default(),
             rejections: Arc::default(),
         }
     }
@@ -98,7 +101,7 @@ impl Dialer {
             None => ConnectError::Refused(format!("that is not a peer port; see listen.peers ({})", status.code())),
             Some(cause) => ConnectError::Refused(format!(
                 "the peer ended the connection ({}); check that this is its peer port, and both nodes' TLS settings",
-                chain(cause)
+                error_chain(cause)
             )),
         };
         let mut replies =
@@ -114,7 +117,7 @@ impl Dialer {
 
     async fn dial(self, peer: u64, address: String) -> io::Result<TokioIo<Box<dyn Connection>>> {
         self.transport.connect(peer, &address).await.map(TokioIo::new).inspect_err(|error| {
-            if error.kind() == io::ErrorKind::InvalidData && self.refusals.allows(&address, Instant::now()) {
+            if error.kind() == io::ErrorKind::InvalidData && self.log_throttle.allows(&address, Instant::now()) {
                 tracing::warn!(peer, address, %error, "cannot connect to a node");
             }
         })
@@ -128,15 +131,15 @@ impl Dialer {
         metadata.insert(CLUSTER_ID, MetadataValue::from(self.cluster_id.get()));
         self.counters.write_header(peer, metadata);
         if let Some(member) = self.cluster_id.member(peer) {
-            metadata.insert_bin(MEMBER, MetadataValue::from_bytes(claim(&member).as_bytes()));
+            metadata.insert_bin(MEMBER, MetadataValue::from_bytes(membership_claim(&member).as_bytes()));
         }
         request
     }
 }
 
-/// Names a member to itself. The address tells it from a node with the same id in another cluster, which a caller may
-/// reach by mistake.
-pub(super) fn claim(member: &Member) -> String {
+/// Returns the text with which a caller states that it counts the called node as a member. It includes the address,
+/// because the caller may reach a node with the same id in another cluster by mistake.
+pub(super) fn membership_claim(member: &Member) -> String {
     format!("{}={}", member.node, member.peer_endpoint)
 }
 
@@ -147,13 +150,19 @@ pub(crate) struct Links {
     /// The connections of the query lane, by peer and address.
     queries: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
     /// The addresses that nodes have announced.
-    pub(crate) addresses: Addresses,
+    pub(crate) addresses: AnnouncedAddresses,
     stop: CancellationToken,
 }
 
 impl Links {
     pub(crate) fn new(dialer: Dialer, stop: CancellationToken) -> Self {
-        Links { dialer, links: Mutex::default(), queries: Mutex::default(), addresses: Addresses::default(), stop }
+        Links {
+            dialer,
+            links: Mutex::default(),
+            queries: Mutex::default(),
+            addresses: AnnouncedAddresses::default(),
+            stop,
+        }
     }
 
     /// Returns the link to a node at an address for one lane. It may not be connected.
@@ -168,8 +177,8 @@ impl Links {
                     lane,
                     dialer: self.dialer.clone(),
                     state: Mutex::default(),
-                    beat: Beat::default(),
-                    answered: Arc::new(Mutex::new(Instant::now())),
+                    beat: CommitBeat::default(),
+                    last_reply_at: Arc::new(Mutex::new(Instant::now())),
                     stop: self.stop.clone(),
                 })
             })
@@ -180,7 +189,7 @@ impl Links {
     pub(crate) fn silence(&self, node: u64, address: &str) -> Duration {
         let links = self.links.lock();
         let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
-        lanes.into_iter().flatten().map(|link| link.answered.lock().elapsed()).min().unwrap_or_default()
+        lanes.into_iter().flatten().map(|link| link.last_reply_at.lock().elapsed()).min().unwrap_or_default()
     }
 
     /// See [`Node::send_commits`](crate::Node::send_commits).
@@ -195,7 +204,8 @@ impl Links {
         if let Some(client) = queries.get(&key) {
             return Ok(client.clone());
         }
-        let (dialer, to) = (self.dialer.clone(), address.to_owned());
+        let dialer = self.dialer.clone();
+        let to = address.to_owned();
         let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
         let client = client(endpoint(address)?.connect_with_connector_lazy(connector));
         queries.insert(key, client.clone());
@@ -207,9 +217,9 @@ impl Links {
     }
 
     /// Closes the connections to addresses that no member has any more.
-    pub(crate) fn retain(&self, known: impl Fn(&str) -> bool) {
-        self.links.lock().retain(|(_, address, _), _| known(address));
-        self.queries.lock().retain(|(_, address), _| known(address));
+    pub(crate) fn retain(&self, is_in_use: impl Fn(&str) -> bool) {
+        self.links.lock().retain(|(_, address, _), _| is_in_use(address));
+        self.queries.lock().retain(|(_, address), _| is_in_use(address));
     }
 }
 
@@ -219,18 +229,18 @@ pub(crate) struct Link {
     address: String,
     lane: Lane,
     dialer: Dialer,
-    state: Mutex<State>,
+    state: Mutex<LinkState>,
     /// When the groups send their commit indexes to this peer.
-    pub(super) beat: Beat<TypeConfig>,
+    pub(super) beat: CommitBeat<TypeConfig>,
     /// When the last reply arrived, or the link was created.
-    answered: Arc<Mutex<Instant>>,
+    last_reply_at: Arc<Mutex<Instant>>,
     stop: CancellationToken,
 }
 
 #[derive(Default)]
-struct State {
-    live: Option<OpenLink>,
-    /// The id that the cluster had when `live` was opened.
+struct LinkState {
+    connection: Option<OpenLink>,
+    /// The id that the cluster had when `connection` was opened.
     cluster_id: u64,
     failed: Option<(Instant, String)>,
 }
@@ -244,80 +254,80 @@ pub(crate) struct Unreachable(pub(crate) String);
 #[derive(Clone)]
 pub(crate) struct OpenLink {
     out: mpsc::UnboundedSender<Frame>,
-    waiting: Arc<Waiting>,
+    in_flight: Arc<InFlightRequests>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct InFlightRequests {
     next: AtomicU64,
     /// The waiters by sequence number, or the reason why the connection ended.
-    answers: Mutex<Answers>,
+    waiters: Mutex<Waiters>,
 }
 
-struct Answers(Result<HashMap<u64, Waiter>, String>);
+struct Waiters(Result<HashMap<u64, Waiter>, String>);
 
 /// A callback that sees a reply when it arrives, even if the requester no longer waits.
 pub(crate) type OnReply = Box<dyn FnOnce(&Frame) + Send>;
 
 struct Waiter {
-    asker: oneshot::Sender<Frame>,
+    reply_sender: oneshot::Sender<Frame>,
     on_reply: Option<OnReply>,
 }
 
-impl Default for Answers {
+impl Default for Waiters {
     fn default() -> Self {
-        Answers(Ok(HashMap::new()))
+        Waiters(Ok(HashMap::new()))
     }
 }
 
-impl Waiting {
+impl InFlightRequests {
     fn end(&self, reason: String) {
-        let mut answers = self.answers.lock();
-        if answers.0.is_ok() {
+        let mut waiters = self.waiters.lock();
+        if waiters.0.is_ok() {
             // Dropping the senders wakes the waiters.
-            answers.0 = Err(reason);
+            waiters.0 = Err(reason);
         }
     }
 
-    fn reason(&self) -> Option<String> {
-        self.answers.lock().0.as_ref().err().cloned()
+    fn end_reason(&self) -> Option<String> {
+        self.waiters.lock().0.as_ref().err().cloned()
     }
 }
 
 /// A pending reply.
-pub(crate) struct Answer {
+pub(crate) struct PendingReply {
     frame: oneshot::Receiver<Frame>,
-    waiting: Arc<Waiting>,
+    in_flight: Arc<InFlightRequests>,
 }
 
-impl Answer {
+impl PendingReply {
     pub(crate) async fn get(self) -> Result<Frame, Unreachable> {
-        self.frame.await.map_err(|_| Unreachable(self.waiting.reason().unwrap_or_else(|| "no answer".to_owned())))
+        self.frame.await.map_err(|_| Unreachable(self.in_flight.end_reason().unwrap_or_else(|| "no answer".to_owned())))
     }
 }
 
 impl OpenLink {
     /// Sends a request. It is queued when this returns.
-    pub(crate) fn ask(&self, frame: Frame) -> Result<Answer, Unreachable> {
+    pub(crate) fn ask(&self, frame: Frame) -> Result<PendingReply, Unreachable> {
         self.ask_with(None, frame)
     }
 
     /// Like [`ask`](Self::ask), and passes the reply to `on_reply` when it arrives.
-    pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<Answer, Unreachable> {
-        let (asker, rx) = oneshot::channel();
+    pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<PendingReply, Unreachable> {
+        let (reply_sender, rx) = oneshot::channel();
         // Frames that expect no reply have the number 0, and the control lane answers them with a refusal.
-        frame.seq = self.waiting.next.fetch_add(1, Ordering::Relaxed) + 1;
+        frame.seq = self.in_flight.next.fetch_add(1, Ordering::Relaxed) + 1;
         {
-            let mut answers = self.waiting.answers.lock();
-            let answers = answers.0.as_mut().map_err(|e| Unreachable(e.clone()))?;
+            let mut waiters = self.in_flight.waiters.lock();
+            let waiters = waiters.0.as_mut().map_err(|e| Unreachable(e.clone()))?;
             // Drop abandoned requests, whose replies may never arrive.
-            if answers.len() >= 1024 {
-                answers.retain(|_, waiter| !waiter.asker.is_closed());
+            if waiters.len() >= 1024 {
+                waiters.retain(|_, waiter| !waiter.reply_sender.is_closed());
             }
-            answers.insert(frame.seq, Waiter { asker, on_reply });
+            waiters.insert(frame.seq, Waiter { reply_sender, on_reply });
         }
         self.send(frame);
-        Ok(Answer { frame: rx, waiting: self.waiting.clone() })
+        Ok(PendingReply { frame: rx, in_flight: self.in_flight.clone() })
     }
 
     /// Sends a frame without waiting for a reply.
@@ -334,19 +344,19 @@ impl Link {
         let cluster_id = self.dialer.cluster_id.get();
         if std::mem::replace(&mut state.cluster_id, cluster_id) != cluster_id {
             // The peer learns the id only from a new connection. The old one ends after its last reply.
-            state.live = None;
+            state.connection = None;
         }
-        if let Some(live) = &state.live {
-            match live.waiting.reason() {
-                None => return Ok(live.clone()),
+        if let Some(connection) = &state.connection {
+            match connection.in_flight.end_reason() {
+                None => return Ok(connection.clone()),
                 Some(reason) => {
-                    state.live = None;
+                    state.connection = None;
                     state.failed = Some((Instant::now(), reason));
                 }
             }
         }
         if let Some((at, reason)) = &state.failed
-            && at.elapsed() < REST
+            && at.elapsed() < RECONNECT_DELAY
         {
             return Err(Unreachable(reason.clone()));
         }
@@ -354,20 +364,25 @@ impl Link {
             return Err(Unreachable("shutting down".into()));
         }
         let (out, frames) = mpsc::unbounded_channel();
-        let live = OpenLink { out, waiting: Arc::default() };
-        state.live = Some(live.clone());
-        let (node, address, lane, dialer) = (self.node, self.address.clone(), self.lane, self.dialer.clone());
-        let (waiting, answered, stop) = (live.waiting.clone(), self.answered.clone(), self.stop.clone());
+        let connection = OpenLink { out, in_flight: Arc::default() };
+        state.connection = Some(connection.clone());
+        let node = self.node;
+        let address = self.address.clone();
+        let lane = self.lane;
+        let dialer = self.dialer.clone();
+        let in_flight = connection.in_flight.clone();
+        let last_reply_at = self.last_reply_at.clone();
+        let stop = self.stop.clone();
         tokio::spawn(async move {
             let outcome = tokio::select! {
-                outcome = run(node, &address, lane, &dialer, frames, (&waiting, &answered)) => outcome,
+                outcome = run_connection(node, &address, lane, &dialer, frames, (&in_flight, &last_reply_at)) => outcome,
                 () = stop.cancelled() => Err("shutting down".to_owned()),
             };
             let reason = outcome.err().unwrap_or_else(|| "the peer closed the connection".into());
             tracing::debug!(peer = address, ?lane, reason, "peer connection ended");
-            waiting.end(reason);
+            in_flight.end(reason);
         });
-        Ok(live)
+        Ok(connection)
     }
 
     /// Sends a request and waits up to `deadline` for the reply. A rejection by the peer is an error too.
@@ -429,11 +444,11 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
     });
     let channel = endpoint(address).map_err(ConnectError::Refused)?.connect_with_connector(connector).await;
     let mut client = channel.map(client).map_err(|error| {
-        let reason = format!("connect to {address}: {}", chain(&error));
+        let reason = format!("connect to {address}: {}", error_chain(&error));
         let mut causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
-        match causes
-            .any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::InvalidData))
-        {
+        match causes.any(|cause| {
+            cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::InvalidData)
+        }) {
             true => ConnectError::Refused(reason),
             false => ConnectError::Unreachable(reason),
         }
@@ -457,7 +472,7 @@ fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn chain(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
@@ -467,13 +482,14 @@ fn chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-async fn run(
+/// Connects, sends `frames`, and passes each reply to its waiter until the connection ends.
+async fn run_connection(
     node: u64,
     address: &str,
     lane: Lane,
     dialer: &Dialer,
     frames: mpsc::UnboundedReceiver<Frame>,
-    (waiting, answered): (&Waiting, &Mutex<Instant>),
+    (in_flight, last_reply_at): (&InFlightRequests, &Mutex<Instant>),
 ) -> Result<(), String> {
     let connected = connect(dialer, node, address).await;
     match &connected {
@@ -488,19 +504,19 @@ async fn run(
     };
     let response = response.map_err(|e| e.message().to_owned())?;
     dialer.counters.read_header(response.metadata());
-    let mut answers = response.into_inner();
-    while let Some(frame) = answers.next().await {
+    let mut replies = response.into_inner();
+    while let Some(frame) = replies.next().await {
         let frame = frame.map_err(|e| e.message().to_owned())?;
-        *answered.lock() = Instant::now();
-        let waiter = match &mut waiting.answers.lock().0 {
-            Ok(answers) => answers.remove(&frame.seq),
+        *last_reply_at.lock() = Instant::now();
+        let waiter = match &mut in_flight.waiters.lock().0 {
+            Ok(waiters) => waiters.remove(&frame.seq),
             Err(_) => None,
         };
-        if let Some(Waiter { asker, on_reply }) = waiter {
+        if let Some(Waiter { reply_sender, on_reply }) = waiter {
             if let Some(on_reply) = on_reply {
                 on_reply(&frame);
             }
-            let _ = asker.send(frame);
+            let _ = reply_sender.send(frame);
         }
     }
     Ok(())

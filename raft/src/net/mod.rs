@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use self::pacer::Pacer;
+use self::pacer::BandwidthLimiter;
 use crate::replica::RunningReplica;
 use crate::wire;
 
@@ -49,14 +49,14 @@ pub(crate) struct Caller {
     /// The id of its cluster, or 0 if it has none.
     pub(crate) cluster_id: u64,
     /// Whether it counts this node, at its address, as a member of its cluster.
-    pub(crate) counts_us: bool,
+    pub(crate) counts_us_as_member: bool,
 }
 
 impl Caller {
     /// Returns the caller as the sender of `frame`. Only a member's replica gets Raft messages, so these prove the
     /// membership even if the caller knows this node by another address.
-    fn sending(self, frame: &wire::Frame, me: u64) -> Caller {
-        Caller { counts_us: self.counts_us || crate::types::node_of(frame.to) == me, ..self }
+    fn as_sender_of(self, frame: &wire::Frame, me: u64) -> Caller {
+        Caller { counts_us_as_member: self.counts_us_as_member || crate::types::node_of(frame.to) == me, ..self }
     }
 }
 
@@ -75,13 +75,13 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<RunningReplica>, String>;
 
     /// Records durably that a replica sent a message. The message must not be used before this returns `Ok`.
-    fn heard(&self, replica: u64) -> Result<(), String>;
+    fn record_sender(&self, replica: u64) -> Result<(), String>;
 
     /// Reports that a connection from `node` has closed.
-    fn parted(&self, node: u64);
+    fn record_disconnect(&self, node: u64);
 
     /// Returns the bandwidth limit for a snapshot to the replica `to`, if it has one.
-    fn pacer(&self, partition: u32, to: u64) -> Option<&Pacer>;
+    fn pacer(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter>;
 
     /// Returns how much more disk space this node may use.
     fn spare_bytes(&self) -> u64;

@@ -6,16 +6,16 @@ use parking_lot::Mutex;
 
 /// A rate that concurrent transfers share. Unused time is not saved up, so there are no bursts.
 #[derive(Debug)]
-pub(crate) struct Pacer {
+pub(crate) struct BandwidthLimiter {
     bytes_per_second: u64,
-    /// When the bytes that were already admitted are paid for.
+    /// The earliest time at which more bytes may be sent.
     free_at: Mutex<Instant>,
 }
 
-impl Pacer {
+impl BandwidthLimiter {
     /// Returns `None` for a rate of 0, which means no limit.
-    pub(crate) fn new(bytes_per_second: u64) -> Option<Pacer> {
-        (bytes_per_second > 0).then(|| Pacer { bytes_per_second, free_at: Mutex::new(Instant::now()) })
+    pub(crate) fn new(bytes_per_second: u64) -> Option<BandwidthLimiter> {
+        (bytes_per_second > 0).then(|| BandwidthLimiter { bytes_per_second, free_at: Mutex::new(Instant::now()) })
     }
 
     /// Waits until `bytes` may be sent.
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn chunks_are_spaced_by_their_size_and_idle_time_is_not_saved() {
-        let pacer = Pacer::new(1_000).unwrap();
+        let pacer = BandwidthLimiter::new(1_000).unwrap();
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
         for (now, bytes, start) in

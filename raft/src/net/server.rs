@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::gather::gather;
-use super::incoming::Proven;
-use super::throttle::Throttle;
+use super::incoming::AuthenticatedNode;
+use super::throttle::LogThrottle;
 use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
 use crate::identity::counters::KnownCounters;
-use crate::replica::lag::Lag;
+use crate::replica::lag::ReplicaLag;
 use crate::types::TypeConfig;
 use crate::wire::admin_request::Action;
 use crate::wire::frame::Body;
@@ -39,12 +39,12 @@ pub(crate) struct Server<H> {
     host: Arc<H>,
     counters: Arc<KnownCounters>,
     stop: CancellationToken,
-    refusals: Throttle,
+    log_throttle: LogThrottle,
 }
 
 impl<H: Host> Server<H> {
     pub(crate) fn service(host: Arc<H>, counters: Arc<KnownCounters>, stop: CancellationToken) -> PeerServer<Self> {
-        PeerServer::new(Server { host, counters, stop, refusals: Throttle::default() })
+        PeerServer::new(Server { host, counters, stop, log_throttle: LogThrottle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -60,15 +60,16 @@ impl<H: Host> Server<H> {
                 String::from_utf8_lossy(&cluster)
             )));
         }
-        let number = |key: &str| request.metadata().get(key).and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
-        let node = number(link::NODE).ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
+        let numeric_header = |key: &str| request.metadata().get(key).and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
+        let node = numeric_header(link::NODE).ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
         let claimed = request.metadata().get_bin(link::MEMBER).and_then(|v| v.to_bytes().ok());
-        let counts_us = claimed.is_some_and(|claimed| claimed == link::claim(self.host.member()));
-        let caller = Caller { node, cluster_id: number(link::CLUSTER_ID).unwrap_or(0), counts_us };
+        let counts_us_as_member = claimed.is_some_and(|claimed| claimed == link::membership_claim(self.host.member()));
+        let caller = Caller { node, cluster_id: numeric_header(link::CLUSTER_ID).unwrap_or(0), counts_us_as_member };
         match request.extensions().get() {
-            Some(&Proven(Some(proven))) if proven != node => {
-                let reason = format!("the caller has the certificate of node {proven} but claims to be node {node}");
-                if self.refusals.allows(&reason, Instant::now()) {
+            Some(&AuthenticatedNode(Some(authenticated))) if authenticated != node => {
+                let reason =
+                    format!("the caller has the certificate of node {authenticated} but claims to be node {node}");
+                if self.log_throttle.allows(&reason, Instant::now()) {
                     tracing::warn!(reason, "rejected a peer");
                 }
                 Err(Status::permission_denied(reason))
@@ -81,7 +82,8 @@ impl<H: Host> Server<H> {
         }
     }
 
-    fn run<F>(
+    /// Spawns `work`, and returns the response that streams its `outgoing` frames.
+    fn spawn_stream<F>(
         &self,
         peer: u64,
         outgoing: mpsc::Receiver<Result<F, Status>>,
@@ -107,12 +109,17 @@ impl<H: Host> Server<H> {
 
 type Outgoing = mpsc::Sender<Result<Frame, Status>>;
 
-fn answer(to: &Frame, body: Body) -> Frame {
-    Frame { group: to.group, to: to.from, from: to.to, session: to.session, seq: to.seq, body: Some(body) }
+fn reply_frame(request: &Frame, body: Body) -> Frame {
+    Frame { to: request.from, from: request.to, body: Some(body), ..*request }
 }
 
 fn refusal(reason: impl Into<String>) -> Body {
     Body::Refusal(Refusal { reason: reason.into() })
+}
+
+/// Replies with a rejection, unless the connection has closed.
+async fn reject(out: &Outgoing, request: &Frame, reason: impl Into<String>) {
+    let _ = out.send(Ok(reply_frame(request, refusal(reason)))).await;
 }
 
 #[tonic::async_trait]
@@ -125,14 +132,14 @@ impl<H: Host> Peer for Server<H> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = log(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
-        Ok(self.run(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
+        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
     }
 
     async fn control(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::ControlStream>, Status> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = control(self.host.clone(), caller, request.into_inner(), out);
-        Ok(self.run(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
+        Ok(self.spawn_stream(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
     }
 
     async fn snapshot(
@@ -143,7 +150,7 @@ impl<H: Host> Peer for Server<H> {
         let (out, outgoing) = mpsc::channel(4);
         let host = self.host.clone();
         let work = super::snapshot::receive(host, node, request.into_inner(), out);
-        Ok(self.run(node, outgoing, work))
+        Ok(self.spawn_stream(node, outgoing, work))
     }
 
     async fn query(&self, request: Request<wire::QueryBody>) -> Result<Response<wire::QueryBody>, Status> {
@@ -154,10 +161,12 @@ impl<H: Host> Peer for Server<H> {
     }
 }
 
+/// The receiving end of one stream of appends from a leader to one replica.
 struct Session {
     contact: Arc<Contact>,
-    lag: Arc<Lag>,
+    lag: Arc<ReplicaLag>,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
+    /// The frame of each request without its body, from which the reply gets its addresses.
     frames: mpsc::UnboundedSender<Frame>,
 }
 
@@ -172,10 +181,10 @@ async fn log<H: Host>(
     let node = caller.node;
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(caller.sending(&frame, host.member().node)).is_ok()
+        && host.admit(caller.as_sender_of(&frame, host.member().node)).is_ok()
     {
         if let Err(reason) = check_sender(node, frame.from) {
-            let _ = out.send(Ok(answer(&frame, refusal(reason)))).await;
+            reject(&out, &frame, reason).await;
             continue;
         }
         let key = (frame.group, frame.to, frame.session);
@@ -186,44 +195,44 @@ async fn log<H: Host>(
                 continue;
             }
             _ => {
-                let _ = out.send(Ok(answer(&frame, refusal("not for the log lane")))).await;
+                reject(&out, &frame, "not for the log lane").await;
                 continue;
             }
         };
         let request: AppendEntriesRequest<TypeConfig> = match request.try_into() {
             Ok(request) => request,
             Err(wire::Malformed(what)) => {
-                let _ = out.send(Ok(answer(&frame, refusal(what)))).await;
+                reject(&out, &frame, what).await;
                 continue;
             }
         };
         let session = match sessions.entry(key) {
             Entry::Occupied(found) => {
                 // The first request of a session is left out. It may have been built while this node was down.
-                found.get().lag.note_request(&request);
+                found.get().lag.record_request(&request);
                 found.into_mut()
             }
-            Entry::Vacant(room) => match begin(&host, &frame, &out, &stop) {
-                Ok(session) => room.insert(session),
+            Entry::Vacant(vacant) => match start_session(&host, &frame, &out, &stop) {
+                Ok(session) => vacant.insert(session),
                 Err(reason) => {
-                    let _ = out.send(Ok(answer(&frame, refusal(reason)))).await;
+                    reject(&out, &frame, reason).await;
                     continue;
                 }
             },
         };
-        session.contact.note(request.vote.leader_id.term, node);
-        let late = answer(&frame, refusal("the session has ended"));
+        session.contact.record_message(request.vote.leader_id.term, node);
+        let ended_reply = reply_frame(&frame, refusal("the session has ended"));
         // Send the frame first. The session's task pairs frames and results in order.
         if session.frames.send(frame).is_err() {
             sessions.remove(&key);
-            let _ = out.send(Ok(late)).await;
+            let _ = out.send(Ok(ended_reply)).await;
             continue;
         }
         match session.requests.try_send(request) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Closed(_)) => {
                 sessions.remove(&key);
-                let _ = out.send(Ok(late)).await;
+                let _ = out.send(Ok(ended_reply)).await;
             }
             Err(mpsc::error::TrySendError::Full(_)) => {
                 // Waiting for space would block every session on this connection.
@@ -234,22 +243,30 @@ async fn log<H: Host>(
     }
 }
 
-fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &CancellationToken) -> Result<Session, String> {
+/// Starts the task that passes the appends of a session to the core, and sends the replies in the same order.
+fn start_session<H: Host>(
+    host: &Arc<H>,
+    frame: &Frame,
+    out: &Outgoing,
+    stop: &CancellationToken,
+) -> Result<Session, String> {
     let replica = host.replica(frame.group, frame.to)?;
-    host.heard(frame.from)?;
-    let (contact, lag) = (replica.contact.clone(), replica.lag.clone());
+    host.record_sender(frame.from)?;
+    let contact = replica.contact.clone();
+    let lag = replica.lag.clone();
     let (requests, inbox) = mpsc::channel(SESSION_BACKLOG);
-    let (frames, mut asked) = mpsc::unbounded_channel::<Frame>();
-    let (out, stop) = (out.clone(), stop.clone());
+    let (frames, mut unanswered) = mpsc::unbounded_channel::<Frame>();
+    let out = out.clone();
+    let stop = stop.clone();
     tokio::spawn(async move {
         // Returns whether the session ended with a reply, or with its connection.
         let serve = async {
             let requests = replica.gate.feed(ReceiverStream::new(inbox));
-            let answers = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
-            let mut answers = pin!(answers);
-            while let Some(result) = answers.next().await {
-                let Some(frame) = asked.recv().await else { return Ok(true) };
-                let (body, over) = match result {
+            let results = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
+            let mut results = pin!(results);
+            while let Some(result) = results.next().await {
+                let Some(frame) = unanswered.recv().await else { return Ok(true) };
+                let (body, ends_session) = match result {
                     Ok(Ok(matched)) => {
                         let appended = AppendEntriesResponse::PartialSuccess(matched);
                         (Body::Appended(appended.into()), false)
@@ -262,7 +279,7 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
                     }
                     Err(fatal) => (refusal(fatal.to_string()), true),
                 };
-                if out.send(Ok(answer(&frame, body))).await.is_err() || over {
+                if out.send(Ok(reply_frame(&frame, body))).await.is_err() || ends_session {
                     return Ok(true);
                 }
             }
@@ -272,9 +289,9 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
             return;
         }
         // The core has stopped. Reject the remaining requests now, so that they do not wait for a timeout.
-        asked.close();
-        while let Some(frame) = asked.recv().await {
-            if out.send(Ok(answer(&frame, refusal("the replica stopped")))).await.is_err() {
+        unanswered.close();
+        while let Some(frame) = unanswered.recv().await {
+            if out.send(Ok(reply_frame(&frame, refusal("the replica stopped")))).await.is_err() {
                 return;
             }
         }
@@ -285,30 +302,31 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
 /// Serves the control lane, with one task per request.
 async fn control<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Frame>, out: Outgoing) {
     let node = caller.node;
-    let room = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
+    let permits = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(caller.sending(&frame, host.member().node)).is_ok()
+        && host.admit(caller.as_sender_of(&frame, host.member().node)).is_ok()
     {
-        let Ok(mut permit) = room.clone().acquire_owned().await else {
+        let Ok(mut permit) = permits.clone().acquire_owned().await else {
             return;
         };
-        let (host, out) = (host.clone(), out.clone());
+        let host = host.clone();
+        let out = out.clone();
         tokio::spawn(async move {
             let body = frame.body.take();
-            let body = match handle(host, node, &frame, body, &mut permit).await {
+            let body = match handle_control_request(host, node, &frame, body, &mut permit).await {
                 Ok(body) => body,
                 Err(reason) => refusal(reason),
             };
-            let _ = out.send(Ok(answer(&frame, body))).await;
+            let _ = out.send(Ok(reply_frame(&frame, body))).await;
             drop(permit);
         });
     }
-    host.parted(node);
+    host.record_disconnect(node);
 }
 
 /// Handles a control request. One that waits for a core exchanges the lane's `permit` for that of its replica.
 /// Otherwise a hung disk would block the whole lane, and the node could not even report its fault.
-async fn handle<H: Host>(
+async fn handle_control_request<H: Host>(
     host: Arc<H>,
     node: u64,
     frame: &Frame,
@@ -318,7 +336,7 @@ async fn handle<H: Host>(
     let replica = || {
         check_sender(node, frame.from)?;
         let replica = host.replica(frame.group, frame.to)?;
-        host.heard(frame.from)?;
+        host.record_sender(frame.from)?;
         Ok::<_, String>(replica)
     };
     let mut responsive_replica = || {
@@ -326,28 +344,28 @@ async fn handle<H: Host>(
         *permit = replica.control_permit()?;
         Ok::<_, String>(replica)
     };
-    let odd = |e: wire::Malformed| e.to_string();
+    let malformed_text = |e: wire::Malformed| e.to_string();
     match body {
         Some(Body::Append(append)) => {
-            let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(odd)?;
+            let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(malformed_text)?;
             let replica = replica()?;
-            replica.lag.note_heartbeat(&request);
-            replica.contact.note(request.vote.leader_id.term, node);
+            replica.lag.record_heartbeat(&request);
+            replica.contact.record_message(request.vote.leader_id.term, node);
             *permit = replica.control_permit()?;
             let response = replica.gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
             Ok(Body::Appended(Appended::from(response)))
         }
         Some(Body::Vote(ballot)) => {
-            let reply = responsive_replica()?.vote(ballot.try_into().map_err(odd)?).await?;
+            let reply = responsive_replica()?.vote(ballot.try_into().map_err(malformed_text)?).await?;
             Ok(Body::BallotReply(reply.into()))
         }
         Some(Body::PreVote(ballot)) => {
-            let reply = responsive_replica()?.pre_vote(ballot.try_into().map_err(odd)?).await?;
+            let reply = responsive_replica()?.pre_vote(ballot.try_into().map_err(malformed_text)?).await?;
             Ok(Body::BallotReply(reply.into()))
         }
         Some(Body::Transfer(transfer)) => {
-            let request = transfer.try_into().map_err(odd)?;
+            let request = transfer.try_into().map_err(malformed_text)?;
             let replica = responsive_replica()?;
             let reply = replica.gate.call(replica.raft.handle_transfer_leader(request)).await;
             Ok(Body::TransferReply(reply.map_err(|e| e.to_string())?.into()))

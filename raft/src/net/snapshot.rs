@@ -1,5 +1,13 @@
 //! Snapshot transfer. It sends the files of a checkpoint, resumes an interrupted attempt, and verifies and syncs the
 //! files before installing them.
+//!
+//! ```text
+//! leader                                          receiver
+//! Begin: names, sizes and checksums of files  ->
+//!                                             <-  Have: the bytes of each file left from an earlier attempt
+//! Data, Data, ..., End                        ->  verifies, syncs and installs the files
+//!                                             <-  Installed, or Refusal
+//! ```
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -19,14 +27,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::client::Client;
-use super::pacer::Pacer;
+use super::pacer::BandwidthLimiter;
 use super::{Host, link};
 use crate::crash;
 use crate::files::sync_dir;
 use crate::metrics;
 use crate::replica::RunningReplica;
-use crate::replica::adapter::{MarkedCheckpoint, Rows, SnapshotData};
-use crate::replica::copies::Transfer;
+use crate::replica::adapter::{CheckpointWithState, ReplicaRows, SnapshotData};
+use crate::replica::copies::SnapshotAttempt;
 use crate::types::{Vote, node_of};
 use crate::wire::snapshot_frame::Body;
 use crate::wire::{
@@ -38,10 +46,10 @@ const CHUNK_BYTES: usize = 256 << 10;
 const FILES_MAX: usize = 100_000;
 
 /// How long either side waits for the next frame.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the receiver may take to verify the files of an earlier attempt, or to verify and install all files.
-const INSTALL: Duration = Duration::from_secs(600);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The reason for rejecting a second transfer. The sender recognizes this text, so it must not change.
 const BUSY: &str = "another snapshot is being received";
@@ -67,25 +75,26 @@ fn frame(body: Body) -> SnapshotFrame {
 pub(super) async fn send(
     client: &Client,
     vote: Vote,
-    rows: Arc<Rows>,
-    pacer: Option<&Pacer>,
-    transfer: &Transfer<'_>,
+    rows: Arc<ReplicaRows>,
+    pacer: Option<&BandwidthLimiter>,
+    transfer: &SnapshotAttempt<'_>,
 ) -> Result<Vote, SendError> {
     let partition = client.network.partition;
-    let made = tokio::task::spawn_blocking(move || {
-        let made = rows.checkpoint()?;
-        let files = list(&made.checkpoint.dir)?;
-        Ok::<_, io::Error>((made, files))
+    let prepared = tokio::task::spawn_blocking(move || {
+        let prepared = rows.checkpoint()?;
+        let files = list_files(&prepared.checkpoint.dir)?;
+        Ok::<_, io::Error>((prepared, files))
     });
-    let (made, files) = made.await.map_err(|e| e.to_string())?.map_err(|e| format!("checkpoint: {e}"))?;
-    let MarkedCheckpoint { checkpoint, mark } = made;
+    let (prepared, files) = prepared.await.map_err(|e| e.to_string())?.map_err(|e| format!("checkpoint: {e}"))?;
+    let CheckpointWithState { checkpoint, applied_state } = prepared;
     crash::point("snapshot-made");
     // The rows may now include entries of a newer leader. They must not be sent under the older `vote`.
-    if mark.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
+    if applied_state.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
         return Err("this replica is no longer the leader".into());
     }
-    let total: u64 = files.iter().map(|f| f.size).sum();
-    tracing::info!(partition, files = files.len(), bytes = total, applied = ?mark.applied, "sending a snapshot");
+    let total: u64 = files.iter().map(|file| file.size).sum();
+    let applied = applied_state.applied;
+    tracing::info!(partition, files = files.len(), bytes = total, ?applied, "sending a snapshot");
 
     let (out, frames) = mpsc::channel(8);
     let begin = SnapshotBegin {
@@ -93,65 +102,69 @@ pub(super) async fn send(
         to: client.target,
         from: client.network.me,
         vote: Some(vote.into()),
-        last: mark.applied.map(Into::into),
-        membership: Some((&mark.membership).into()),
+        last: applied_state.applied.map(Into::into),
+        membership: Some((&applied_state.membership).into()),
         files: files.clone(),
     };
-    push(&out, Body::Begin(begin)).await?;
+    send_frame(&out, Body::Begin(begin)).await?;
     let connecting = async {
         let mut peer = link::connect(client.network.links.dialer(), node_of(client.target), &client.address).await?;
         let request = client.network.links.dialer().request(node_of(client.target), ReceiverStream::new(frames));
-        let answers = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
-        Ok::<_, String>((peer, answers))
+        let replies = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
+        Ok::<_, String>((peer, replies))
     };
-    let connected = tokio::time::timeout(IDLE, connecting).await;
-    let connected = connected.unwrap_or_else(|_| Err(format!("no answer within {IDLE:?}")));
-    let (_peer, mut answers) = connected.map_err(SendError::NotBegun)?;
+    let connected = tokio::time::timeout(IDLE_TIMEOUT, connecting).await;
+    let connected = connected.unwrap_or_else(|_| Err(format!("no answer within {IDLE_TIMEOUT:?}")));
+    let (_peer, mut replies) = connected.map_err(SendError::NotBegun)?;
 
-    let have = match tokio::time::timeout(INSTALL, next(&mut answers)).await {
+    let present_bytes = match tokio::time::timeout(INSTALL_TIMEOUT, next_body(&mut replies)).await {
         Ok(Ok(Body::Have(have))) if have.bytes.len() == files.len() => have.bytes,
         // The receiver has these entries already, or knows a later leader.
         Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
-            client.network.host.heard(client.target)?;
+            client.network.host.record_sender(client.target)?;
             return Ok(vote.into());
         }
         Ok(Ok(_)) => return Err("unexpected reply type".into()),
         Ok(Err(reason)) if reason == BUSY => return Err(SendError::NotBegun(reason)),
         Ok(Err(reason)) => return Err(reason.into()),
-        Err(_) => return Err(format!("no answer within {INSTALL:?}").into()),
+        Err(_) => return Err(format!("no answer within {INSTALL_TIMEOUT:?}").into()),
     };
-    transfer.accepted(total, total - missing_bytes(&files, &have), Instant::now());
-    let sent = send_files(&out, &checkpoint.dir, &files, &have, pacer, transfer).await;
+    transfer.accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
+    let sent = send_files(&out, &checkpoint.dir, &files, &present_bytes, pacer, transfer).await;
     drop(out);
     // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
-    let installed = tokio::time::timeout(INSTALL, next(&mut answers)).await;
-    let vote = match installed.map_err(|_| format!("the receiver did not install it within {INSTALL:?}"))? {
+    let installed = tokio::time::timeout(INSTALL_TIMEOUT, next_body(&mut replies)).await;
+    let vote = match installed.map_err(|_| format!("the receiver did not install it within {INSTALL_TIMEOUT:?}"))? {
         Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) })) => vote.into(),
         Ok(_) => return Err("unexpected reply type".into()),
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}")).into()),
     };
     let bytes = sent?;
-    client.network.host.heard(client.target)?;
+    client.network.host.record_sender(client.target)?;
     metrics::snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
 }
 
-/// Returns the bytes of `files` that a receiver lacks if it has the first `have` bytes of each.
-fn missing_bytes(files: &[SnapshotFile], have: &[u64]) -> u64 {
-    files.iter().zip(have).map(|(file, have)| file.size.saturating_sub(*have)).fold(0, u64::saturating_add)
+/// Returns the bytes of `files` that a receiver lacks if it has the first `present_bytes` of each.
+fn missing_bytes(files: &[SnapshotFile], present_bytes: &[u64]) -> u64 {
+    files
+        .iter()
+        .zip(present_bytes)
+        .map(|(file, present_bytes)| file.size.saturating_sub(*present_bytes))
+        .fold(0, u64::saturating_add)
 }
 
-async fn push(out: &mpsc::Sender<SnapshotFrame>, body: Body) -> Result<(), String> {
-    match tokio::time::timeout(IDLE, out.send(frame(body))).await {
+async fn send_frame(out: &mpsc::Sender<SnapshotFrame>, body: Body) -> Result<(), String> {
+    match tokio::time::timeout(IDLE_TIMEOUT, out.send(frame(body))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) => Err("the receiver closed the connection".into()),
-        Err(_) => Err(format!("the receiver accepted no data for {IDLE:?}")),
+        Err(_) => Err(format!("the receiver accepted no data for {IDLE_TIMEOUT:?}")),
     }
 }
 
-async fn next(answers: &mut Streaming<SnapshotFrame>) -> Result<Body, String> {
-    match answers.next().await {
+async fn next_body(replies: &mut Streaming<SnapshotFrame>) -> Result<Body, String> {
+    match replies.next().await {
         Some(Ok(SnapshotFrame { body: Some(Body::Refusal(refusal)) })) => Err(refusal.reason),
         Some(Ok(SnapshotFrame { body: Some(body) })) => Ok(body),
         Some(Ok(_)) => Err("an empty frame".into()),
@@ -164,14 +177,14 @@ async fn send_files(
     out: &mpsc::Sender<SnapshotFrame>,
     dir: &Path,
     files: &[SnapshotFile],
-    have: &[u64],
-    pacer: Option<&Pacer>,
-    transfer: &Transfer<'_>,
+    present_bytes: &[u64],
+    pacer: Option<&BandwidthLimiter>,
+    transfer: &SnapshotAttempt<'_>,
 ) -> Result<u64, String> {
     let mut sent = 0;
-    for (number, (file, &have)) in files.iter().zip(have).enumerate() {
+    for (number, (file, &present_bytes)) in files.iter().zip(present_bytes).enumerate() {
         let number = u32::try_from(number).map_err(|_| "too many files")?;
-        let mut offset = have.min(file.size);
+        let mut offset = present_bytes.min(file.size);
         let mut source = {
             let path = dir.join(&file.name);
             let mut source = File::open(&path).map_err(|e| format!("{}: {e}", path.display()))?;
@@ -179,7 +192,7 @@ async fn send_files(
             source
         };
         while offset < file.size {
-            let (back, data) = tokio::task::spawn_blocking(move || {
+            let (returned_source, data) = tokio::task::spawn_blocking(move || {
                 let mut data = Vec::with_capacity(CHUNK_BYTES);
                 let read = (&mut source).take(CHUNK_BYTES as u64).read_to_end(&mut data);
                 read.map(|_| (source, data))
@@ -187,7 +200,7 @@ async fn send_files(
             .await
             .map_err(|e| e.to_string())?
             .map_err(|e| e.to_string())?;
-            source = back;
+            source = returned_source;
             if data.is_empty() {
                 return Err(format!("{} became shorter", file.name));
             }
@@ -196,23 +209,23 @@ async fn send_files(
                 pacer.admit(length).await;
             }
             let chunk = Chunk { file: number, offset, data: Bytes::from(data) };
-            push(out, Body::Data(chunk)).await?;
+            send_frame(out, Body::Data(chunk)).await?;
             offset += length;
             sent += length;
             transfer.sent(length);
             crash::point("snapshot-half-sent");
         }
     }
-    push(out, Body::End(SnapshotEnd {})).await?;
+    send_frame(out, Body::End(SnapshotEnd {})).await?;
     Ok(sent)
 }
 
-fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
+fn list_files(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
-        if !path.is_file() || !is_plain(name) || is_scratch(name) {
+        if !path.is_file() || !is_safe_file_name(name) || is_lock_or_info_log(name) {
             continue;
         }
         files.push(SnapshotFile { name: name.to_owned(), size: path.metadata()?.len(), crc32: checksum(&path)? });
@@ -222,11 +235,11 @@ fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
 }
 
 /// Returns whether this is RocksDB's lock file or diagnostic log, which need not be sent.
-fn is_scratch(name: &str) -> bool {
+fn is_lock_or_info_log(name: &str) -> bool {
     name == "LOCK" || name.starts_with("LOG")
 }
 
-fn is_plain(name: &str) -> bool {
+fn is_safe_file_name(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     !name.is_empty() && name.len() <= 128 && !name.starts_with('.') && name.chars().all(plain)
 }
@@ -247,7 +260,7 @@ type Outgoing = mpsc::Sender<Result<SnapshotFrame, Status>>;
 
 /// Serves one transfer.
 pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<SnapshotFrame>, out: Outgoing) {
-    let body = match take(&*host, node, &mut frames, &out).await {
+    let body = match receive_and_install(&*host, node, &mut frames, &out).await {
         Ok(vote) => Body::Installed(SnapshotInstalled { vote: Some(vote.into()) }),
         Err(reason) => {
             tracing::warn!(reason, "cannot receive a snapshot");
@@ -258,31 +271,31 @@ pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Stream
 }
 
 /// A guard that allows one transfer per replica at a time.
-struct Turn(Arc<RunningReplica>);
+struct ReceiveGuard(Arc<RunningReplica>);
 
-impl Turn {
-    fn take(replica: Arc<RunningReplica>) -> Result<Turn, String> {
-        let busy = &replica.rows.progress.installing;
+impl ReceiveGuard {
+    fn take(replica: Arc<RunningReplica>) -> Result<ReceiveGuard, String> {
+        let busy = &replica.rows.progress.is_receiving_snapshot;
         if busy.swap(true, Ordering::AcqRel) {
             return Err(BUSY.into());
         }
-        Ok(Turn(replica))
+        Ok(ReceiveGuard(replica))
     }
 }
 
-impl Drop for Turn {
+impl Drop for ReceiveGuard {
     fn drop(&mut self) {
-        self.0.rows.progress.installing.store(false, Ordering::Release);
+        self.0.rows.progress.is_receiving_snapshot.store(false, Ordering::Release);
     }
 }
 
-async fn take<H: Host>(
+async fn receive_and_install<H: Host>(
     host: &H,
     node: u64,
     frames: &mut Streaming<SnapshotFrame>,
     out: &Outgoing,
 ) -> Result<Vote, String> {
-    let Ok(Body::Begin(begin)) = within(frames).await? else {
+    let Ok(Body::Begin(begin)) = next_with_timeout(frames).await? else {
         return Err("a transfer must begin with its list of files".into());
     };
     super::check_sender(node, begin.from)?;
@@ -295,45 +308,66 @@ async fn take<H: Host>(
             last.leader_id.term, vote.leader_id.term
         ));
     }
-    let names: HashSet<&str> = begin.files.iter().map(|f| f.name.as_str()).collect();
-    if begin.files.len() > FILES_MAX || names.len() != begin.files.len() || !names.iter().all(|n| is_plain(n)) {
+    let names: HashSet<&str> = begin.files.iter().map(|file| file.name.as_str()).collect();
+    if begin.files.len() > FILES_MAX || names.len() != begin.files.len() || !names.iter().all(|n| is_safe_file_name(n))
+    {
         return Err("the list of files is malformed".into());
     }
     let replica = host.replica(begin.group, begin.to)?;
-    host.heard(begin.from)?;
-    let turn = Turn::take(replica)?;
-    let replica = turn.0.clone();
+    host.record_sender(begin.from)?;
+    let guard = ReceiveGuard::take(replica)?;
+    let replica = guard.0.clone();
     // Check before deleting or writing anything, so that a stale leader cannot disturb a newer leader's transfer.
     if replica.current_vote() > vote {
         return Ok(replica.current_vote());
     }
-    if replica.holds(&vote, &last) {
+    if replica.has_durable_entries(&vote, &last) {
         tracing::info!(partition = begin.group, ?last, "ignoring a snapshot of entries that this replica already has");
         return Ok(vote);
     }
 
-    let dir = replica.rows.place.incoming();
+    let dir = replica.rows.group_dir.incoming_dir();
     let files = begin.files;
-    let (have, writer) = {
-        let (dir, files) = (dir.clone(), files.clone());
-        tokio::task::spawn_blocking(move || Writer::open(dir, files))
+    let (present_bytes, writer) = {
+        let dir = dir.clone();
+        let files = files.clone();
+        tokio::task::spawn_blocking(move || ChunkWriter::open(dir, files))
             .await
             .map_err(|e| e.to_string())?
             .map_err(|e| format!("prepare for a snapshot: {e}"))?
     };
     // A replica that has rows is exempt: the majority needs it, and the snapshot replaces those rows.
-    let (missing, spare) = (missing_bytes(&files, &have), host.spare_bytes());
+    let missing = missing_bytes(&files, &present_bytes);
+    let spare = host.spare_bytes();
     if missing > spare && replica.raft_metrics().last_applied.is_none() {
-        let (missing, spare) = (missing.div_ceil(1 << 20), spare >> 20);
+        let missing = missing.div_ceil(1 << 20);
+        let spare = spare >> 20;
         return Err(format!("the receiver has room for {spare} MiB, and needs {missing} MiB"));
     }
-    let reply = Body::Have(SnapshotHave { bytes: have });
+    let reply = Body::Have(SnapshotHave { bytes: present_bytes });
     out.send(Ok(frame(reply))).await.map_err(|_| "the sender closed the connection")?;
 
+    receive_chunks(frames, writer).await?;
+    crash::point("snapshot-received");
+    let checked = dir.clone();
+    tokio::task::spawn_blocking(move || verify_and_sync(&checked, &files))
+        .await
+        .map_err(|e| e.to_string())?
+        .map_err(|e| format!("check a snapshot: {e}"))?;
+    crash::point("snapshot-sealed");
+    let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
+    // Keep the guard until the installation ends, so that no other transfer replaces its files.
+    let _entered = replica.gate.enter().map_err(|e| e.to_string())?;
+    let response = replica.raft.install_full_snapshot(vote, snapshot).await;
+    Ok(response.map_err(|e| e.to_string())?.vote)
+}
+
+/// Passes the chunks of a transfer to `writer`, on a blocking thread, and waits until it has written the last one.
+async fn receive_chunks(frames: &mut Streaming<SnapshotFrame>, writer: ChunkWriter) -> Result<(), String> {
     let (chunks, inbox) = mpsc::channel(8);
     let writing = tokio::task::spawn_blocking(move || writer.run(inbox));
     let complete = loop {
-        match within(frames).await? {
+        match next_with_timeout(frames).await? {
             Ok(Body::Data(chunk)) => {
                 if chunks.send(chunk).await.is_err() {
                     break false;
@@ -349,36 +383,27 @@ async fn take<H: Host>(
     if !complete {
         return Err("the writer stopped early".into());
     }
-    crash::point("snapshot-received");
-    let checked = dir.clone();
-    tokio::task::spawn_blocking(move || seal(&checked, &files))
-        .await
-        .map_err(|e| e.to_string())?
-        .map_err(|e| format!("check a snapshot: {e}"))?;
-    crash::point("snapshot-sealed");
-    let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
-    // Keep the turn until the installation ends, so that no other transfer replaces its files.
-    let _entered = replica.gate.enter().map_err(|e| e.to_string())?;
-    let response = replica.raft.install_full_snapshot(vote, snapshot).await;
-    Ok(response.map_err(|e| e.to_string())?.vote)
+    Ok(())
 }
 
-async fn within(frames: &mut Streaming<SnapshotFrame>) -> Result<Result<Body, String>, String> {
-    tokio::time::timeout(IDLE, next(frames)).await.map_err(|_| format!("the sender sent nothing for {IDLE:?}"))
+async fn next_with_timeout(frames: &mut Streaming<SnapshotFrame>) -> Result<Result<Body, String>, String> {
+    tokio::time::timeout(IDLE_TIMEOUT, next_body(frames))
+        .await
+        .map_err(|_| format!("the sender sent nothing for {IDLE_TIMEOUT:?}"))
 }
 
 /// Writes received chunks to their files.
-struct Writer {
+struct ChunkWriter {
     dir: PathBuf,
     files: Vec<SnapshotFile>,
     open: HashMap<u32, (File, u64)>,
 }
 
-impl Writer {
+impl ChunkWriter {
     /// Keeps the usable files of an earlier attempt. Returns how many bytes of each listed file are already there.
-    fn open(dir: PathBuf, files: Vec<SnapshotFile>) -> io::Result<(Vec<u64>, Writer)> {
+    fn open(dir: PathBuf, files: Vec<SnapshotFile>) -> io::Result<(Vec<u64>, ChunkWriter)> {
         fs::create_dir_all(&dir)?;
-        let wanted: HashMap<&str, &SnapshotFile> = files.iter().map(|f| (f.name.as_str(), f)).collect();
+        let wanted: HashMap<&str, &SnapshotFile> = files.iter().map(|file| (file.name.as_str(), file)).collect();
         for entry in fs::read_dir(&dir)? {
             let path = entry?.path();
             let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
@@ -397,10 +422,10 @@ impl Writer {
                 fs::remove_file(&path)?;
             }
         }
-        let length = |f: &SnapshotFile| dir.join(&f.name).metadata().map_or(0, |m| m.len());
-        let have = files.iter().map(length).collect();
+        let length = |file: &SnapshotFile| dir.join(&file.name).metadata().map_or(0, |m| m.len());
+        let present_bytes = files.iter().map(length).collect();
         let open = HashMap::new();
-        Ok((have, Writer { dir, files, open }))
+        Ok((present_bytes, ChunkWriter { dir, files, open }))
     }
 
     fn run(mut self, mut chunks: mpsc::Receiver<Chunk>) -> io::Result<()> {
@@ -418,20 +443,21 @@ impl Writer {
     }
 
     fn write(&mut self, chunk: &Chunk) -> io::Result<()> {
-        let odd = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
-        let file = self.files.get(chunk.file as usize).ok_or_else(|| odd("a chunk of a file that is not listed"))?;
+        let invalid_data = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
+        let file =
+            self.files.get(chunk.file as usize).ok_or_else(|| invalid_data("a chunk of a file that is not listed"))?;
         let (target, length) = match self.open.entry(chunk.file) {
             std::collections::hash_map::Entry::Occupied(found) => found.into_mut(),
-            std::collections::hash_map::Entry::Vacant(room) => {
+            std::collections::hash_map::Entry::Vacant(vacant) => {
                 let path = self.dir.join(&file.name);
                 let target = OpenOptions::new().create(true).append(true).open(path)?;
                 let length = target.metadata()?.len();
-                room.insert((target, length))
+                vacant.insert((target, length))
             }
         };
         let end = length.saturating_add(chunk.data.len() as u64);
         if chunk.offset != *length || end > file.size {
-            return Err(odd("a chunk that does not follow the one before"));
+            return Err(invalid_data("a chunk that does not follow the one before"));
         }
         target.write_all(&chunk.data)?;
         crash::point("snapshot-half-received");
@@ -441,7 +467,7 @@ impl Writer {
 }
 
 /// Verifies and syncs every file. Deletes the first damaged one, so that the next attempt sends it again.
-fn seal(dir: &Path, files: &[SnapshotFile]) -> io::Result<()> {
+fn verify_and_sync(dir: &Path, files: &[SnapshotFile]) -> io::Result<()> {
     for file in files {
         let path = dir.join(&file.name);
         if path.metadata()?.len() != file.size || checksum(&path)? != file.crc32 {
@@ -462,7 +488,7 @@ mod tests {
         SnapshotFile { name: name.into(), size: content.len() as u64, crc32: crc32fast::hash(content) }
     }
 
-    /// Fails if `Writer::open` keeps a complete file without checking its checksum.
+    /// Fails if `ChunkWriter::open` keeps a complete file without checking its checksum.
     #[test]
     fn an_attempt_is_resumed_from_what_fits() {
         let dir = tempfile::tempdir().unwrap();
@@ -474,21 +500,21 @@ mod tests {
         fs::write(at("9.sst"), b"stranger").unwrap();
         let files =
             vec![file("1.sst", b"whole"), file("2.sst", b"half"), file("3.sst", b"wrong"), file("MANIFEST-4", b"half")];
-        let (have, mut writer) = Writer::open(dir.path().to_owned(), files.clone()).unwrap();
-        assert_eq!(have, [5, 2, 0, 0]);
+        let (present_bytes, mut writer) = ChunkWriter::open(dir.path().to_owned(), files.clone()).unwrap();
+        assert_eq!(present_bytes, [5, 2, 0, 0]);
         assert!(!at("9.sst").exists());
         for (file, offset, data) in [(1, 2, "lf"), (2, 0, "wrong"), (3, 0, "half")] {
             let data = Bytes::from_static(data.as_bytes());
             writer.write(&Chunk { file, offset, data }).unwrap();
         }
-        seal(dir.path(), &files).unwrap();
+        verify_and_sync(dir.path(), &files).unwrap();
     }
 
     #[test]
     fn chunks_out_of_place_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let files = vec![file("1.sst", b"whole")];
-        let (_, mut writer) = Writer::open(dir.path().to_owned(), files).unwrap();
+        let (_, mut writer) = ChunkWriter::open(dir.path().to_owned(), files).unwrap();
         let chunk = |file, offset, data: &'static [u8]| Chunk { file, offset, data: Bytes::from_static(data) };
         assert!(writer.write(&chunk(1, 0, b"x")).is_err(), "not listed");
         assert!(writer.write(&chunk(0, 1, b"x")).is_err(), "a gap");
@@ -498,16 +524,16 @@ mod tests {
     #[test]
     fn names_that_leave_the_directory_are_refused() {
         for name in ["", ".", "..", "../x", "a/b", "a\\b", "a\0"] {
-            assert!(!is_plain(name), "{name:?}");
+            assert!(!is_safe_file_name(name), "{name:?}");
         }
-        assert!(is_plain("MANIFEST-000005") && is_plain("000123.sst"));
+        assert!(is_safe_file_name("MANIFEST-000005") && is_safe_file_name("000123.sst"));
     }
 
     #[test]
     fn a_damaged_file_is_deleted_before_the_installation() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("1.sst"), b"whale").unwrap();
-        assert!(seal(dir.path(), &[file("1.sst", b"whole")]).is_err());
+        assert!(verify_and_sync(dir.path(), &[file("1.sst", b"whole")]).is_err());
         assert!(!dir.path().join("1.sst").exists(), "sent again next time");
     }
 }

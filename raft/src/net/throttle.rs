@@ -11,9 +11,9 @@ const SUBJECTS_MAX: usize = 64;
 
 /// When each subject was last logged.
 #[derive(Debug, Default)]
-pub(super) struct Throttle(Mutex<HashMap<String, Instant>>);
+pub(super) struct LogThrottle(Mutex<HashMap<String, Instant>>);
 
-impl Throttle {
+impl LogThrottle {
     /// Returns whether a line about `subject` may be logged now.
     pub(super) fn allows(&self, subject: &str, now: Instant) -> bool {
         let mut logged = self.0.lock();
@@ -32,7 +32,8 @@ mod tests {
 
     #[test]
     fn each_subject_is_logged_once_a_minute() {
-        let (throttle, start) = (Throttle::default(), Instant::now());
+        let throttle = LogThrottle::default();
+        let start = Instant::now();
         for (second, subject, logged) in
             [(0, "a", true), (1, "b", true), (59, "a", false), (60, "a", true), (60, "b", false)]
         {

@@ -13,7 +13,7 @@ pub trait Transport: Debug + Send + Sync + 'static {
     fn connect<'a>(&'a self, node: u64, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>>;
 
     /// Accepts or rejects a connection to the peer port.
-    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>>;
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>>;
 }
 
 /// A bidirectional byte stream.
@@ -22,7 +22,7 @@ pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for T {}
 
 /// A connection that a [`Transport`] accepted.
-pub struct Accepted {
+pub struct AcceptedConnection {
     pub stream: Box<dyn Connection>,
     /// The authenticated node id of the caller. If it is `None`, the id that the caller claims is trusted.
     pub node: Option<u64>,
@@ -32,9 +32,9 @@ pub struct Accepted {
 
 /// TCP without encryption or authentication.
 #[derive(Clone, Copy, Debug)]
-pub struct Plain;
+pub struct PlainTcp;
 
-impl Transport for Plain {
+impl Transport for PlainTcp {
     fn connect<'a>(&'a self, _: u64, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
@@ -43,7 +43,7 @@ impl Transport for Plain {
         })
     }
 
-    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>> {
-        Box::pin(async move { Ok(Accepted { stream: Box::new(stream), node: None, guard: None }) })
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
+        Box::pin(async move { Ok(AcceptedConnection { stream: Box::new(stream), node: None, guard: None }) })
     }
 }

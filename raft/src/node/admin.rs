@@ -31,7 +31,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
     };
     let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
     match action {
-        Action::Heard(replica) => yes_no(node.identity.has_heard_node(crate::types::node_of(replica))),
+        Action::Heard(replica) => yes_no(node.identity.knows_node(crate::types::node_of(replica))),
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
             let is_fit = !node.avoids_leadership() && group.behind().is_none_or(|entries| entries == 0);
@@ -39,20 +39,20 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         }
         Action::Create(replica) => match node.create_for(request.cluster_id, &group, replica, request.term).await {
             Ok(()) => reply(Kind::Ok, ""),
-            Err(e) => reply(Kind::Refused, e),
+            Err(error) => reply(Kind::Refused, error),
         },
         Action::Destroy(replica) => match node.destroy(&group, replica).await {
             Ok(()) => reply(Kind::Ok, ""),
-            Err(e) => reply(Kind::Refused, e),
+            Err(error) => reply(Kind::Refused, error),
         },
         Action::Add(member) => into_reply(membership::add(&node, &group, member.into()).await),
         Action::Remove(id) => into_reply(membership::remove(&node, &group, id).await),
         Action::Here(member) => {
-            node.note_address(member.into());
+            node.record_address(member.into());
             let here = node.config.announce.then(|| node.config.member.clone().into());
             AdminReply { leader: here, ..reply(Kind::Ok, "") }
         }
-        Action::Readdress(member) => into_reply(addresses::correct(&node, &group, member.into()).await),
+        Action::Readdress(member) => into_reply(addresses::handle_readdress(&node, &group, member.into()).await),
         Action::MaySkip(entry) => {
             group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
         }
@@ -74,22 +74,21 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::HasReplica(id) => {
             yes_no(group.replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id))
         }
-        Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|e| into_reply(Err(e)), yes_no),
+        Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|error| into_reply(Err(error)), yes_no),
         Action::Counters(theirs) => {
             node.counters.merge(theirs);
             reply(Kind::Ok, "")
         }
-        Action::Bootstrap(theirs) => into_reply(founding::compare(&node, theirs)),
+        Action::Bootstrap(theirs) => into_reply(founding::check_peer_layout(&node, theirs)),
     }
 }
 
 fn into_reply(outcome: Result<(), ChangeError>) -> AdminReply {
     match outcome {
         Ok(()) => reply(Kind::Ok, ""),
-        Err(ChangeError::NotLeader { leader }) => AdminReply {
-            leader: leader.map(|l| wire::Member { node: l.node, endpoint: l.endpoint, peer_endpoint: l.peer_endpoint }),
-            ..reply(Kind::NotLeader, "")
-        },
+        Err(ChangeError::NotLeader { leader }) => {
+            AdminReply { leader: leader.map(|leader| Member::from(leader).into()), ..reply(Kind::NotLeader, "") }
+        }
         Err(ChangeError::Busy) => reply(Kind::Busy, ""),
         Err(ChangeError::UnknownNode(node)) => reply(Kind::UnknownNode, node),
         Err(ChangeError::Refused(reason)) => reply(Kind::Refused, reason),
@@ -100,8 +99,8 @@ fn into_reply(outcome: Result<(), ChangeError>) -> AdminReply {
 }
 
 /// Converts a reply back into the result that the peer had.
-pub(crate) fn outcome(reply: Result<AdminReply, CallError>) -> Result<(), ChangeError> {
-    let reply = reply.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+pub(crate) fn into_result(reply: Result<AdminReply, CallError>) -> Result<(), ChangeError> {
+    let reply = reply.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
     match Kind::try_from(reply.result) {
         Ok(Kind::Ok) => Ok(()),
         Ok(Kind::NotLeader) => {

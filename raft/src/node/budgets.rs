@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::node::host::NodeInner;
 use crate::status::Health;
 
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeInner {
     /// Returns the number of partitions that have a replica on this node.
@@ -18,12 +18,12 @@ impl NodeInner {
 /// Gives each store its share whenever the number of replicas has changed, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut has_warned = false;
-    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_EVERY)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_INTERVAL)).await.is_some() {
         let replicas = node.local_replicas();
         if replicas == 0 {
             continue;
         }
-        let wanted = node.shared.files_wanted(replicas);
+        let wanted = node.store_resources.recommended_file_limit(replicas);
         if wanted.is_some() && !has_warned {
             tracing::warn!(
                 replicas,
@@ -33,11 +33,11 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             );
         }
         has_warned = wanted.is_some();
-        let share = node.shared.divide(replicas);
+        let budget = node.store_resources.set_store_count(replicas);
         for group in &node.groups {
-            let store = group.replica().ok().map(|replica| replica.rows.slot.get());
-            let Some(store) = store.filter(|store| store.share() != Some(share)) else { continue };
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.resize(share)).await {
+            let store = group.replica().ok().map(|replica| replica.rows.store());
+            let Some(store) = store.filter(|store| store.budget() != Some(budget)) else { continue };
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.resize(budget)).await {
                 tracing::warn!(partition = group.partition, %error, "cannot change the budgets of a store");
             }
         }

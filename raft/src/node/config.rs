@@ -9,7 +9,7 @@ use raft_tuning::timing::Timing;
 use crate::error::Error;
 use crate::log::LogConfig;
 use crate::net::admission::Admission;
-use crate::net::transport::{Plain, Transport};
+use crate::net::transport::{PlainTcp, Transport};
 use crate::store::StoreConfig;
 use crate::types::{Member, PARTITIONS_MAX};
 
@@ -31,7 +31,7 @@ pub struct Config {
     /// The number of groups, fixed when the directory is first used. Default 4; 1 to 1,024.
     pub partitions: u32,
     pub timing: Timing,
-    pub checkpoints: Checkpoints,
+    pub checkpoints: CheckpointConfig,
     pub log: LogConfig,
     /// A delay added to every sync of the log, to benchmark a slower disk. Default 0.
     pub sync_delay: Duration,
@@ -61,14 +61,14 @@ impl Config {
             dir: dir.into(),
             partitions: 4,
             timing: Timing::default(),
-            checkpoints: Checkpoints::default(),
+            checkpoints: CheckpointConfig::default(),
             log: LogConfig::default(),
             sync_delay: Duration::ZERO,
             store: StoreConfig::default(),
             balance: true,
             snapshot_bytes_per_second: 0,
             founder_wait: Duration::ZERO,
-            transport: Arc::new(Plain),
+            transport: Arc::new(PlainTcp),
             admission: None,
         }
     }
@@ -104,23 +104,24 @@ impl Config {
 
 fn check_timing(timing: &Timing) -> Result<(), Error> {
     let refuse = |field, reason| Err(Error::Config { field, reason });
-    let (least, most) = (Duration::from_millis(10), Duration::from_secs(10));
-    if !(least..=most).contains(&timing.heartbeat) {
-        let reason = format!("{:?} is not between {least:?} and {most:?}", timing.heartbeat);
+    let min = Duration::from_millis(10);
+    let max = Duration::from_secs(10);
+    if !(min..=max).contains(&timing.heartbeat) {
+        let reason = format!("{:?} is not between {min:?} and {max:?}", timing.heartbeat);
         return refuse("timing.heartbeat", reason);
     }
-    let least_election = timing.lease() + timing.heartbeat * 5 / 2;
-    if timing.election_min < least_election {
+    let election_floor = timing.lease() + timing.heartbeat * 5 / 2;
+    if timing.election_min < election_floor {
         let reason = format!(
-            "{:?} is below {least_election:?}, which is half of timing.election_max plus 2.5 heartbeats",
+            "{:?} is below {election_floor:?}, which is half of timing.election_max plus 2.5 heartbeats",
             timing.election_min
         );
         return refuse("timing.election_min", reason);
     }
-    let most = Duration::from_secs(60);
-    if timing.election_max <= timing.election_min || timing.election_max > most {
+    let max = Duration::from_secs(60);
+    if timing.election_max <= timing.election_min || timing.election_max > max {
         let reason = format!(
-            "{:?} is not between timing.election_min, {:?}, and {most:?}",
+            "{:?} is not between timing.election_min, {:?}, and {max:?}",
             timing.election_max, timing.election_min
         );
         return refuse("timing.election_max", reason);
@@ -130,7 +131,7 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
 
 /// When groups write checkpoints, and how much of the log they keep for followers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Checkpoints {
+pub struct CheckpointConfig {
     /// Write a checkpoint after a group has applied this many bytes. Default 64 MiB; at least 1.
     pub log_bytes: u64,
     /// Write a checkpoint this long after the last one, if anything was applied. Default 5 min.
@@ -144,9 +145,9 @@ pub struct Checkpoints {
     pub interval: Duration,
 }
 
-impl Default for Checkpoints {
+impl Default for CheckpointConfig {
     fn default() -> Self {
-        Checkpoints {
+        CheckpointConfig {
             log_bytes: 64 << 20,
             age: Duration::from_secs(300),
             log_bytes_max: 1 << 30,
@@ -156,7 +157,7 @@ impl Default for Checkpoints {
     }
 }
 
-impl Checkpoints {
+impl CheckpointConfig {
     fn check(&self) -> Result<(), Error> {
         let refuse = |field, reason| Err(Error::Config { field, reason });
         if self.log_bytes == 0 {
@@ -166,9 +167,10 @@ impl Checkpoints {
             let reason = format!("{} is below checkpoints.log_bytes, {}", self.log_bytes_max, self.log_bytes);
             return refuse("checkpoints.log_bytes_max", reason);
         }
-        let (least, most) = (Duration::from_millis(10), Duration::from_secs(60));
-        if !(least..=most).contains(&self.interval) {
-            let reason = format!("{:?} is not between {least:?} and {most:?}", self.interval);
+        let min = Duration::from_millis(10);
+        let max = Duration::from_secs(60);
+        if !(min..=max).contains(&self.interval) {
+            let reason = format!("{:?} is not between {min:?} and {max:?}", self.interval);
             return refuse("checkpoints.interval", reason);
         }
         Ok(())

@@ -22,15 +22,15 @@ use crate::identity::counters::KnownCounters;
 use crate::log::Log;
 use crate::net::client::Network;
 use crate::net::link::Links;
-use crate::net::pacer::Pacer;
+use crate::net::pacer::BandwidthLimiter;
 use crate::net::{Caller, Host, Lane};
 use crate::node::threads::Threads;
 use crate::node::{CallHandler, Config, supervisor};
-use crate::replica::adapter::Rows;
-use crate::replica::apply::Machine;
-use crate::replica::{RunningReplica, Start};
+use crate::replica::adapter::ReplicaRows;
+use crate::replica::apply::AnyMachine;
+use crate::replica::{RunningReplica, StartParameters};
 use crate::status::Health;
-use crate::store::{Current, GroupDir, Shared};
+use crate::store::{CurrentFile, GroupDir, StoreResources};
 use crate::ticker::Ticker;
 use crate::types::{Member, log_group, node_of};
 use crate::wire::frame::Body;
@@ -38,10 +38,10 @@ use crate::wire::{self, AdminReply, Frame};
 use crate::{crash, metrics};
 
 /// How long the deletion of a replica waits for the readers of its store.
-const CLOSE_WITHIN: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Creates the state machine of a partition.
-pub(crate) type Machines = Box<dyn Fn(u32) -> Box<dyn Machine> + Send + Sync>;
+pub(crate) type MachineFactory = Box<dyn Fn(u32) -> Box<dyn AnyMachine> + Send + Sync>;
 
 /// The state shared by all handles to a node and by its tasks.
 pub(crate) struct NodeInner {
@@ -50,18 +50,18 @@ pub(crate) struct NodeInner {
     pub(crate) identity: Identity,
     pub(crate) cluster_id: Arc<ClusterId>,
     pub(crate) counters: Arc<KnownCounters>,
-    pub(crate) shared: Shared,
+    pub(crate) store_resources: StoreResources,
     pub(crate) links: Arc<Links>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
     pub(crate) raft_config: Arc<RaftConfig>,
     pub(crate) ticker: Ticker,
-    pub(crate) machines: Machines,
+    pub(crate) machines: MachineFactory,
     pub(crate) log: Mutex<Option<Arc<Log>>>,
     pub(crate) handler: RwLock<Option<Arc<dyn CallHandler>>>,
     pub(crate) fatal: watch::Sender<Option<String>>,
     pub(crate) draining: AtomicBool,
     /// See [`Node::set_full`](crate::Node::set_full).
-    pub(crate) full: AtomicBool,
+    pub(crate) is_disk_full: AtomicBool,
     /// See [`Node::set_spare_bytes`](crate::Node::set_spare_bytes).
     pub(crate) spare_bytes: AtomicU64,
     /// See [`Node::set_candidacy`](crate::Node::set_candidacy).
@@ -77,19 +77,24 @@ pub(crate) struct NodeInner {
     /// The digest of the layout that this node was asked to bootstrap.
     pub(crate) layout: Mutex<Option<u32>>,
     /// See [`Config::snapshot_bytes_per_second`].
-    pub(crate) pacer: Option<Pacer>,
+    pub(crate) pacer: Option<BandwidthLimiter>,
     /// Held while a replica is opened or closed.
-    pub(crate) opening: tokio::sync::Mutex<()>,
+    pub(crate) replica_lock: tokio::sync::Mutex<()>,
 }
 
 impl NodeInner {
     /// Returns this node's id.
-    pub(crate) fn me(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.config.member.node
     }
 
+    /// Returns the group of a partition, or an error text if there is none.
+    pub(crate) fn group(&self, partition: u32) -> Result<&Arc<GroupInner>, String> {
+        self.groups.get(partition as usize).ok_or_else(|| format!("there is no partition {partition}"))
+    }
+
     /// Creates a state machine for a partition.
-    pub(crate) fn machine(&self, partition: u32) -> Box<dyn Machine> {
+    pub(crate) fn machine(&self, partition: u32) -> Box<dyn AnyMachine> {
         (self.machines)(partition)
     }
 
@@ -109,23 +114,23 @@ impl NodeInner {
     }
 
     /// Signals that the process must exit. The first reason is kept.
-    pub(crate) fn die(&self, reason: String) {
-        self.fatal.send_if_modified(|known| {
-            let first = known.is_none();
-            if first {
+    pub(crate) fn report_fatal(&self, reason: String) {
+        self.fatal.send_if_modified(|fatal| {
+            let is_first = fatal.is_none();
+            if is_first {
                 tracing::error!(reason, "fatal error; this node must stop");
-                *known = Some(reason);
+                *fatal = Some(reason);
             }
-            first
+            is_first
         });
     }
 
     /// Starts a replica on open rows. The caller puts it into its group.
-    pub(crate) async fn start(
+    pub(crate) async fn start_replica(
         self: &Arc<Self>,
         group: &GroupInner,
-        rows: Arc<Rows>,
-        machine: Box<dyn Machine>,
+        rows: Arc<ReplicaRows>,
+        machine: Box<dyn AnyMachine>,
     ) -> Result<Arc<RunningReplica>, Error> {
         let me = rows.current.lock().replica;
         let network = Network {
@@ -135,17 +140,17 @@ impl NodeInner {
             me,
             acks: Arc::default(),
             copies: Arc::default(),
-            silent: Arc::default(),
+            appends_paused: Arc::default(),
             gate: Arc::default(),
         };
         let log = self.log()?;
-        let start = Start {
+        let start = StartParameters {
             partition: group.partition,
             machine,
             raft_config: self.raft_config.clone(),
             acks: network.acks.clone(),
             copies: network.copies.clone(),
-            silent: network.silent.clone(),
+            appends_paused: network.appends_paused.clone(),
             gate: network.gate.clone(),
             network,
             log: &log,
@@ -156,7 +161,7 @@ impl NodeInner {
             pool: self.threads.pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);
-        replica.stand(self.avoids_leadership(), false);
+        replica.update_election_permission(self.avoids_leadership(), false);
         Ok(replica)
     }
 
@@ -165,18 +170,19 @@ impl NodeInner {
     pub(crate) async fn open_replica(
         self: &Arc<Self>,
         group: &Arc<GroupInner>,
-        place: GroupDir,
-        current: Current,
+        group_dir: GroupDir,
+        current: CurrentFile,
     ) -> Result<(), Error> {
         group.skipped.load(&self.identity.state_dir(group.partition))?;
         let machine = self.machine(group.partition);
-        let (shared, partition) = (self.shared.clone(), group.partition);
+        let store_resources = self.store_resources.clone();
+        let partition = group.partition;
         let opened = tokio::task::spawn_blocking(move || {
-            Rows::open(partition, place, current, shared, &*machine).map(|rows| (rows, machine))
+            ReplicaRows::open(partition, group_dir, current, store_resources, &*machine).map(|rows| (rows, machine))
         });
         let (rows, machine) = opened.await.map_err(|e| Error::Raft(e.to_string()))??;
-        let closed = rows.slot.get().closed();
-        match self.start(group, rows, machine).await {
+        let closed = rows.store().closed();
+        match self.start_replica(group, rows, machine).await {
             Ok(replica) => {
                 group.set(Some(replica.clone()), Health::Running);
                 supervisor::supervise(self, group, replica);
@@ -184,8 +190,8 @@ impl NodeInner {
             }
             Err(halt @ Error::Halt(_)) => {
                 // Another thread may close the store, and a shutdown waits only for the stores of running replicas.
-                let _ = tokio::time::timeout(CLOSE_WITHIN, closed).await;
-                supervisor::end(self, group, halt);
+                let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+                supervisor::handle_failure(self, group, halt);
                 Ok(())
             }
             Err(e) => Err(e),
@@ -193,7 +199,7 @@ impl NodeInner {
     }
 
     /// Returns the directory of a group.
-    pub(crate) fn place(&self, partition: u32) -> GroupDir {
+    pub(crate) fn group_dir(&self, partition: u32) -> GroupDir {
         GroupDir::new(self.identity.state_dir(partition))
     }
 
@@ -205,8 +211,8 @@ impl NodeInner {
         replica: u64,
         term: u64,
     ) -> Result<(), String> {
-        if node_of(replica) == self.me() {
-            let _turn = self.opening.lock().await;
+        if node_of(replica) == self.id() {
+            let _guard = self.replica_lock.lock().await;
             self.attach(cluster_id)?;
         }
         self.create(group, replica, term).await.map_err(|error| error.to_string())
@@ -220,92 +226,96 @@ impl NodeInner {
         term: u64,
     ) -> Result<(), Error> {
         let refuse = |reason: String| Err(Error::Raft(reason));
-        if node_of(replica) != self.me() {
-            return refuse(format!("replica {replica:#x} is not for node {}", self.me()));
+        if node_of(replica) != self.id() {
+            return refuse(format!("replica {replica:#x} is not for node {}", self.id()));
         }
-        let turn = self.opening.lock().await;
-        let place = self.place(group.partition);
-        if let Some(found) = self.present(group)?.filter(|found| found.replica != 0) {
-            if found.replica == replica && group.replica().is_ok() {
+        let guard = self.replica_lock.lock().await;
+        let group_dir = self.group_dir(group.partition);
+        if let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica != 0) {
+            if existing.replica == replica && group.replica().is_ok() {
                 return Ok(());
             }
-            if found.replica >= replica {
+            if existing.replica >= replica {
                 return refuse(format!(
                     "cannot create replica {replica:#x}: this node already had replica {:#x}, which is not older",
-                    found.replica
+                    existing.replica
                 ));
             }
-            // A deposed leader can have a longer log than its successor, and so ask for a higher id than that of a voter.
+            // A deposed leader can have a longer log than its successor, and so ask for a higher id than that of a
+            // voter.
             if term != 0 && group.replica().is_ok_and(|present| present.newest_entry_term() > term) {
                 return refuse(format!(
                     "cannot create replica {replica:#x} in term {term}: replica {:#x} has entries of a later term",
-                    found.replica
+                    existing.replica
                 ));
             }
-            self.destroy_in_turn(&turn, group, found.replica).await?;
+            self.destroy_locked(&guard, group, existing.replica).await?;
         }
-        self.shared.check_files(self.local_replicas() + 1)?;
-        let found = place.open()?;
-        let current = Current {
+        self.store_resources.check_file_limit(self.local_replicas() + 1)?;
+        let existing = group_dir.open()?;
+        let current = CurrentFile {
             replica,
-            incarnation: found.as_ref().map_or(0, |c| c.incarnation) + 1,
-            epoch: found.as_ref().map_or(0, |c| c.epoch) + 1,
+            incarnation: existing.as_ref().map_or(0, |previous| previous.incarnation) + 1,
+            epoch: existing.as_ref().map_or(0, |previous| previous.epoch) + 1,
         };
-        place.set(&current).map_err(|e| Error::io("write CURRENT", e))?;
+        group_dir.set(&current).map_err(|e| Error::io("write CURRENT", e))?;
         tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "created a replica");
-        self.open_replica(group, place, current).await
+        self.open_replica(group, group_dir, current).await
     }
 
     /// Deletes a replica that was removed from its group. Does nothing if it is not on this node.
     pub(crate) async fn destroy(&self, group: &GroupInner, replica: u64) -> Result<(), Error> {
-        let turn = self.opening.lock().await;
-        self.destroy_in_turn(&turn, group, replica).await
+        let guard = self.replica_lock.lock().await;
+        self.destroy_locked(&guard, group, replica).await
     }
 
-    /// Like [`destroy`](Self::destroy), for a caller that holds `opening`.
+    /// Like [`destroy`](Self::destroy), for a caller that holds `replica_lock`.
     ///
     /// `CURRENT` is replaced first. After a crash, the next start deletes what is left of the rows and the log.
-    pub(crate) async fn destroy_in_turn(
+    pub(crate) async fn destroy_locked(
         &self,
-        _turn: &MutexGuard<'_, ()>,
+        _guard: &MutexGuard<'_, ()>,
         group: &GroupInner,
         replica: u64,
     ) -> Result<(), Error> {
-        let Some(found) = self.present(group)?.filter(|found| found.replica == replica) else { return Ok(()) };
-        let (partition, place) = (group.partition, self.place(group.partition));
+        let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica == replica) else {
+            return Ok(());
+        };
+        let partition = group.partition;
+        let group_dir = self.group_dir(group.partition);
         tracing::info!(partition, replica = format!("{replica:#x}"), "deleting a removed replica");
         let running = group.replica().ok();
         group.set(None, Health::Vacant);
         let mut closed = None;
         if let Some(running) = running {
             running.stop().await;
-            closed = Some(running.rows.slot.get().closed());
+            closed = Some(running.rows.store().closed());
         }
         // The replica may have published its state until it stopped.
         group.set(None, Health::Vacant);
         group.applied.send_replace(0);
         metrics::replica_deleted(partition);
         crash::step("move-stopped").await;
-        // A snapshot may have raised the epoch since `found` was read.
-        let found = place.read()?.unwrap_or(found);
-        place.vacate(&found).map_err(|e| Error::io("write CURRENT", e))?;
+        // A snapshot may have raised the epoch since `existing` was read.
+        let existing = group_dir.read()?.unwrap_or(existing);
+        group_dir.mark_deleted(&existing).map_err(|e| Error::io("write CURRENT", e))?;
         crash::step("move-vacated").await;
         group.skipped.load(&self.identity.state_dir(partition))?;
-        self.forget(log_group(partition, found.incarnation)).await?;
+        self.forget(log_group(partition, existing.incarnation)).await?;
         if let Some(closed) = closed {
             // A reader that takes longer keeps the open files, and the disk space, until it ends.
-            let _ = tokio::time::timeout(CLOSE_WITHIN, closed).await;
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
         }
-        let swept = tokio::task::spawn_blocking(move || place.sweep(None)).await;
+        let swept = tokio::task::spawn_blocking(move || group_dir.sweep(None)).await;
         swept.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
     }
 
-    /// Returns the group's `CURRENT` record. The caller holds `opening`.
-    fn present(&self, group: &GroupInner) -> Result<Option<Current>, Error> {
+    /// Returns the group's `CURRENT` record. The caller holds `replica_lock`.
+    fn current_file(&self, group: &GroupInner) -> Result<Option<CurrentFile>, Error> {
         match group.replica() {
             Ok(replica) => Ok(Some(replica.rows.current.lock().clone())),
             Err(reason) if matches!(group.health(), Health::Rebuilding | Health::Stopped) => Err(Error::Raft(reason)),
-            Err(_) => self.place(group.partition).read(),
+            Err(_) => self.group_dir(group.partition).read(),
         }
     }
 
@@ -342,7 +352,7 @@ impl NodeInner {
         deadline: Duration,
     ) -> Result<AdminReply, CallError> {
         let request = wire::AdminRequest { cluster_id: self.cluster_id.get(), ..request.into() };
-        if to.node == self.me() {
+        if to.node == self.id() {
             return Ok(self.clone().admin(partition, request).await);
         }
         let request = Body::AdminRequest(request);
@@ -363,7 +373,7 @@ impl NodeInner {
     }
 
     async fn route_call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
-        if node == self.me() {
+        if node == self.id() {
             return self.call(node, request).map_err(CallError::Refused);
         }
         let member = self.members().into_iter().find(|m| m.node == node);
@@ -412,26 +422,26 @@ impl Host for NodeInner {
         Ok(replica)
     }
 
-    fn heard(&self, replica: u64) -> Result<(), String> {
+    fn record_sender(&self, replica: u64) -> Result<(), String> {
         if self.counters.latest.lock().is_outdated {
             return Err("this node has outdated data".into());
         }
-        self.identity.hear(replica).map_err(|e| {
+        self.identity.record_sender(replica).map_err(|e| {
             // The peer's message must not be used unless it is recorded.
             if e.kind() != std::io::ErrorKind::WouldBlock {
-                self.die(format!("cannot write HEARD: {e}"));
+                self.report_fatal(format!("cannot write HEARD: {e}"));
             }
             format!("cannot record the peer in HEARD: {e}")
         })
     }
 
-    fn parted(&self, node: u64) {
+    fn record_disconnect(&self, node: u64) {
         for replica in self.groups.iter().filter_map(|group| group.replica().ok()) {
-            replica.contact.part(node);
+            replica.contact.record_disconnect(node);
         }
     }
 
-    fn pacer(&self, partition: u32, to: u64) -> Option<&Pacer> {
+    fn pacer(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter> {
         // A voter that has fallen behind weakens the majority, so it is not slowed down.
         let membership = self.groups.get(partition as usize)?.membership()?;
         self.pacer.as_ref().filter(|_| membership.voter_ids().all(|voter| voter != to))

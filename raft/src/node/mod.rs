@@ -13,7 +13,7 @@ pub(crate) mod skip;
 pub(crate) mod supervisor;
 pub(crate) mod threads;
 
-pub use config::{Checkpoints, Config};
+pub use config::{CheckpointConfig, Config};
 pub use raft_tuning::timing::Timing;
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ use crate::group::Group;
 use crate::group::placement::Placement;
 use crate::machine::StateMachine;
 use crate::node::host::NodeInner;
-use crate::replica::apply::{Machine, Typed};
+use crate::replica::apply::{AnyMachine, TypeEraser};
 use crate::status::GroupStatus;
 use crate::types::Member;
 use crate::wire::admin_request::Action;
@@ -77,7 +77,7 @@ impl<M: StateMachine> Node<M> {
         listener: TcpListener,
         machine: impl Fn(u32) -> M + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let machines = Box::new(move |partition| Box::new(Typed(machine(partition))) as Box<dyn Machine>);
+        let machines = Box::new(move |partition| Box::new(TypeEraser(machine(partition))) as Box<dyn AnyMachine>);
         let inner = NodeInner::open(config, listener, machines).await?;
         Ok(Node { groups: inner.groups.iter().cloned().map(Group::new).collect(), inner, machine: PhantomData })
     }
@@ -87,7 +87,7 @@ impl<M: StateMachine> Node<M> {
     /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
     /// that it never had contact with this node's replica, and for [`Config::founder_wait`].
     pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
-        self.within(self.inner.clone().found(members.to_vec(), None)).await
+        self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), None)).await
     }
 
     /// Like [`init`](Self::init), but partition p has replicas only on the nodes `voters[p]`. Partition 0 also gets a
@@ -96,17 +96,17 @@ impl<M: StateMachine> Node<M> {
     /// Every member must be called with the same arguments, and waits until it has compared them with all others. After
     /// the bootstrap they have no effect, so they may become outdated.
     pub async fn init_placed(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
-        self.within(self.inner.clone().found(members.to_vec(), Some(voters.to_vec()))).await
+        self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), Some(voters.to_vec()))).await
     }
 
     /// Makes the first check of [`init`](Self::init) alone, for a caller that needs the other members before it can
     /// call that. Fails as soon as one of them knows that this node has lost its data, even if others are down.
     pub async fn check_founder(&self, members: &[Member]) -> Result<(), Error> {
-        self.within(cluster::founding::check_founder(self.inner.clone(), members.to_vec())).await
+        self.on_own_runtime(cluster::founding::check_founder(self.inner.clone(), members.to_vec())).await
     }
 
     pub fn id(&self) -> u64 {
-        self.inner.me()
+        self.inner.id()
     }
 
     /// Returns the random id of the cluster. It is `None` on a node without replicas, and until all members of a
@@ -144,18 +144,18 @@ impl<M: StateMachine> Node<M> {
     /// Brings [`is_removed`](Self::is_removed) up to date. If this node knows no leader, it asks the other nodes, and
     /// waits briefly for them. The node also does this periodically.
     pub async fn refresh_is_removed(&self) {
-        self.within(self.inner.refresh_is_removed()).await;
+        self.on_own_runtime(self.inner.refresh_is_removed()).await;
     }
 
     /// Returns how many files the local replicas may keep open: at least a quarter of the process's limit.
     pub fn store_files_max(&self) -> u64 {
-        self.inner.shared.files_of(self.inner.local_replicas())
+        self.inner.store_resources.files_max_for(self.inner.local_replicas())
     }
 
     /// Asks the leaders of all partitions where their replicas are. The result is indexed by partition, and has an
     /// error for each partition whose leader does not respond within a few election timeouts.
     pub async fn placement(&self) -> Vec<Result<Placement, ChangeError>> {
-        self.within(self.inner.placement()).await
+        self.on_own_runtime(self.inner.placement()).await
     }
 
     /// Returns, for each other member, the time since its last reply to any request, or since the first request if it
@@ -179,18 +179,18 @@ impl<M: StateMachine> Node<M> {
     /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares the control lane with
     /// heartbeats.
     pub async fn call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
-        self.within(self.inner.send_call(node, request, deadline)).await
+        self.on_own_runtime(self.inner.send_call(node, request, deadline)).await
     }
 
     /// Like [`call`](Self::call), to another node that need not be a member yet.
     pub async fn call_at(&self, to: &Member, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
-        self.within(self.inner.call_at(to, request, deadline)).await
+        self.on_own_runtime(self.inner.call_at(to, request, deadline)).await
     }
 
     /// Opens a new connection to a node that need not be a member yet, and runs the [`Config::admission`] on it. Fails
     /// with [`CallError::Refused`] if one side rejects the other, which a retry would not change.
     pub async fn probe(&self, to: &Member, deadline: Duration) -> Result<(), CallError> {
-        self.within(crate::net::link::probe(self.inner.links.dialer(), to, deadline)).await
+        self.on_own_runtime(crate::net::link::probe(self.inner.links.dialer(), to, deadline)).await
     }
 
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
@@ -198,7 +198,7 @@ impl<M: StateMachine> Node<M> {
     pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, CallError> {
         let member = self.members().into_iter().find(|member| member.node == node);
         let member = member.ok_or(CallError::UnknownNode(node))?;
-        self.within(crate::net::query::send(&self.inner.links, member, request)).await
+        self.on_own_runtime(crate::net::query::send(&self.inner.links, member, request)).await
     }
 
     /// Returns the status of all groups.
@@ -218,7 +218,7 @@ impl<M: StateMachine> Node<M> {
 
     /// Reports a reason of the application why the process must exit, through [`fatal`](Self::fatal).
     pub fn fail(&self, reason: String) {
-        self.inner.die(reason);
+        self.inner.report_fatal(reason);
     }
 
     /// Moves leadership of every group away from this node, and keeps it away until the drain ends. Waits up to 30 s
@@ -227,13 +227,13 @@ impl<M: StateMachine> Node<M> {
     /// The node still leads a partition whose other members elect no leader in time, because they are down or drained
     /// too. The drain does not survive a restart.
     pub async fn drain(&self) -> Result<(), ChangeError> {
-        self.within(self.inner.drain()).await
+        self.on_own_runtime(self.inner.drain()).await
     }
 
     /// Like [`drain`](Self::drain), for a node that is about to stop. It waits only while another voter may still take
     /// over, but without a timeout. Returns the partitions that this node still leads.
     pub async fn hand_over(&self) -> Vec<u32> {
-        self.within(leaders::balance::hand_over(&self.inner)).await
+        self.on_own_runtime(leaders::balance::hand_over(&self.inner)).await
     }
 
     /// Starts a [`drain`](Self::drain) without waiting for it, or ends one.
@@ -243,7 +243,7 @@ impl<M: StateMachine> Node<M> {
 
     /// Sets whether this node may lead, as its [fitness](crate::fitness) demands.
     pub fn set_candidacy(&self, candidacy: Candidacy) {
-        self.inner.candidacy.send_if_modified(|known| std::mem::replace(known, candidacy) != candidacy);
+        self.inner.candidacy.send_if_modified(|current| std::mem::replace(current, candidacy) != candidacy);
     }
 
     /// See [`Log::write_latency`](crate::log::Log::write_latency).
@@ -266,7 +266,7 @@ impl<M: StateMachine> Node<M> {
     /// Marks this node's disk as full or not. A full node would reject every proposal, so it leads only if no other
     /// node can.
     pub fn set_full(&self, full: bool) {
-        self.inner.full.store(full, Ordering::Relaxed);
+        self.inner.is_disk_full.store(full, Ordering::Relaxed);
     }
 
     /// Reports how much more disk space this node may use. That limits the log that it keeps for a copy, and the
@@ -278,13 +278,13 @@ impl<M: StateMachine> Node<M> {
     /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After
     /// an error, call it again to continue.
     pub async fn add_node(&self, member: Member) -> Result<(), ChangeError> {
-        self.within(self.inner.everywhere(Action::Add(member.into()))).await
+        self.on_own_runtime(self.inner.send_to_all_leaders(Action::Add(member.into()))).await
     }
 
     /// Adds a node only as a learner of partition 0, and waits until it has caught up. It can then be given replicas
     /// with [`place`](Self::place). Works on any node. After an error, call it again to continue.
     pub async fn join(&self, member: Member) -> Result<(), ChangeError> {
-        self.within(self.inner.join(member)).await
+        self.on_own_runtime(self.inner.join(member)).await
     }
 
     /// Makes exactly these members the voters of a partition. New replicas catch up before the former ones are removed
@@ -294,13 +294,13 @@ impl<M: StateMachine> Node<M> {
     /// continue, or with other voters to undo what it began. A copy that takes more than 10 minutes is reported as
     /// [`ChangeError::TimedOut`] and goes on.
     pub async fn place(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
-        self.within(self.inner.place_voters(partition, voters)).await
+        self.on_own_runtime(self.inner.place_voters(partition, voters)).await
     }
 
     /// Changes the addresses of a member in every group. The member must respond at the new ones. Fails with
     /// [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
     pub async fn readdress(&self, member: Member) -> Result<(), ChangeError> {
-        self.within(self.inner.readdress(member)).await
+        self.on_own_runtime(self.inner.readdress(member)).await
     }
 
     /// Removes a node from every group. Works on any node. After an error, call it again to continue.
@@ -308,7 +308,7 @@ impl<M: StateMachine> Node<M> {
         if !self.members().iter().any(|m| m.node == node) {
             return Err(ChangeError::UnknownNode(node));
         }
-        self.within(self.inner.everywhere(Action::Remove(node))).await
+        self.on_own_runtime(self.inner.send_to_all_leaders(Action::Remove(node))).await
     }
 
     /// Makes every member apply an entry that halts them as an empty one, and returns those members. Halted replicas
@@ -324,12 +324,12 @@ impl<M: StateMachine> Node<M> {
         digest: u32,
         without: &[u64],
     ) -> Result<Vec<u64>, ChangeError> {
-        self.within(skip::skip(&self.inner, partition, crate::wire::EntryName { index, digest }, without)).await
+        self.on_own_runtime(skip::skip(&self.inner, partition, crate::wire::EntryName { index, digest }, without)).await
     }
 
     /// Transfers leadership of a partition to `node`. Works on any node.
     pub async fn transfer(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
-        self.within(self.inner.at_leader(partition, Action::Transfer(node))).await
+        self.on_own_runtime(self.inner.send_to_leader(partition, Action::Transfer(node))).await
     }
 
     /// Stops all groups, the peer server and the log. Proposals in flight end with an unknown outcome.
@@ -337,7 +337,7 @@ impl<M: StateMachine> Node<M> {
     /// On return no file in the data directory is open, unless the caller held a [`Store`](crate::Store) or a
     /// [`Snapshot`](crate::Snapshot) for more than 5 s.
     pub async fn shutdown(&self) {
-        self.within(self.inner.shutdown()).await;
+        self.on_own_runtime(self.inner.shutdown()).await;
     }
 
     /// Tells the followers at once what this node has committed. Otherwise a busy leader tells them up to
@@ -352,7 +352,7 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Makes the tasks and sockets that `call` creates belong to the node's own runtime.
-    fn within<F: Future>(&self, call: F) -> impl Future<Output = F::Output> {
+    fn on_own_runtime<F: Future>(&self, call: F) -> impl Future<Output = F::Output> {
         self.inner.threads.within(call)
     }
 }

@@ -2,6 +2,12 @@
 //!
 //! For a follower, the log is kept up to a configured size. For a [copy](crate::replica::copies), which would
 //! have to start again, it is kept as long as the disk allows.
+//!
+//! ```text
+//! purged ... 40 | 41 ... 70 | 71 ... 90 | 91 ... 100
+//!                         ^           ^ the last checkpoint
+//!                         the slowest active follower: a leader may purge up to here
+//! ```
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +18,11 @@ use openraft::RaftMetrics;
 
 use crate::group::{GroupInner, is_alive};
 use crate::net::Host;
-use crate::node::Checkpoints;
+use crate::node::CheckpointConfig;
 use crate::node::host::NodeInner;
 use crate::replica::RunningReplica;
-use crate::replica::progress::Progress;
-use crate::types::{TypeConfig, has_caught_up, leads, log_group, node_of, since};
+use crate::replica::progress::ReplicaProgress;
+use crate::types::{TypeConfig, has_caught_up, leads, log_group, matched_index, node_of, since_last_reply};
 
 /// The most log that a group keeps for a copy, however large the disk is. A restart reads all of it.
 const COPY_LOG_BYTES_MAX: u64 = 16 << 30;
@@ -29,17 +35,19 @@ const SCRUB_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    let mut led: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
-    let mut beat = tokio::time::interval(node.config.checkpoints.interval);
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while node.stop.run_until_cancelled(beat.tick()).await.is_some() {
-        for (group, led) in node.groups.iter().zip(&mut led) {
-            look_after(&node, group, led).await;
+    let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
+    let mut interval = tokio::time::interval(node.config.checkpoints.interval);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    while node.stop.run_until_cancelled(interval.tick()).await.is_some() {
+        for (group, leading_since) in node.groups.iter().zip(&mut leading_since) {
+            checkpoint_and_purge(&node, group, leading_since).await;
         }
     }
 }
 
-async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64, Instant)>) {
+/// Starts a group's checkpoint if one is due, and purges its log. `leading_since` has the term that this node leads,
+/// and the time when this task first saw it.
+async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_since: &mut Option<(u64, Instant)>) {
     let Ok(replica) = group.replica() else { return };
     let raft_metrics = replica.raft_metrics();
     let progress = &replica.rows.progress;
@@ -47,15 +55,14 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
 
     let term = raft_metrics.vote.leader_id.term;
     if !leads(&raft_metrics) {
-        *led = None;
-    } else if led.is_none_or(|(known, _)| known != term) {
-        *led = Some((term, Instant::now()));
+        *leading_since = None;
+    } else if leading_since.is_none_or(|(led_term, _)| led_term != term) {
+        *leading_since = Some((term, Instant::now()));
     }
 
     let (bytes, age) = progress.since_checkpoint();
-    let is_awaited =
-        progress.scrubbing.load(Ordering::Relaxed) > progress.durable_mark().applied.map_or(0, |id| id.index);
-    if (is_awaited || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
+    let scrub_needs_checkpoint = progress.scrub_purge_index.load(Ordering::Relaxed) > progress.checkpoint_index();
+    if (scrub_needs_checkpoint || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
         && replica.gate.call(replica.raft.trigger().snapshot()).await.is_err()
     {
         return;
@@ -63,17 +70,17 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
     let incarnation = replica.rows.current.lock().incarnation;
     let Ok(stats) = node.log().map(|log| log.stats()) else { return };
     let pinned = stats.pinned_bytes.get(&log_group(group.partition, incarnation)).copied().unwrap_or(0);
-    let led_for = led.map(|(_, since)| since.elapsed());
-    let durable = progress.durable_mark().applied.map_or(0, |id| id.index);
+    let led_for = leading_since.map(|(_, since)| since.elapsed());
+    let checkpoint_index = progress.checkpoint_index();
     replica.copies.forget(|id| {
         let is_member = raft_metrics.membership_config.get_node(&id).is_some();
         let is_active = led_for.is_some_and(|led_for| silence(&raft_metrics, id, led_for) < COPY_PATIENCE);
-        !is_member || !is_active || (matched(&raft_metrics, id) >= durable && has_caught_up(&raft_metrics, id))
+        !is_member || !is_active || (matched(&raft_metrics, id) >= checkpoint_index && has_caught_up(&raft_metrics, id))
     });
     if led_for.is_some() && is_too_long(limits, pinned, stats.bytes, node.spare_bytes()) {
-        abandon(node, group, &replica, durable, pinned);
+        fail_slow_copies(node, group, &replica, checkpoint_index, pinned);
     }
-    let upto = floor(&raft_metrics, progress, limits, pinned, led_for, &replica.copies.indexes());
+    let upto = purge_limit(&raft_metrics, progress, limits, pinned, led_for, &replica.copies.indexes());
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
         // This fails only if the core is stopping or has died, which the supervisor handles.
         let _ = replica.gate.call(replica.raft.trigger().purge_log(upto)).await;
@@ -82,25 +89,33 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
 
 /// Returns whether a group must purge its log even during a copy. `log_bytes` is the size of the log of all groups,
 /// because one group's entries keep whole segments. It may take half of the space that the node has left for it.
-fn is_too_long(limits: &Checkpoints, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
+fn is_too_long(limits: &CheckpointConfig, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
     pinned_bytes > limits.log_bytes_max && (log_bytes > spare_bytes || pinned_bytes > COPY_LOG_BYTES_MAX)
 }
 
-/// Fails the copies that need entries up to `durable`. A follower that reads them from the log more slowly than the log
-/// grows is treated the same.
-fn abandon(node: &NodeInner, group: &GroupInner, replica: &RunningReplica, durable: u64, pinned_bytes: u64) {
-    let (raft_metrics, copies, now) = (replica.raft_metrics(), replica.copies.indexes(), Instant::now());
+/// Fails the copies that need entries up to `checkpoint_index`. A follower that reads them from the log more slowly
+/// than the log grows is treated the same.
+fn fail_slow_copies(
+    node: &NodeInner,
+    group: &GroupInner,
+    replica: &RunningReplica,
+    checkpoint_index: u64,
+    pinned_bytes: u64,
+) {
+    let raft_metrics = replica.raft_metrics();
+    let copies = replica.copies.indexes();
+    let now = Instant::now();
     for id in raft_metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != raft_metrics.id) {
         // A follower that lacks purged entries waits for a snapshot, and reads no log.
         let reads_log = matched(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
             && is_alive(group, &raft_metrics, id)
             && !has_caught_up(&raft_metrics, id)
             && !replica.copies.is_paused(id, now);
-        if (reads_log || copies.contains_key(&id)) && position(&raft_metrics, &copies, id) < durable {
+        if (reads_log || copies.contains_key(&id)) && needed_after(&raft_metrics, &copies, id) < checkpoint_index {
             let reason = format!(
                 "writes outran the copy, and node {} cannot keep more than {} MiB of log for it. Free disk space \
                  there, raise rebalance.bandwidth, or wait for fewer writes",
-                node.me(),
+                node.id(),
                 pinned_bytes.div_ceil(1 << 20)
             );
             tracing::warn!(partition = group.partition, node = node_of(id), reason, "a copy has failed");
@@ -111,31 +126,31 @@ fn abandon(node: &NodeInner, group: &GroupInner, replica: &RunningReplica, durab
 
 /// Returns the last index that a follower is known to have.
 fn matched(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
-    raft_metrics.replication.as_ref().and_then(|all| *all.get(&id)?).map_or(0, |matched| matched.index)
+    matched_index(raft_metrics, id).unwrap_or(0)
 }
 
 /// Returns the index after which a follower needs the log. `copies` has the index of each snapshot.
-fn position(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
+fn needed_after(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
     matched(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
 }
 
 /// Returns the time since a follower's last reply. If it never replied to this leader, it may have been active until
 /// just before this term.
 fn silence(raft_metrics: &RaftMetrics<TypeConfig>, id: u64, led_for: Duration) -> Duration {
-    raft_metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref()).map_or(led_for, since)
+    since_last_reply(raft_metrics, id).unwrap_or(led_for)
 }
 
 /// Returns the last index that may be purged. `led_for` is how long this replica has been the leader, if it is.
-fn floor(
+fn purge_limit(
     raft_metrics: &RaftMetrics<TypeConfig>,
-    progress: &Progress,
-    limits: &Checkpoints,
+    progress: &ReplicaProgress,
+    limits: &CheckpointConfig,
     pinned_bytes: u64,
     led_for: Option<Duration>,
     copies: &BTreeMap<u64, u64>,
 ) -> u64 {
-    let durable = progress.durable_mark().applied.map_or(0, |id| id.index);
-    let mut upto = copies.keys().map(|id| position(raft_metrics, copies, *id)).fold(durable, u64::min);
+    let checkpoint_index = progress.checkpoint_index();
+    let mut upto = copies.keys().map(|id| needed_after(raft_metrics, copies, *id)).fold(checkpoint_index, u64::min);
     if pinned_bytes > limits.log_bytes_max {
         // A follower that needs older entries gets a snapshot. A full disk would stop every group.
         return upto;
@@ -144,18 +159,18 @@ fn floor(
         for (id, _) in raft_metrics.membership_config.membership().nodes() {
             let silence = silence(raft_metrics, *id, led_for);
             if *id != raft_metrics.id && silence < limits.follower_patience {
-                let urgent = progress.scrubbing_urgently.load(Ordering::Relaxed);
-                let given_up = if silence < SCRUB_PATIENCE { 0 } else { urgent };
-                upto = upto.min(position(raft_metrics, copies, *id).max(given_up));
+                let urgent = progress.urgent_scrub_purge_index.load(Ordering::Relaxed);
+                let forced_index = if silence < SCRUB_PATIENCE { 0 } else { urgent };
+                upto = upto.min(needed_after(raft_metrics, copies, *id).max(forced_index));
             }
         }
     } else {
         // A follower does not know what the others need. It may become the leader, so it keeps as much as a leader
         // keeps for an unresponsive follower. During a scrub, only the leader keeps that.
-        let scrubbing = progress.scrubbing.load(Ordering::Relaxed);
-        upto = upto.min(progress.checkpoint_before(limits.follower_patience).max(scrubbing));
+        let scrub_purge_index = progress.scrub_purge_index.load(Ordering::Relaxed);
+        upto = upto.min(progress.checkpoint_before(limits.follower_patience).max(scrub_purge_index));
     }
-    match progress.held() {
+    match progress.lowest_held_index() {
         Some(held) => upto.min(held),
         None => upto,
     }
@@ -166,14 +181,14 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::store::Mark;
+    use crate::store::AppliedState;
     use crate::types::{Member, Membership, StoredMembership, log_id};
 
     const PATIENCE: Duration = Duration::from_secs(60);
     const NO_COPIES: &BTreeMap<u64, u64> = &BTreeMap::new();
 
-    fn limits() -> Checkpoints {
-        Checkpoints { follower_patience: PATIENCE, ..Checkpoints::default() }
+    fn limits() -> CheckpointConfig {
+        CheckpointConfig { follower_patience: PATIENCE, ..CheckpointConfig::default() }
     }
 
     /// Builds metrics in which replica 1 leads, 2 has every entry and 3 has those up to 40. If `alive`, both just
@@ -189,50 +204,50 @@ mod tests {
         raft_metrics
     }
 
-    fn progress() -> Arc<Progress> {
-        Arc::new(Progress::opened(Mark { applied: Some(log_id(1, 90)), ..Mark::default() }))
+    fn progress() -> Arc<ReplicaProgress> {
+        Arc::new(ReplicaProgress::opened(AppliedState { applied: Some(log_id(1, 90)), ..AppliedState::default() }))
     }
 
-    /// Fails if `floor` uses the most advanced follower, or ignores followers.
+    /// Fails if `purge_limit` uses the most advanced follower, or ignores followers.
     #[test]
     fn a_leader_keeps_the_entries_that_a_live_follower_lacks() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_that_was_silent_for_too_long_holds_nothing() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 90);
+        assert_eq!(purge_limit(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 90);
         // A new leader cannot know how long a follower has been silent.
         let led_for = Some(Duration::from_secs(1));
-        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(purge_limit(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_keeps_recent_entries() {
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
-        let hasty = Checkpoints { follower_patience: Duration::ZERO, ..limits() };
-        assert_eq!(floor(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
+        let hasty = CheckpointConfig { follower_patience: Duration::ZERO, ..limits() };
+        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
     }
 
     #[test]
     fn a_scrub_hurries_a_follower_but_not_a_leader() {
         let progress = progress();
-        progress.scrubbing.store(70, Ordering::Relaxed);
-        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
+        progress.scrub_purge_index.store(70, Ordering::Relaxed);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn only_an_urgent_scrub_gives_up_on_a_follower_and_only_if_it_is_down() {
         for (urgent, alive, expected) in [(0, false, 40), (70, true, 40), (70, false, 70)] {
             let progress = progress();
-            progress.scrubbing.store(70, Ordering::Relaxed);
-            progress.scrubbing_urgently.store(urgent, Ordering::Relaxed);
+            progress.scrub_purge_index.store(70, Ordering::Relaxed);
+            progress.urgent_scrub_purge_index.store(urgent, Ordering::Relaxed);
             let led_for = Some(PATIENCE / 2);
-            assert_eq!(floor(&raft_metrics(alive), &progress, &limits(), 0, led_for, NO_COPIES), expected);
+            assert_eq!(purge_limit(&raft_metrics(alive), &progress, &limits(), 0, led_for, NO_COPIES), expected);
         }
     }
 
@@ -241,7 +256,7 @@ mod tests {
         let progress = progress();
         let _hold = progress.hold(20);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 20);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 20);
     }
 
     /// Fails if the size of the log is ignored.
@@ -250,10 +265,10 @@ mod tests {
         let limits = limits();
         let led_for = Some(Duration::from_secs(600));
         let pinned = limits.log_bytes_max + 1;
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for, NO_COPIES), 90);
+        assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits, pinned, led_for, NO_COPIES), 90);
         for (snapshot, expected) in [(70, 70), (20, 40)] {
             let copies = [(3, snapshot)].into();
-            assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for, &copies), expected);
+            assert_eq!(purge_limit(&raft_metrics(true), &progress(), &limits, pinned, led_for, &copies), expected);
         }
     }
 

@@ -21,31 +21,31 @@ use crate::identity::cluster_id::ClusterId;
 use crate::log::{FileIo, Log, LogIo, SlowSync};
 use crate::net::incoming::Acceptor;
 use crate::net::link::{Dialer, Links};
-use crate::net::pacer::Pacer;
+use crate::net::pacer::BandwidthLimiter;
 use crate::net::server::Server;
 use crate::node::cluster::old_copy::CounterTask;
 use crate::node::cluster::{addresses, cluster_id, founding, removal, stale};
-use crate::node::host::{Machines, NodeInner};
+use crate::node::host::{MachineFactory, NodeInner};
 use crate::node::leaders::{balance, elections, hints};
 use crate::node::threads::Threads;
 use crate::node::{Config, admin, budgets, purge};
 use crate::replica::APPLY_TIMEOUT;
 use crate::status::Health;
-use crate::store::Shared;
+use crate::store::StoreResources;
 use crate::ticker::Ticker;
 use crate::types::{Leader, Member, log_group, partition_of};
 use crate::wire::AdminReply;
 use crate::wire::admin_request::Action;
 
 /// How long shutdown waits for readers to release the stores.
-const READERS_END: Duration = Duration::from_secs(5);
+const READERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeInner {
     /// See [`Node::open`](crate::Node::open).
     pub(crate) fn open(
         config: Config,
         listener: TcpListener,
-        machines: Machines,
+        machines: MachineFactory,
     ) -> BoxFuture<'static, Result<Arc<Self>, Error>> {
         async move {
             config.check()?;
@@ -55,28 +55,14 @@ impl NodeInner {
                 raft_tuning::timing::raft_config(&config.cluster, &config.timing, ticker.heartbeat_interval())
                     .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?
                     .into();
-            let opening = {
-                let config = config.clone();
-                tokio::task::spawn_blocking(move || {
-                    let node = config.member.node;
-                    let mut identity = Identity::open(&config.dir, &config.cluster, node, config.partitions)?;
-                    let io: Box<dyn LogIo> = if config.sync_delay.is_zero() {
-                        Box::new(FileIo)
-                    } else {
-                        Box::new(SlowSync(config.sync_delay))
-                    };
-                    let log = Log::open(identity.log_dir(), config.log.clone(), io)?;
-                    identity.complete(&log.group_ids())?;
-                    let shared = Shared::new(&config.store, config.partitions as usize)?;
-                    Ok::<_, Error>((identity, log, shared))
-                })
-            };
-            let (identity, log, shared) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
+            let storage_config = config.clone();
+            let opening = tokio::task::spawn_blocking(move || open_storage(&storage_config));
+            let (identity, log, store_resources) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
             let groups: Vec<_> = (0..config.partitions)
-                .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
+                .map(|partition| Arc::new(GroupInner::new(partition, config.timing.clone(), entry_bytes_max)))
                 .collect();
             let cluster_id = Arc::new(ClusterId::open(&config.dir, &groups[0])?);
             let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
@@ -86,12 +72,12 @@ impl NodeInner {
             let log_failed = log.failed();
             let inner = Arc::new(NodeInner {
                 threads,
-                pacer: Pacer::new(config.snapshot_bytes_per_second),
+                pacer: BandwidthLimiter::new(config.snapshot_bytes_per_second),
                 config,
                 identity,
                 cluster_id,
                 counters: dialer.counters.clone(),
-                shared,
+                store_resources,
                 links: Arc::new(Links::new(dialer, stop.clone())),
                 groups,
                 raft_config,
@@ -101,7 +87,7 @@ impl NodeInner {
                 handler: RwLock::default(),
                 fatal: watch::Sender::default(),
                 draining: AtomicBool::new(false),
-                full: AtomicBool::new(false),
+                is_disk_full: AtomicBool::new(false),
                 spare_bytes: AtomicU64::new(u64::MAX),
                 candidacy: watch::Sender::new(Candidacy::Willing),
                 removed: AtomicBool::new(false),
@@ -110,9 +96,9 @@ impl NodeInner {
                 tasks: TaskTracker::new(),
                 founders: RwLock::default(),
                 layout: Mutex::default(),
-                opening: tokio::sync::Mutex::default(),
+                replica_lock: tokio::sync::Mutex::default(),
             });
-            if let Err(error) = inner.threads.within(inner.begin(listener, log_failed)).await {
+            if let Err(error) = inner.threads.within(inner.start_services(listener, log_failed)).await {
                 inner.shutdown().await;
                 return Err(error);
             }
@@ -121,7 +107,8 @@ impl NodeInner {
         .boxed()
     }
 
-    async fn begin(
+    /// Opens the replicas, and starts the peer server and the periodic tasks.
+    async fn start_services(
         self: &Arc<Self>,
         listener: TcpListener,
         mut log_failed: watch::Receiver<Option<Arc<crate::log::Error>>>,
@@ -153,17 +140,17 @@ impl NodeInner {
         let inner = node.clone();
         node.tasks.spawn(async move {
             if let Err(error) = serve.await {
-                inner.die(format!("the peer server ended: {error}"));
+                inner.report_fatal(format!("the peer server ended: {error}"));
             }
         });
         let inner = node.clone();
         node.tasks.spawn(async move {
             let failed = tokio::select! {
-                failed = log_failed.wait_for(|f| f.is_some()) => failed.ok().and_then(|f| f.clone()),
+                failed = log_failed.wait_for(Option::is_some) => failed.ok().and_then(|failure| failure.clone()),
                 () = inner.stop.cancelled() => None,
             };
             if let Some(error) = failed {
-                inner.die(format!("the log failed: {error}"));
+                inner.report_fatal(format!("the log failed: {error}"));
             }
         });
         node.tasks.spawn(counter_task.run());
@@ -181,78 +168,81 @@ impl NodeInner {
 
     /// Opens the replicas in the data directory, and finishes deletions that a crash interrupted.
     async fn open_replicas(self: &Arc<Self>) -> Result<(), Error> {
-        let stored = (0..self.config.partitions).filter_map(|partition| self.place(partition).read().ok()?);
-        self.shared.check_files(stored.filter(|current| current.replica != 0).count())?;
+        let stored = (0..self.config.partitions).filter_map(|partition| self.group_dir(partition).read().ok()?);
+        self.store_resources.check_file_limit(stored.filter(|current| current.replica != 0).count())?;
         let in_log = self.log()?.group_ids();
         for group in &self.groups {
-            let (partition, place) = (group.partition, self.place(group.partition));
-            let Some(current) = place.open()? else { continue };
+            let partition = group.partition;
+            let group_dir = self.group_dir(group.partition);
+            let Some(current) = group_dir.open()? else { continue };
             let first_live = log_group(partition, current.incarnation + u32::from(current.replica == 0));
             for deleted in in_log.iter().copied().filter(|id| partition_of(*id) == partition && *id < first_live) {
                 self.forget(deleted).await?;
             }
             if current.replica != 0 {
-                self.open_replica(group, place, current).await?;
+                self.open_replica(group, group_dir, current).await?;
             }
         }
         // In a placed cluster, a partition may have moved away while this node was down.
-        let first = self.groups[0].replica().ok().map(|replica| replica.rows.slot.get().mark()).transpose()?;
-        let may_have_learners = first
-            .is_some_and(|mark| mark.applied.is_none() || mark.membership.membership().learner_ids().next().is_some());
+        let partition_zero =
+            self.groups[0].replica().ok().map(|replica| replica.rows.store().applied_state()).transpose()?;
+        let may_have_learners = partition_zero.is_some_and(|applied_state| {
+            applied_state.applied.is_none() || applied_state.membership.membership().learner_ids().next().is_some()
+        });
         if may_have_learners || self.groups.iter().any(|group| group.health() == Health::Vacant) {
             for replica in self.groups[1..].iter().filter_map(|group| group.replica().ok()) {
-                replica.is_in_doubt.store(true, Ordering::Relaxed);
+                replica.may_be_removed.store(true, Ordering::Relaxed);
             }
         }
         Ok(())
     }
 
     /// See [`Node::init`](crate::Node::init).
-    pub(crate) fn found(
+    pub(crate) fn bootstrap(
         self: Arc<Self>,
         members: Vec<Member>,
         voters: Option<Vec<Vec<u64>>>,
     ) -> BoxFuture<'static, Result<(), Error>> {
-        async move { founding::found(&self, &members, voters).await }.boxed()
+        async move { founding::bootstrap(&self, &members, voters).await }.boxed()
     }
 
     /// See [`Node::drain`](crate::Node::drain).
     pub(crate) fn drain(self: &Arc<Self>) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             self.set_draining(true);
-            let give = async {
-                // An election may be finishing right now, so wait for two consecutive rounds in which this node leads
-                // nothing.
-                let mut led_nothing = false;
-                loop {
-                    let left = balance::transfer_all(self).await;
-                    if left.is_empty() && led_nothing {
-                        return Ok(());
-                    }
-                    led_nothing = left.is_empty();
-                    let is_only_voter = |partition: &u32| {
-                        self.groups[*partition as usize].placement().is_some_and(|it| it.voters.len() == 1)
-                    };
-                    if !led_nothing && left.iter().all(is_only_voter) && self.is_placed() {
-                        return Err(ChangeError::Refused(format!(
-                            "this node is the only voter of partitions {left:?}"
-                        )));
-                    }
-                    tokio::time::sleep(self.config.timing.heartbeat).await;
-                }
-            };
             let limit = Duration::from_secs(30);
-            tokio::time::timeout(limit, give).await.map_err(|_| {
+            tokio::time::timeout(limit, self.give_up_leadership()).await.map_err(|_| {
                 ChangeError::TimedOut(format!("this node still leads after {limit:?}: no other voter is ready"))
             })?
         }
         .boxed()
     }
 
+    /// Transfers leadership until this node leads nothing. It has no timeout.
+    async fn give_up_leadership(self: &Arc<Self>) -> Result<(), ChangeError> {
+        // An election may be finishing right now, so wait for two consecutive rounds in which this node leads
+        // nothing.
+        let mut led_nothing = false;
+        loop {
+            let still_led = balance::transfer_all(self).await;
+            if still_led.is_empty() && led_nothing {
+                return Ok(());
+            }
+            led_nothing = still_led.is_empty();
+            let is_only_voter = |partition: &u32| {
+                self.groups[*partition as usize].placement().is_some_and(|placement| placement.voters.len() == 1)
+            };
+            if !led_nothing && still_led.iter().all(is_only_voter) && self.is_placed() {
+                return Err(ChangeError::Refused(format!("this node is the only voter of partitions {still_led:?}")));
+            }
+            tokio::time::sleep(self.config.timing.heartbeat).await;
+        }
+    }
+
     /// Returns whether this node should lead only groups that no other node can lead.
     pub(crate) fn avoids_leadership(&self) -> bool {
         self.draining.load(Ordering::Relaxed)
-            || self.full.load(Ordering::Relaxed)
+            || self.is_disk_full.load(Ordering::Relaxed)
             || *self.candidacy.borrow() != Candidacy::Willing
     }
 
@@ -261,7 +251,7 @@ impl NodeInner {
     }
 
     /// Sends an admin request to the leader of each group in turn.
-    pub(crate) fn everywhere(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn send_to_all_leaders(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
             if matches!(action, Action::Remove(_)) && self.is_placed() {
@@ -270,7 +260,7 @@ impl NodeInner {
                 partitions.rotate_left(1);
             }
             for partition in partitions {
-                self.at_leader(partition, action.clone()).await?;
+                self.send_to_leader(partition, action.clone()).await?;
             }
             Ok(())
         }
@@ -278,7 +268,7 @@ impl NodeInner {
     }
 
     /// Sends an admin request to the leader of a group, and retries if the leader changes.
-    pub(crate) fn at_leader(
+    pub(crate) fn send_to_leader(
         self: &Arc<Self>,
         partition: u32,
         action: Action,
@@ -286,30 +276,29 @@ impl NodeInner {
         async move { self.ask_leader(partition, action).await.map(drop) }.boxed()
     }
 
-    /// Like [`at_leader`](Self::at_leader), and returns the leader's reply.
+    /// Like [`send_to_leader`](Self::send_to_leader), and returns the leader's reply.
     pub(crate) async fn ask_leader(
         self: &Arc<Self>,
         partition: u32,
         action: Action,
     ) -> Result<AdminReply, ChangeError> {
-        let group = self.groups.get(partition as usize);
-        let group = group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
+        let group = self.group(partition).map_err(ChangeError::Refused)?;
         let timing = &self.config.timing;
-        let patience = timing.election_max * 4;
+        let retry_period = timing.election_max * 4;
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
-        let limit = if matches!(action, Action::Describe(_)) { patience } else { Duration::from_secs(630) };
+        let limit = if matches!(action, Action::Describe(_)) { retry_period } else { Duration::from_secs(630) };
         // These requests outlast a leader that fails.
-        let persists = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
+        let retries_unavailable = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
         let mut failing_since: Option<Instant> = None;
         let mut hint: Option<Leader> = None;
         loop {
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             let error = match hint.take().or_else(|| group.leader()) {
                 Some(leader) => {
                     let reply = self.send_admin(&Member::from(leader), partition, action.clone(), limit).await;
-                    let kept = reply.as_ref().ok().cloned().unwrap_or_default();
-                    match admin::outcome(reply) {
-                        Ok(()) => return Ok(kept),
+                    let reply_copy = reply.as_ref().ok().cloned().unwrap_or_default();
+                    match admin::into_result(reply) {
+                        Ok(()) => return Ok(reply_copy),
                         Err(error) => error,
                     }
                 }
@@ -319,12 +308,12 @@ impl NodeInner {
                 ChangeError::NotLeader { leader } => {
                     hint.clone_from(leader);
                     // A leader that worked on the request before it stepped down has made progress.
-                    failing_since = failing_since.filter(|_| asked.elapsed() < timing.election_max);
+                    failing_since = failing_since.filter(|_| sent_at.elapsed() < timing.election_max);
                 }
-                ChangeError::Unavailable(_) if persists => {}
+                ChangeError::Unavailable(_) if retries_unavailable => {}
                 _ => return Err(error),
             }
-            if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience || self.stop.is_cancelled() {
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= retry_period || self.stop.is_cancelled() {
                 return Err(error);
             }
             tokio::time::sleep(timing.heartbeat).await;
@@ -338,7 +327,7 @@ impl NodeInner {
             node.stop.cancel();
             let mut closing = Vec::new();
             for group in &node.groups {
-                let _turn = node.opening.lock().await;
+                let _guard = node.replica_lock.lock().await;
                 let replica = group.replica().ok();
                 group.set(None, Health::Stopped);
                 if let Some(replica) = replica {
@@ -348,7 +337,7 @@ impl NodeInner {
                             "shutting down while entries are still being applied"
                         );
                     }
-                    closing.push(replica.rows.slot.get().closed());
+                    closing.push(replica.rows.store().closed());
                 }
             }
             node.tasks.close();
@@ -357,10 +346,21 @@ impl NodeInner {
             // Dropping the log writes the queued requests and blocks until they are durable.
             let _ = tokio::task::spawn_blocking(move || drop(log)).await;
             // Closing connections may still hold a store. Wait, so that the caller can reuse the directory.
-            if tokio::time::timeout(READERS_END, futures::future::join_all(closing)).await.is_err() {
+            if tokio::time::timeout(READERS_TIMEOUT, futures::future::join_all(closing)).await.is_err() {
                 tracing::warn!("a store is still being read after shutdown");
             }
         }
         .boxed()
     }
+}
+
+/// Locks and checks the data directory, recovers the log, and creates the resources of the stores. Blocks.
+fn open_storage(config: &Config) -> Result<(Identity, Log, StoreResources), Error> {
+    let mut identity = Identity::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
+    let io: Box<dyn LogIo> =
+        if config.sync_delay.is_zero() { Box::new(FileIo) } else { Box::new(SlowSync(config.sync_delay)) };
+    let log = Log::open(identity.log_dir(), config.log.clone(), io)?;
+    identity.complete(&log.group_ids())?;
+    let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
+    Ok((identity, log, store_resources))
 }

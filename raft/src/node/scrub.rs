@@ -1,6 +1,6 @@
 //! Removes overwritten and deleted data of a partition from the files of this node. It has two stages:
 //!
-//! 1. A [`Rewrite`] compacts the rows, and stores in them the index of the last entry that it has covered.
+//! 1. A [`RowScrub`] compacts the rows, and stores in them the index of the last entry that it has covered.
 //! 2. [`Node::scrub_files`] waits until the log is purged up to that index and older checkpoints are gone. It then
 //!    replaces the files of the log, and stores the index in the file `SCRUBBED`.
 //!
@@ -17,21 +17,20 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::storage::RaftLogStorage;
 
-use crate::group::GroupInner;
 use crate::machine::StateMachine;
 use crate::node::Node;
 use crate::node::host::NodeInner;
-use crate::store::{Current, Store};
+use crate::store::{CurrentFile, Store};
 use crate::types::log_group;
 
 /// How long one attempt waits for the purge, and for files that are in use.
-const FILES_WITHIN: Duration = Duration::from_secs(30);
-const CHECK_EVERY: Duration = Duration::from_millis(200);
+const FILES_TIMEOUT: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const INSTALLING: &str = "a snapshot is being received";
 
 /// How far the files of one partition on this node are scrubbed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Scrubbed {
+pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
     pub rows: u64,
     /// No file has such data. At most `rows`.
@@ -42,23 +41,23 @@ pub struct Scrubbed {
 }
 
 /// The first stage, which can pause between its steps.
-pub struct Rewrite {
+pub struct RowScrub {
     node: Arc<NodeInner>,
     partition: u32,
-    current: Current,
+    current: CurrentFile,
     index: u64,
     steps: Vec<Range<Vec<u8>>>,
 }
 
 impl<M: StateMachine> Node<M> {
     /// Returns how far a partition is scrubbed. Fails if it has a replica here that is not running. Blocks.
-    pub fn scrubbed(&self, partition: u32) -> Result<Scrubbed, String> {
+    pub fn scrubbed(&self, partition: u32) -> Result<ScrubProgress, String> {
         scrubbed(&self.inner, partition)
     }
 
     /// Begins the first stage. `ranges` returns the keys whose old versions must go, given the rows. Blocks.
-    pub fn rewrite(&self, partition: u32, ranges: &Ranges) -> Result<Rewrite, String> {
-        Rewrite::begin(self.inner.clone(), partition, ranges)
+    pub fn rewrite(&self, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
+        RowScrub::begin(self.inner.clone(), partition, ranges)
     }
 
     /// Runs the second stage. If it fails for one partition, it still finishes the others.
@@ -70,45 +69,48 @@ impl<M: StateMachine> Node<M> {
 }
 
 /// See [`Node::rewrite`].
-pub type Ranges = dyn Fn(&Store) -> Result<Vec<Range<Vec<u8>>>, String>;
+pub type KeyRangesFn = dyn Fn(&Store) -> Result<Vec<Range<Vec<u8>>>, String>;
 
-fn scrubbed(node: &NodeInner, partition: u32) -> Result<Scrubbed, String> {
-    let place = node.place(partition);
+fn scrubbed(node: &NodeInner, partition: u32) -> Result<ScrubProgress, String> {
+    let group_dir = node.group_dir(partition);
     let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
-    let Some(current) = place.read().map_err(text)? else { return Ok(Scrubbed::default()) };
-    let files = place.scrubbed(&current);
+    let Some(current) = group_dir.read().map_err(error_text)? else { return Ok(ScrubProgress::default()) };
+    let files = group_dir.scrubbed(&current);
     if current.replica == 0 {
-        let abandoned = modified(&place.current_file()).filter(|_| files.is_none());
-        return Ok(Scrubbed { abandoned, ..Scrubbed::default() });
+        let abandoned = modified(&group_dir.current_file()).filter(|_| files.is_none());
+        return Ok(ScrubProgress { abandoned, ..ScrubProgress::default() });
     }
-    let replica = group(node, partition)?.replica()?;
-    let rows = replica.rows.slot.get().scrubbed().map_err(text)?;
-    let abandoned = modified(&place.incoming()).filter(|_| !replica.rows.progress.installing.load(Ordering::Acquire));
-    Ok(Scrubbed { rows, files: rows.min(files.unwrap_or(0)), abandoned })
+    let replica = node.group(partition)?.replica()?;
+    let rows = replica.rows.store().scrubbed().map_err(error_text)?;
+    let abandoned = modified(&group_dir.incoming_dir())
+        .filter(|_| !replica.rows.progress.is_receiving_snapshot.load(Ordering::Acquire));
+    Ok(ScrubProgress { rows, files: rows.min(files.unwrap_or(0)), abandoned })
 }
 
-impl Rewrite {
-    fn begin(node: Arc<NodeInner>, partition: u32, ranges: &Ranges) -> Result<Rewrite, String> {
-        let (current, store) = rows(&node, partition)?;
-        let index = store.mark().map_err(text)?.applied.map_or(0, |id| id.index);
-        let steps = store.begin_scrub(&ranges(&store)?).map_err(text)?;
-        Ok(Rewrite { node, partition, current, index, steps })
+impl RowScrub {
+    fn begin(node: Arc<NodeInner>, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
+        let (current, store) = current_store(&node, partition)?;
+        let index = store.applied_state().map_err(error_text)?.applied_index();
+        let steps = store.begin_scrub(&ranges(&store)?).map_err(error_text)?;
+        Ok(RowScrub { node, partition, current, index, steps })
     }
 
     /// Rewrites a few hundred megabytes. Returns `None` when the stage has finished. Blocks.
-    pub fn step(mut self) -> Result<Option<Rewrite>, String> {
-        let store = rows_of(&self.node, self.partition, &self.current)?;
-        let Some(keys) = self.steps.pop() else { return store.end_scrub(self.index).map(|()| None).map_err(text) };
+    pub fn step(mut self) -> Result<Option<RowScrub>, String> {
+        let store = unchanged_store(&self.node, self.partition, &self.current)?;
+        let Some(keys) = self.steps.pop() else {
+            return store.end_scrub(self.index).map(|()| None).map_err(error_text);
+        };
         check_disk(&self.node)?;
-        store.scrub(&keys).map_err(text)?;
+        store.scrub(&keys).map_err(error_text)?;
         Ok(Some(self))
     }
 }
 
 /// One partition in the second stage.
-struct Waiting {
+struct FileScrub {
     partition: u32,
-    current: Current,
+    current: CurrentFile,
     /// The index up to which its rows are scrubbed; 0 for a deleted replica.
     index: u64,
     /// The files and directories that are older than the end of the first stage, and still exist.
@@ -116,74 +118,79 @@ struct Waiting {
 }
 
 async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool) -> Result<(), String> {
-    let (mut waiting, mut ready, mut result) = (Vec::new(), Vec::new(), Ok(()));
+    let mut waiting = Vec::new();
+    let mut ready = Vec::new();
+    let mut result = Ok(());
     for partition in partitions {
-        match blocking(&node, move |node| Waiting::begin(node, partition, is_urgent)).await {
-            Ok(one) => waiting.push(one),
+        match blocking(&node, move |node| FileScrub::begin(node, partition, is_urgent)).await {
+            Ok(file_scrub) => waiting.push(file_scrub),
             Err(reason) => result = Err(format!("partition {partition}: {reason}")),
         }
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while !waiting.is_empty() {
-        for mut one in std::mem::take(&mut waiting) {
-            match one.check(&node).await {
-                Ok(()) => ready.push(one),
-                Err(_) if begun.elapsed() < FILES_WITHIN => waiting.push(one),
-                Err(reason) => result = Err(format!("partition {}: {reason}", one.partition)),
+        for mut file_scrub in std::mem::take(&mut waiting) {
+            match file_scrub.check(&node).await {
+                Ok(()) => ready.push(file_scrub),
+                Err(_) if started_at.elapsed() < FILES_TIMEOUT => waiting.push(file_scrub),
+                Err(reason) => result = Err(format!("partition {}: {reason}", file_scrub.partition)),
             }
         }
-        tokio::time::sleep(CHECK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     if !ready.is_empty() {
         check_disk(&node)?;
-        let scrub = node.log().map_err(text)?.scrub();
+        let scrub = node.log().map_err(error_text)?.scrub();
         scrub.await.map_err(|error| format!("cannot replace the files of the log: {error}"))?;
         let record = move |node: &NodeInner| {
             ready
                 .iter()
-                .try_for_each(|one| node.place(one.partition).set_scrubbed(&one.current, one.index))
-                .map_err(text)
+                .try_for_each(|file_scrub| {
+                    node.group_dir(file_scrub.partition).set_scrubbed(&file_scrub.current, file_scrub.index)
+                })
+                .map_err(error_text)
         };
         blocking(&node, record).await?;
     }
     result
 }
 
-impl Waiting {
+impl FileScrub {
     /// Deletes an abandoned snapshot, and asks for the purge. Blocks.
-    fn begin(node: &NodeInner, partition: u32, is_urgent: bool) -> Result<Waiting, String> {
-        let place = node.place(partition);
-        let (current, index) = match place.read().map_err(text)? {
+    fn begin(node: &NodeInner, partition: u32, is_urgent: bool) -> Result<FileScrub, String> {
+        let group_dir = node.group_dir(partition);
+        let (current, index) = match group_dir.read().map_err(error_text)? {
             Some(current) if current.replica == 0 => (current, 0),
             _ => {
-                let (current, store) = rows(node, partition)?;
-                let progress = group(node, partition)?.replica()?.rows.progress.clone();
-                if place.incoming().exists() && !progress.installing.swap(true, Ordering::AcqRel) {
-                    let removed = std::fs::remove_dir_all(place.incoming());
-                    progress.installing.store(false, Ordering::Release);
-                    removed.map_err(text)?;
+                let (current, store) = current_store(node, partition)?;
+                let progress = node.group(partition)?.replica()?.rows.progress.clone();
+                if group_dir.incoming_dir().exists() && !progress.is_receiving_snapshot.swap(true, Ordering::AcqRel) {
+                    let removed = std::fs::remove_dir_all(group_dir.incoming_dir());
+                    progress.is_receiving_snapshot.store(false, Ordering::Release);
+                    removed.map_err(error_text)?;
                 }
-                let index = store.scrubbed().map_err(text)?;
-                progress.scrubbing.fetch_max(index, Ordering::Relaxed);
+                let index = store.scrubbed().map_err(error_text)?;
+                progress.scrub_purge_index.fetch_max(index, Ordering::Relaxed);
                 if is_urgent {
-                    progress.scrubbing_urgently.fetch_max(index, Ordering::Relaxed);
+                    progress.urgent_scrub_purge_index.fetch_max(index, Ordering::Relaxed);
                 }
                 (current, index)
             }
         };
-        Ok(Waiting { partition, files: old_files(node, partition, &current)?, current, index })
+        Ok(FileScrub { partition, files: old_files(node, partition, &current)?, current, index })
     }
 
     /// Fails while a file other than those of the log may have the data, or the log still needs it.
     async fn check(&mut self, node: &Arc<NodeInner>) -> Result<(), String> {
-        let (partition, current) = (self.partition, self.current.clone());
+        let partition = self.partition;
+        let current = self.current.clone();
         let found = blocking(node, move |node| old_files(node, partition, &current)).await?;
         self.files.retain(|file| found.contains(file));
         if let Some(file) = self.files.first() {
             return Err(format!("{} is still in use, such as by a backup or a copy to another node", file.display()));
         }
-        let mut log = node.log().map_err(text)?.group(log_group(partition, self.current.incarnation));
-        let state = log.get_log_state().await.map_err(text)?;
+        let mut log = node.log().map_err(error_text)?.group(log_group(partition, self.current.incarnation));
+        let state = log.get_log_state().await.map_err(error_text)?;
         let is_dropped = match self.current.replica {
             0 => state.last_log_id.is_none(),
             _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.index,
@@ -192,43 +199,36 @@ impl Waiting {
     }
 }
 
-fn old_files(node: &NodeInner, partition: u32, current: &Current) -> Result<Vec<PathBuf>, String> {
-    let mut files = node.place(partition).copies(current);
+fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<Vec<PathBuf>, String> {
+    let mut files = node.group_dir(partition).other_data_dirs(current);
     if current.replica != 0 {
-        files.extend(rows_of(node, partition, current)?.unused_files().map_err(text)?);
+        files.extend(unchanged_store(node, partition, current)?.unused_files().map_err(error_text)?);
     }
     Ok(files)
 }
 
 /// Returns the store of a running replica, and the record that names its directory.
-fn rows(node: &NodeInner, partition: u32) -> Result<(Current, Store), String> {
-    let rows = group(node, partition)?.replica()?.rows.clone();
+fn current_store(node: &NodeInner, partition: u32) -> Result<(CurrentFile, Store), String> {
+    let rows = node.group(partition)?.replica()?.rows.clone();
     let current = rows.current.lock().clone();
     // An installation changes the record first, and the store later.
-    if rows.progress.installing.load(Ordering::Acquire) {
+    if rows.progress.is_receiving_snapshot.load(Ordering::Acquire) {
         return Err(INSTALLING.into());
     }
-    let store = rows.slot.get();
+    let store = rows.store();
     let is_same = *rows.current.lock() == current;
     if is_same { Ok((current, store)) } else { Err(INSTALLING.into()) }
 }
 
 /// Returns the store that `expected` names, unless it has been replaced.
-fn rows_of(node: &NodeInner, partition: u32, expected: &Current) -> Result<Store, String> {
-    let (current, store) = rows(node, partition)?;
+fn unchanged_store(node: &NodeInner, partition: u32, expected: &CurrentFile) -> Result<Store, String> {
+    let (current, store) = current_store(node, partition)?;
     if current == *expected { Ok(store) } else { Err("its rows have been replaced".into()) }
-}
-
-fn group(node: &NodeInner, partition: u32) -> Result<&GroupInner, String> {
-    node.groups
-        .get(partition as usize)
-        .map(|group| &**group)
-        .ok_or_else(|| format!("there is no partition {partition}"))
 }
 
 /// Both stages write new files before they delete the old ones.
 fn check_disk(node: &NodeInner) -> Result<(), String> {
-    if node.full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
+    if node.is_disk_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
 }
 
 async fn blocking<T: Send + 'static>(
@@ -236,9 +236,9 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce(&NodeInner) -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     let node = node.clone();
-    tokio::task::spawn_blocking(move || work(&node)).await.map_err(text)?
+    tokio::task::spawn_blocking(move || work(&node)).await.map_err(error_text)?
 }
 
-fn text(error: impl ToString) -> String {
+fn error_text(error: impl ToString) -> String {
     error.to_string()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::placement::View;
+use crate::group::placement::GroupView;
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -16,45 +16,47 @@ use crate::wire::EntryName;
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a halted replica checks whether its entry was skipped.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// See [`Node::skip_entry`](crate::Node::skip_entry).
 pub(crate) async fn skip(
     node: &Arc<NodeInner>,
     partition: u32,
     entry: EntryName,
-    without: &[u64],
+    lost_nodes: &[u64],
 ) -> Result<Vec<u64>, ChangeError> {
-    let group = node.groups.get(partition as usize);
-    let group = group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
+    let group = node.group(partition).map_err(ChangeError::Refused)?;
     let (members, voters) = replicas(node, group).await;
     let nodes = self::members(node, group);
-    if let Some(unknown) = without.iter().find(|id| !members.contains_key(id) && !nodes.contains_key(id)) {
+    if let Some(unknown) = lost_nodes.iter().find(|id| !members.contains_key(id) && !nodes.contains_key(id)) {
         return Err(ChangeError::UnknownNode(*unknown));
     }
-    let (mut halted, mut behind) = (Vec::new(), Vec::new());
+    let mut halted = Vec::new();
+    let mut behind = Vec::new();
     for member in members.values() {
-        match ask(node, member, partition, Action::MaySkip(entry)).await {
+        match ask_yes_or_no(node, member, partition, Action::MaySkip(entry)).await {
             Ok(true) => halted.push(member),
             Ok(false) => behind.push(member),
             // A member that responds counts, even if the operator listed it as lost.
-            Err(ChangeError::Unavailable(_)) if without.contains(&member.node) => {}
+            Err(ChangeError::Unavailable(_)) if lost_nodes.contains(&member.node) => {}
             Err(error) => return Err(error),
         }
     }
     // A majority that is still running may apply the entry at any time.
     let running = behind.iter().filter(|member| voters.contains(&member.node)).count();
     if halted.is_empty() || running * 2 > voters.len() {
-        let (halted, all, index) = (halted.len(), members.len(), entry.index);
+        let halted = halted.len();
+        let all = members.len();
+        let index = entry.index;
         let reason = format!("{halted} of {all} members have halted at entry {index}; the others may still apply it");
         return Err(ChangeError::Refused(reason));
     }
     // Start with the running members, because only they can still reject the skip.
     let mut skipped = Vec::new();
     for member in behind.into_iter().chain(halted) {
-        ask(node, member, partition, Action::Skip(entry)).await?;
+        ask_yes_or_no(node, member, partition, Action::Skip(entry)).await?;
         skipped.push(member.node);
     }
     skipped.sort_unstable();
@@ -69,17 +71,19 @@ pub(crate) fn record(node: &NodeInner, group: &GroupInner, entry: EntryName) -> 
 }
 
 /// Opens a halted replica again once its entry is skipped, here or on another member.
-pub(crate) fn watch(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
-    let Some(poison) = group.skipped.poison() else { return };
-    let entry = EntryName { index: poison.index, digest: poison.digest };
-    let (tasks, node, group) = (&node.tasks, node.clone(), group.clone());
+pub(crate) fn reopen_when_skipped(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
+    let Some(halting_entry) = group.skipped.halting_entry() else { return };
+    let entry = EntryName { index: halting_entry.index, digest: halting_entry.digest };
+    let tasks = &node.tasks;
+    let node = node.clone();
+    let group = group.clone();
     tasks.spawn(async move {
         while matches!(group.health(), Health::Halted(_)) {
-            let look = async {
-                tokio::time::sleep(LOOK_EVERY).await;
+            let check = async {
+                tokio::time::sleep(CHECK_INTERVAL).await;
                 is_skipped(&node, &group, entry).await
             };
-            let Some(is_skipped) = node.stop.run_until_cancelled(look).await else { return };
+            let Some(is_skipped) = node.stop.run_until_cancelled(check).await else { return };
             if is_skipped {
                 // This fails while a reader still holds the old store.
                 let Err(error) = reopen(&node, &group, entry).await else { return };
@@ -94,7 +98,7 @@ async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName)
         return true;
     }
     for member in members(node, group).values() {
-        if let Ok(true) = ask(node, member, group.partition, Action::HasSkipped(entry)).await {
+        if let Ok(true) = ask_yes_or_no(node, member, group.partition, Action::HasSkipped(entry)).await {
             return true;
         }
     }
@@ -102,17 +106,17 @@ async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName)
 }
 
 async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName) -> Result<(), String> {
-    let _turn = node.opening.lock().await;
+    let _guard = node.replica_lock.lock().await;
     if node.stop.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
         return Ok(());
     }
     if !group.skipped.contains(entry.index, entry.digest) {
         record(node, group, entry)?;
     }
-    let place = node.place(group.partition);
-    match place.read().map_err(|error| error.to_string())? {
+    let group_dir = node.group_dir(group.partition);
+    match group_dir.read().map_err(|error| error.to_string())? {
         Some(current) if current.replica != 0 => {
-            node.open_replica(group, place, current).await.map_err(|error| error.to_string())
+            node.open_replica(group, group_dir, current).await.map_err(|error| error.to_string())
         }
         _ => Ok(()),
     }
@@ -120,8 +124,8 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
 
 /// Returns all nodes of the cluster.
 fn members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member> {
-    let poison = group.skipped.poison();
-    let known = poison.iter().flat_map(|poison| poison.membership.nodes()).map(|(_, member)| member.clone());
+    let halting_entry = group.skipped.halting_entry();
+    let known = halting_entry.iter().flat_map(|entry| entry.membership.nodes()).map(|(_, member)| member.clone());
     known.chain(node.members()).map(|member| (member.node, member)).collect()
 }
 
@@ -131,9 +135,9 @@ async fn replicas(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, M
     if node.is_placed() {
         // There is no leader to ask, so the newest membership that any node has is used.
         let all: Vec<Member> = members.values().cloned().collect();
-        let asked = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), ANSWER_WITHIN));
-        let replies = futures::future::join_all(asked).await;
-        let views = replies.into_iter().filter_map(|reply| View::try_from(reply.ok()?.group?).ok());
+        let requests = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
+        let replies = futures::future::join_all(requests).await;
+        let views = replies.into_iter().filter_map(|reply| GroupView::try_from(reply.ok()?.group?).ok());
         if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
             members.retain(|id, _| newest.nodes().any(|(_, member)| member.node == *id));
             return (members, newest.voter_ids().map(node_of).collect());
@@ -143,12 +147,17 @@ async fn replicas(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, M
     (members, voters)
 }
 
-async fn ask(node: &Arc<NodeInner>, member: &Member, partition: u32, action: Action) -> Result<bool, ChangeError> {
-    match node.send_admin(member, partition, action, ANSWER_WITHIN).await {
-        Ok(reply) if reply.result == i32::from(Kind::No) => Ok(false),
+async fn ask_yes_or_no(
+    node: &Arc<NodeInner>,
+    member: &Member,
+    partition: u32,
+    action: Action,
+) -> Result<bool, ChangeError> {
+    match node.send_admin(member, partition, action, REPLY_TIMEOUT).await {
+        Ok(reply) if reply.has_result(Kind::No) => Ok(false),
         Ok(reply) => {
             let refused = |error| ChangeError::Refused(format!("node {} {error}", member.node));
-            admin::outcome(Ok(reply)).map(|()| true).map_err(refused)
+            admin::into_result(Ok(reply)).map(|()| true).map_err(refused)
         }
         Err(error) => Err(ChangeError::Unavailable(format!("node {} does not answer ({error})", member.node))),
     }

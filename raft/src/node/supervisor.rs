@@ -14,24 +14,23 @@ use crate::node::host::NodeInner;
 use crate::replica::{APPLY_TIMEOUT, RunningReplica};
 use crate::status::Health;
 
-/// Most rebuilds of a group within `WINDOW`. One more ends the process.
+/// Most rebuilds of a group within `REBUILD_WINDOW`. One more ends the process.
 const REBUILDS_MAX: usize = 3;
-const WINDOW: Duration = Duration::from_secs(600);
+const REBUILD_WINDOW: Duration = Duration::from_secs(600);
 
 /// Delay after a rebuild that failed to start.
-const PAUSE: Duration = Duration::from_millis(200);
+const REBUILD_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Supervises a replica that was just put into its group.
 pub(crate) fn supervise(node: &Arc<NodeInner>, group: &Arc<GroupInner>, replica: Arc<RunningReplica>) {
-    let (node_, group) = (node.clone(), group.clone());
-    node.tasks.spawn(async move { run(node_, group, replica).await });
+    node.tasks.spawn(run(node.clone(), group.clone(), replica));
 }
 
 async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<RunningReplica>) {
-    let mut died: VecDeque<Instant> = VecDeque::new();
+    let mut death_times: VecDeque<Instant> = VecDeque::new();
     loop {
         tokio::select! {
-            () = follow(&group, &replica) => {}
+            () = publish_leadership(&group, &replica) => {}
             () = node.stop.cancelled() => return,
         }
         // If the replica was taken out of its group on purpose, the code that took it out stops it.
@@ -51,7 +50,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             return;
         }
         if let Some(failure) = replica.rows.progress.failure() {
-            return end(&node, &group, Error::from(failure.clone()));
+            return handle_failure(&node, &group, Error::from(failure.clone()));
         }
         if node.log_failed() {
             return;
@@ -61,35 +60,35 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
         drop(replica);
         replica = loop {
             let now = Instant::now();
-            died.retain(|at| now.duration_since(*at) < WINDOW);
-            died.push_back(now);
+            death_times.retain(|at| now.duration_since(*at) < REBUILD_WINDOW);
+            death_times.push_back(now);
             group.rebuilds.fetch_add(1, Ordering::Relaxed);
             metrics::rebuilt(group.partition);
-            if died.len() > REBUILDS_MAX {
-                let minutes = WINDOW.as_secs() / 60;
-                let times = died.len();
-                return node.die(format!(
+            if death_times.len() > REBUILDS_MAX {
+                let minutes = REBUILD_WINDOW.as_secs() / 60;
+                let times = death_times.len();
+                return node.report_fatal(format!(
                     "partition {} died {times} times within {minutes} minutes, last: {reason}",
                     group.partition
                 ));
             }
             let machine = node.machine(group.partition);
-            match node.start(&group, rows.clone(), machine).await {
+            match node.start_replica(&group, rows.clone(), machine).await {
                 Ok(replica) => break replica,
-                Err(error @ (Error::Halt(_) | Error::Store(_))) => return end(&node, &group, error),
+                Err(error @ (Error::Halt(_) | Error::Store(_))) => return handle_failure(&node, &group, error),
                 Err(error) => {
                     tracing::error!(partition = group.partition, %error, "cannot restart the replica");
                 }
             }
             tokio::select! {
-                () = tokio::time::sleep(PAUSE) => {}
+                () = tokio::time::sleep(REBUILD_RETRY_DELAY) => {}
                 () = node.stop.cancelled() => return,
             }
         };
         // A shutdown during the rebuild found no replica to stop, so stop it here.
-        let turn = node.opening.lock().await;
+        let guard = node.replica_lock.lock().await;
         if node.stop.is_cancelled() {
-            drop(turn);
+            drop(guard);
             return replica.stop().await;
         }
         group.set(Some(replica.clone()), Health::Running);
@@ -97,7 +96,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
 }
 
 /// Handles a replica that cannot continue: a halt stops its group, and any other error ends the process.
-pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) {
+pub(crate) fn handle_failure(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) {
     match error {
         Error::Halt(halt) => {
             tracing::error!(
@@ -108,30 +107,30 @@ pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) 
             );
             metrics::halted(group.partition);
             group.set(None, Health::Halted(halt.to_string()));
-            crate::node::skip::watch(node, group);
+            crate::node::skip::reopen_when_skipped(node, group);
         }
         // A disk that fails for one group will soon fail for the others.
-        other => node.die(format!("partition {}: {other}", group.partition)),
+        other => node.report_fatal(format!("partition {}: {other}", group.partition)),
     }
 }
 
 /// Publishes leadership changes until the core ends.
-async fn follow(group: &GroupInner, replica: &RunningReplica) {
+async fn publish_leadership(group: &GroupInner, replica: &RunningReplica) {
     let mut raft_metrics = replica.raft.server_metrics();
     loop {
         let now = leadership(&raft_metrics.borrow_and_update());
         // A replica that is being filled may not know its leader's address yet, but a hint does.
         let is_hinted =
             now.leader.is_none() && group.fresh_hint().is_some_and(|hint| hint.term == now.term) && !group.is_local();
-        group.leadership.send_if_modified(|known| {
+        group.leadership.send_if_modified(|published| {
             // A core that just started has not read its vote yet.
-            if now.term < known.term || *known == now || (is_hinted && !known.we_lead) {
+            if now.term < published.term || *published == now || (is_hinted && !published.we_lead) {
                 return false;
             }
-            if now.we_lead && !(known.we_lead && known.term == now.term) {
+            if now.we_lead && !(published.we_lead && published.term == now.term) {
                 *group.leads_since.lock() = Instant::now();
             }
-            *known = now;
+            *published = now;
             true
         });
         if raft_metrics.changed().await.is_err() {
@@ -154,7 +153,7 @@ mod tests {
     use crate::wire::admin_request::Action;
     use crate::wire::frame::Body;
     use crate::wire::{self, Frame};
-    use crate::{Batch, Committed, Config, Halt, Member, Node, ReadRows, StateMachine, Store};
+    use crate::{Batch, CommittedEntry, Config, Halt, Member, Node, ReadRows, StateMachine, Store};
 
     const LIMIT: Duration = Duration::from_secs(60);
 
@@ -170,7 +169,7 @@ mod tests {
     impl StateMachine for Last {
         type Reply = ();
 
-        fn apply(&mut self, _: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<()>, Halt> {
+        fn apply(&mut self, _: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<()>, Halt> {
             self.applies.store(true, Ordering::SeqCst);
             while self.hold.load(Ordering::SeqCst) {
                 std::thread::sleep(Duration::from_millis(1));
@@ -266,7 +265,7 @@ mod tests {
         let ballot = || openraft::raft::VoteRequest::new(crate::types::Vote::new(term + 1, 2), None);
         assert!(replica.vote(ballot()).await.is_err());
         assert!(replica.pre_vote(ballot()).await.is_err());
-        assert!(replica.barrier.pass(0, group.inner.lease(&replica), replica.gate.clone(), LIMIT).await.is_err());
+        assert!(replica.barrier.wait(0, group.inner.lease(&replica), replica.gate.clone(), LIMIT).await.is_err());
         assert_eq!(*logged.0.lock(), "");
 
         // A call that avoids the gate shows that this test would see the error.
@@ -280,7 +279,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_status_during_a_change_of_leader_does_not_deadlock() {
         let (node, _, _dir) = node().await;
-        let (reader, writer) = (node.group(0).unwrap().clone(), node.group(0).unwrap().clone());
+        let reader = node.group(0).unwrap().clone();
+        let writer = node.group(0).unwrap().clone();
         let (done, finished) = std::sync::mpsc::channel();
         let reading = std::thread::spawn(move || {
             let begun = Instant::now();
@@ -301,10 +301,12 @@ mod tests {
     /// Fails if a replica is reopened while its previous apply still writes the rows.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_replica_is_opened_again_after_its_last_apply() {
-        let (hold, applies) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(false)));
+        let hold = Arc::new(AtomicBool::new(true));
+        let applies = Arc::new(AtomicBool::new(false));
         let (opened, mut second) = tokio::sync::watch::channel(Vec::new());
         let machine = {
-            let (hold, applies) = (hold.clone(), applies.clone());
+            let hold = hold.clone();
+            let applies = applies.clone();
             move |_| {
                 opened.send_modify(|all: &mut Vec<bool>| all.push(applies.load(Ordering::SeqCst)));
                 Last { hold: hold.clone(), applies: applies.clone() }
@@ -362,7 +364,7 @@ mod tests {
     }
 
     fn links() -> Links {
-        Links::new(Dialer::new("test", 2, Arc::new(crate::Plain)), Default::default())
+        Links::new(Dialer::new("test", 2, Arc::new(crate::PlainTcp)), Default::default())
     }
 
     /// Fails if a late request of a deposed leader deletes a replica that a later leader relies on.
@@ -377,7 +379,8 @@ mod tests {
         group.propose(term, Bytes::from_static(b"kept")).await.unwrap();
 
         let links = links();
-        let (action, cluster_id) = (Action::Create(crate::types::replica_id(1, 100)), node.cluster_id().unwrap());
+        let action = Action::Create(crate::types::replica_id(1, 100));
+        let cluster_id = node.cluster_id().unwrap();
         let create = |term| wire::AdminRequest { action: Some(action.clone()), term, cluster_id };
         let Some(Body::AdminReply(refused)) = ask(&member, &links, create(deposed)).await else { panic!("no reply") };
         assert!(refused.reason.contains("has entries of a later term"), "{refused:?}");
@@ -404,7 +407,7 @@ mod tests {
     async fn a_peer_of_another_cluster_is_refused() {
         let (node, member, _dir) = node().await;
         for (cluster, answers) in [("test", true), ("other", false)] {
-            let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::Plain));
+            let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::PlainTcp));
             let links = Links::new(dialer, Default::default());
             let question = Frame { body: Some(Body::AdminRequest(Action::Heard(7).into())), ..Frame::default() };
             let link = links.get(member.node, &member.peer_endpoint, Lane::Control);

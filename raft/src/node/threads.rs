@@ -10,12 +10,12 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
 use crate::files::RAFT_THREAD;
-use crate::replica::pool::Pool;
+use crate::replica::pool::ApplyPool;
 use crate::types::PARTITIONS_MAX;
 
 pub(crate) struct Threads {
     handle: Handle,
-    pub(crate) pool: Arc<Pool>,
+    pub(crate) pool: Arc<ApplyPool>,
     runtimes: Vec<Runtime>,
 }
 
@@ -31,7 +31,8 @@ impl Threads {
         // Only its blocking threads are used. A group runs one job at a time, so none waits for a thread.
         let appliers =
             Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
-        let (handle, pool) = (runtime.handle().clone(), Pool::new(appliers.handle().clone()));
+        let handle = runtime.handle().clone();
+        let pool = ApplyPool::new(appliers.handle().clone());
         Ok(Threads { handle, pool, runtimes: vec![runtime, appliers] })
     }
 

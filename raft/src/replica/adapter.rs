@@ -12,9 +12,9 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::error::{Error, StoreError};
 use crate::files::sync_dir;
-use crate::replica::apply::{Applier, Failure, Machine};
-use crate::replica::progress::{Hold, Progress};
-use crate::store::{CompactionFilter, Current, GroupDir, Mark, Shared, Store};
+use crate::replica::apply::{AnyMachine, Applier, ReplicaFailure};
+use crate::replica::progress::{LogHold, ReplicaProgress};
+use crate::store::{AppliedState, CompactionFilter, CurrentFile, GroupDir, Store, StoreResources};
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::{crash, metrics};
 
@@ -22,34 +22,20 @@ use crate::{crash, metrics};
 const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 << 20;
 
-/// The store that readers use. Installing a snapshot replaces it.
-pub(crate) struct StoreSlot(RwLock<Store>);
-
-impl StoreSlot {
-    pub(crate) fn get(&self) -> Store {
-        self.0.read().clone()
-    }
-
-    fn replace(&self, store: Store) -> Store {
-        let mut slot = self.0.write();
-        std::mem::replace(&mut slot, store)
-    }
-}
-
 /// The compaction filter of the current state machine. A rebuild replaces the state machine but keeps the store open.
 #[derive(Clone, Default)]
-pub(crate) struct FilterSlot(Arc<RwLock<Option<CompactionFilter>>>);
+pub(crate) struct ReplaceableFilter(Arc<RwLock<Option<CompactionFilter>>>);
 
-impl FilterSlot {
+impl ReplaceableFilter {
     pub(crate) fn set(&self, filter: Option<CompactionFilter>) {
         *self.0.write() = filter;
     }
 
     /// Returns the filter to open a store with, or `None` if the state machine has none.
     pub(crate) fn get(&self) -> Option<CompactionFilter> {
-        let present = self.0.read().is_some();
+        let has_filter = self.0.read().is_some();
         let slot = self.0.clone();
-        present.then(|| {
+        has_filter.then(|| {
             Arc::new(move |key: &[u8], value: &[u8]| {
                 let filter = slot.read();
                 filter.as_ref().is_some_and(|filter| filter(key, value))
@@ -59,56 +45,73 @@ impl FilterSlot {
 }
 
 /// A replica's store and its directory, shared by the adapter, snapshots and readers.
-pub(crate) struct Rows {
+pub(crate) struct ReplicaRows {
     pub(crate) partition: u32,
-    pub(crate) place: GroupDir,
-    pub(crate) current: Mutex<Current>,
-    pub(crate) slot: StoreSlot,
-    pub(crate) shared: Shared,
-    pub(crate) filter: FilterSlot,
-    pub(crate) progress: Arc<Progress>,
-    serial: AtomicU64,
+    pub(crate) group_dir: GroupDir,
+    pub(crate) current: Mutex<CurrentFile>,
+    /// Installing a snapshot replaces it.
+    store: RwLock<Store>,
+    pub(crate) store_resources: StoreResources,
+    pub(crate) filter: ReplaceableFilter,
+    pub(crate) progress: Arc<ReplicaProgress>,
+    checkpoint_number: AtomicU64,
 }
 
-impl Rows {
+impl ReplicaRows {
     /// Opens the rows of a replica. Blocks.
     pub(crate) fn open(
         partition: u32,
-        place: GroupDir,
-        current: Current,
-        shared: Shared,
-        machine: &dyn Machine,
-    ) -> Result<Arc<Rows>, Error> {
-        let filter = FilterSlot::default();
+        group_dir: GroupDir,
+        current: CurrentFile,
+        store_resources: StoreResources,
+        machine: &dyn AnyMachine,
+    ) -> Result<Arc<ReplicaRows>, Error> {
+        let filter = ReplaceableFilter::default();
         filter.set(machine.compaction_filter());
-        let rows = place.rows(&current);
-        let store = Store::open(&rows, &shared, filter.get())?;
+        let rows = group_dir.rows_dir(&current);
+        let store = Store::open(&rows, &store_resources, filter.get())?;
         // RocksDB creates the directory and syncs its content, but not its parent.
         if let Some(parent) = rows.parent() {
             sync_dir(parent).map_err(|e| Error::io(format!("sync {}", parent.display()), e))?;
         }
         // The store has no write-ahead log, so everything in a freshly opened store is durable.
-        let progress = Arc::new(Progress::opened(store.mark()?));
-        let (current, slot) = (Mutex::new(current), StoreSlot(RwLock::new(store)));
-        Ok(Arc::new(Rows { partition, place, current, slot, shared, filter, progress, serial: AtomicU64::new(0) }))
+        let progress = Arc::new(ReplicaProgress::opened(store.applied_state()?));
+        let current = Mutex::new(current);
+        let store = RwLock::new(store);
+        Ok(Arc::new(ReplicaRows {
+            partition,
+            group_dir,
+            current,
+            store,
+            store_resources,
+            filter,
+            progress,
+            checkpoint_number: AtomicU64::new(0),
+        }))
+    }
+
+    /// Returns the store that readers use at present.
+    pub(crate) fn store(&self) -> Store {
+        self.store.read().clone()
     }
 
     /// Creates a checkpoint of the current rows, which is deleted when dropped. Blocks.
-    pub(crate) fn checkpoint(self: &Arc<Self>) -> io::Result<MarkedCheckpoint> {
-        let serial = self.serial.fetch_add(1, Ordering::Relaxed);
-        let dir = self.place.outgoing(serial)?;
-        self.slot.get().checkpoint(&dir).map_err(io::Error::other)?;
-        let checkpoint = Checkpoint { dir };
+    pub(crate) fn checkpoint(self: &Arc<Self>) -> io::Result<CheckpointWithState> {
+        let checkpoint_number = self.checkpoint_number.fetch_add(1, Ordering::Relaxed);
+        let dir = self.group_dir.outgoing_checkpoint_dir(checkpoint_number)?;
+        self.store().checkpoint(&dir).map_err(io::Error::other)?;
+        let checkpoint = CheckpointDir { dir };
         // Read the metadata from the checkpoint itself, so that it always matches the files that are sent.
-        let mark = Store::mark_of(&checkpoint.dir, &self.shared).map_err(io::Error::other)?;
-        Ok(MarkedCheckpoint { checkpoint, mark })
+        let applied_state =
+            Store::applied_state_of(&checkpoint.dir, &self.store_resources).map_err(io::Error::other)?;
+        Ok(CheckpointWithState { checkpoint, applied_state })
     }
 
     /// Replaces the rows with the files in `dir`, which the caller has synced. Blocks.
     fn install(&self, dir: &std::path::Path, meta: &SnapshotMeta) -> io::Result<Store> {
         let mut current = self.current.lock().clone();
         current.epoch += 1;
-        let rows = self.place.rows(&current);
+        let rows = self.group_dir.rows_dir(&current);
         if rows.exists() {
             // Left by an earlier attempt that failed after the rename.
             std::fs::remove_dir_all(&rows)?;
@@ -118,19 +121,19 @@ impl Rows {
         if let Some(parent) = rows.parent() {
             sync_dir(parent)?;
         }
-        let store = Store::open(&rows, &self.shared, self.filter.get()).map_err(io::Error::other)?;
-        let mark = store.mark().map_err(io::Error::other)?;
-        if mark.applied != meta.last_log_id {
+        let store = Store::open(&rows, &self.store_resources, self.filter.get()).map_err(io::Error::other)?;
+        let applied_state = store.applied_state().map_err(io::Error::other)?;
+        if applied_state.applied != meta.last_log_id {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!(
                     "the snapshot's metadata ends at {:?}, but its rows end at {:?}",
-                    meta.last_log_id, mark.applied
+                    meta.last_log_id, applied_state.applied
                 ),
             ));
         }
         crash::point("install-opened");
-        self.place.set(&current)?;
+        self.group_dir.set(&current)?;
         crash::point("install-current");
         *self.current.lock() = current;
         Ok(store)
@@ -138,17 +141,17 @@ impl Rows {
 }
 
 /// A checkpoint on disk.
-pub(crate) struct Checkpoint {
+pub(crate) struct CheckpointDir {
     pub(crate) dir: PathBuf,
 }
 
 /// A checkpoint with its applied index and membership.
-pub(crate) struct MarkedCheckpoint {
-    pub(crate) checkpoint: Checkpoint,
-    pub(crate) mark: Mark,
+pub(crate) struct CheckpointWithState {
+    pub(crate) checkpoint: CheckpointDir,
+    pub(crate) applied_state: AppliedState,
 }
 
-impl Drop for Checkpoint {
+impl Drop for CheckpointDir {
     fn drop(&mut self) {
         // If this fails, the next start deletes the directory.
         let _ = std::fs::remove_dir_all(&self.dir);
@@ -159,42 +162,44 @@ impl Drop for Checkpoint {
 pub(crate) enum SnapshotData {
     /// This replica's own rows. A checkpoint is created only when they must be sent.
     Own {
-        rows: Arc<Rows>,
+        rows: Arc<ReplicaRows>,
         /// Keeps the log entries that the receiver needs after the snapshot.
-        hold: Hold,
+        hold: LogHold,
     },
     /// Files received from the leader, complete and synced.
     Received { dir: PathBuf },
 }
 
+type SnapshotWithMeta = RaftSnapshot<crate::types::CommittedLeaderId, u64, crate::types::Member, SnapshotData>;
+
 /// The state machine that openraft drives.
-pub(crate) struct Adapter {
-    rows: Arc<Rows>,
+pub(crate) struct StateMachineAdapter {
+    rows: Arc<ReplicaRows>,
     applier: Applier,
 }
 
-impl Adapter {
-    pub(crate) fn new(rows: Arc<Rows>, applier: Applier) -> Self {
-        Adapter { rows, applier }
+impl StateMachineAdapter {
+    pub(crate) fn new(rows: Arc<ReplicaRows>, applier: Applier) -> Self {
+        StateMachineAdapter { rows, applier }
     }
 
-    fn failed(&self, failure: Failure) -> io::Error {
+    fn record_failure(&self, failure: ReplicaFailure) -> io::Error {
         self.rows.progress.fail(&failure);
         io::Error::other(failure)
     }
 }
 
-fn meta(mark: Mark) -> SnapshotMeta {
-    SnapshotMeta { last_log_id: mark.applied, last_membership: mark.membership }
+fn snapshot_meta(applied_state: AppliedState) -> SnapshotMeta {
+    SnapshotMeta { last_log_id: applied_state.applied, last_membership: applied_state.membership }
 }
 
-impl RaftStateMachine<TypeConfig> for Adapter {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotData;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = CheckpointBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        let mark = self.rows.slot.get().mark().map_err(|e| self.failed(e.into()))?;
-        Ok((mark.applied, mark.membership))
+        let applied_state = self.rows.store().applied_state().map_err(|e| self.record_failure(e.into()))?;
+        Ok((applied_state.applied, applied_state.membership))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
@@ -209,18 +214,19 @@ impl RaftStateMachine<TypeConfig> for Adapter {
             }
             chunk.push(item);
             if chunk.len() >= CHUNK_ENTRIES || bytes >= CHUNK_BYTES {
-                let (full, size) = (std::mem::take(&mut chunk), std::mem::take(&mut bytes));
-                self.applier.apply(full, size).await.map_err(|e| self.failed(e))?;
+                let full_chunk = std::mem::take(&mut chunk);
+                let size = std::mem::take(&mut bytes);
+                self.applier.apply(full_chunk, size).await.map_err(|e| self.record_failure(e))?;
             }
         }
         if !chunk.is_empty() {
-            self.applier.apply(chunk, bytes).await.map_err(|e| self.failed(e))?;
+            self.applier.apply(chunk, bytes).await.map_err(|e| self.record_failure(e))?;
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { rows: self.rows.clone(), applier: self.applier.clone() }
+    async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
+        CheckpointBuilder { rows: self.rows.clone(), applier: self.applier.clone() }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
@@ -228,76 +234,74 @@ impl RaftStateMachine<TypeConfig> for Adapter {
             // openraft would do this only at startup, if the snapshot were ahead of the rows. Here they are the same.
             return Err(io::Error::other("a replica cannot install its own rows"));
         };
-        let (rows, announced) = (self.rows.clone(), meta.clone());
+        let rows = self.rows.clone();
+        let announced = meta.clone();
         let store =
             tokio::task::spawn_blocking(move || rows.install(&dir, &announced)).await.map_err(io::Error::other)??;
-        self.applier.restored(store.clone()).await.map_err(|e| self.failed(e))?;
-        self.rows.slot.replace(store).delete_on_close();
+        self.applier.restored(store.clone()).await.map_err(|e| self.record_failure(e))?;
+        let replaced = std::mem::replace(&mut *self.rows.store.write(), store);
+        replaced.delete_on_close();
+        drop(replaced);
         // Publish only now, because a task that waits for the index reads the store next.
         self.applier.publish(meta.last_log_id.map_or(0, |id| id.index));
-        let mark = Mark { applied: meta.last_log_id, membership: meta.last_membership.clone() };
-        self.rows.progress.durable(mark, self.rows.progress.bytes());
+        let applied_state = AppliedState { applied: meta.last_log_id, membership: meta.last_membership.clone() };
+        self.rows.progress.record_checkpoint(applied_state, self.rows.progress.applied_bytes());
         metrics::snapshot_installed(self.rows.partition);
         Ok(())
     }
 
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> Result<Option<RaftSnapshot<crate::types::CommittedLeaderId, u64, crate::types::Member, SnapshotData>>, io::Error>
-    {
-        let mark = self.rows.progress.durable_mark();
-        let Some(last) = mark.applied else {
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotWithMeta>, io::Error> {
+        let applied_state = self.rows.progress.checkpoint_state();
+        let Some(last) = applied_state.applied else {
             return Ok(None);
         };
         Ok(Some(RaftSnapshot {
-            meta: meta(mark),
+            meta: snapshot_meta(applied_state),
             snapshot: SnapshotData::Own { rows: self.rows.clone(), hold: self.rows.progress.hold(last.index) },
         }))
     }
 }
 
 /// Flushes the applied rows to disk, so that the log entries before them can be purged.
-pub(crate) struct Builder {
-    rows: Arc<Rows>,
+pub(crate) struct CheckpointBuilder {
+    rows: Arc<ReplicaRows>,
     applier: Applier,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = SnapshotData;
 
-    async fn build_snapshot(
-        &mut self,
-    ) -> Result<RaftSnapshot<crate::types::CommittedLeaderId, u64, crate::types::Member, SnapshotData>, io::Error> {
+    async fn build_snapshot(&mut self) -> Result<SnapshotWithMeta, io::Error> {
         let started = std::time::Instant::now();
         let rows = self.rows.clone();
-        let (view, mark, bytes) = tokio::task::spawn_blocking(move || {
-            let store = rows.slot.get();
+        let (view, applied_state, bytes) = tokio::task::spawn_blocking(move || {
+            let store = rows.store();
             // Take the view before the flush, so that all of it is on disk when the flush returns.
-            let bytes = rows.progress.bytes();
+            let bytes = rows.progress.applied_bytes();
             let view = store.snapshot();
-            let mark = view.mark()?;
+            let applied_state = view.applied_state()?;
             crash::point("checkpoint-begun");
             store.flush()?;
             crash::point("checkpoint-flushed");
-            Ok::<_, StoreError>((view, mark, bytes))
+            Ok::<_, StoreError>((view, applied_state, bytes))
         })
         .await
         .map_err(io::Error::other)?
         .map_err(|e| {
-            let failure = Failure::from(e);
+            let failure = ReplicaFailure::from(e);
             self.rows.progress.fail(&failure);
             io::Error::other(failure)
         })?;
-        let last = mark.applied.map_or(0, |id| id.index);
-        // A snapshot installed in the meantime may be ahead. The durable mark never moves back.
-        if last >= self.rows.progress.durable_mark().applied.map_or(0, |id| id.index) {
-            self.rows.progress.durable(mark.clone(), bytes);
+        let last = applied_state.applied_index();
+        // A snapshot installed in the meantime may be ahead. The checkpoint index never moves back.
+        if last >= self.rows.progress.checkpoint_index() {
+            self.rows.progress.record_checkpoint(applied_state.clone(), bytes);
         }
         crash::point("checkpoint-marked");
         self.applier.flushed(view);
         metrics::checkpointed(self.rows.partition, last, started.elapsed());
         Ok(RaftSnapshot {
-            meta: meta(mark),
+            meta: snapshot_meta(applied_state),
             snapshot: SnapshotData::Own { rows: self.rows.clone(), hold: self.rows.progress.hold(last) },
         })
     }

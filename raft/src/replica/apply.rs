@@ -1,7 +1,7 @@
 //! Owns one group's state machine, and applies its entries.
 //!
-//! Applying is CPU and RocksDB work. It runs in the node's [`Pool`], so that it blocks neither the Raft core nor the
-//! network.
+//! Applying is CPU and RocksDB work. It runs in the node's [`ApplyPool`], so that it blocks neither the Raft core nor
+//! the network.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,10 +12,10 @@ use openraft::storage::EntryResponder;
 use tokio::sync::{Mutex, watch};
 
 use crate::error::Halt;
-use crate::log::skipped::{self, Poison, Skipped};
-use crate::machine::{Committed, StateMachine};
-use crate::replica::pool::{Pool, Size};
-use crate::replica::progress::Progress;
+use crate::log::skipped::{self, HaltingEntry, SkippedEntries};
+use crate::machine::{CommittedEntry, StateMachine};
+use crate::replica::pool::{ApplyPool, JobSize};
+use crate::replica::progress::ReplicaProgress;
 use crate::store::{Batch, CompactionFilter, Snapshot, Store};
 use crate::types::{AnyReply, StoredMembership, TypeConfig};
 use crate::{crash, metrics};
@@ -23,20 +23,20 @@ use crate::{crash, metrics};
 type Reply = Box<dyn Any + Send + Sync>;
 
 /// A [`StateMachine`] with its reply type erased. The proposer downcasts the reply.
-pub(crate) trait Machine: Send {
-    fn apply(&mut self, store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Reply>, Halt>;
+pub(crate) trait AnyMachine: Send {
+    fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<Reply>, Halt>;
     fn applied(&mut self, store: &Store);
     fn restored(&mut self, store: &Store) -> Result<(), Halt>;
     fn flushed(&mut self, durable: &Snapshot);
     fn compaction_filter(&self) -> Option<CompactionFilter>;
 }
 
-pub(crate) struct Typed<M>(pub(crate) M);
+pub(crate) struct TypeEraser<M>(pub(crate) M);
 
-impl<M: StateMachine> Machine for Typed<M> {
-    fn apply(&mut self, store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Reply>, Halt> {
+impl<M: StateMachine> AnyMachine for TypeEraser<M> {
+    fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<Reply>, Halt> {
         let replies = self.0.apply(store, entries, batch)?;
-        Ok(replies.into_iter().map(|r| Box::new(r) as Reply).collect())
+        Ok(replies.into_iter().map(|reply| Box::new(reply) as Reply).collect())
     }
 
     fn applied(&mut self, store: &Store) {
@@ -58,7 +58,7 @@ impl<M: StateMachine> Machine for Typed<M> {
 
 /// Why an apply failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum ReplicaFailure {
     /// The state machine cannot continue. Only this group stops.
     #[error(transparent)]
     Halt(#[from] Halt),
@@ -73,8 +73,8 @@ const LARGE_BYTES: usize = 16 << 10;
 /// A handle to a group's state machine. Clones share it, and run one job at a time.
 #[derive(Clone)]
 pub(crate) struct Applier {
-    pool: Arc<Pool>,
-    worker: Arc<Mutex<Worker>>,
+    pool: Arc<ApplyPool>,
+    worker: Arc<Mutex<ApplyWorker>>,
     applied: watch::Sender<u64>,
 }
 
@@ -82,32 +82,38 @@ impl Applier {
     /// Call [`restored`](Self::restored) first. The returned receiver closes when all handles are dropped and the last
     /// job has ended.
     pub(crate) fn new(
-        pool: Arc<Pool>,
+        pool: Arc<ApplyPool>,
         partition: u32,
-        machine: Box<dyn Machine>,
+        machine: Box<dyn AnyMachine>,
         store: Store,
-        progress: Arc<Progress>,
+        progress: Arc<ReplicaProgress>,
         applied: watch::Sender<u64>,
-        skipped: Arc<Skipped>,
+        skipped: Arc<SkippedEntries>,
     ) -> (Applier, watch::Receiver<()>) {
-        let ((runs, ends), metrics) = (watch::channel(()), metrics::Applies::of(partition));
-        let worker = Worker { machine, store, progress, applied: applied.clone(), skipped, metrics, _runs: runs };
-        (Applier { pool, worker: Arc::new(Mutex::new(worker)), applied }, ends)
+        let (alive_sender, alive) = watch::channel(());
+        let metrics = metrics::ApplyMetrics::new(partition);
+        let worker =
+            ApplyWorker { machine, store, progress, applied: applied.clone(), skipped, metrics, _alive: alive_sender };
+        (Applier { pool, worker: Arc::new(Mutex::new(worker)), applied }, alive)
     }
 
     async fn run(
         &self,
-        size: Size,
-        job: impl FnOnce(&mut Worker) -> Result<(), Failure> + Send + 'static,
-    ) -> Result<(), Failure> {
+        size: JobSize,
+        job: impl FnOnce(&mut ApplyWorker) -> Result<(), ReplicaFailure> + Send + 'static,
+    ) -> Result<(), ReplicaFailure> {
         let mut worker = self.worker.clone().lock_owned().await;
         let outcome = self.pool.run(size, move || job(&mut worker)).await;
         outcome.ok_or_else(|| Halt { index: 0, reason: "applying entries has panicked".into() })?
     }
 
     /// Applies entries in order, in one write. `bytes` is the size of their payloads.
-    pub(crate) async fn apply(&self, entries: Vec<EntryResponder<TypeConfig>>, bytes: usize) -> Result<(), Failure> {
-        let size = if bytes < LARGE_BYTES { Size::Small } else { Size::Large };
+    pub(crate) async fn apply(
+        &self,
+        entries: Vec<EntryResponder<TypeConfig>>,
+        bytes: usize,
+    ) -> Result<(), ReplicaFailure> {
+        let size = if bytes < LARGE_BYTES { JobSize::Small } else { JobSize::Large };
         self.run(size, |worker| worker.apply(entries)).await
     }
 
@@ -117,16 +123,17 @@ impl Applier {
     }
 
     /// Switches to another store. The caller then exposes it to readers and publishes its applied index.
-    pub(crate) async fn restored(&self, store: Store) -> Result<(), Failure> {
-        self.run(Size::Large, |worker| worker.restored(store)).await
+    pub(crate) async fn restored(&self, store: Store) -> Result<(), ReplicaFailure> {
+        self.run(JobSize::Large, |worker| worker.restored(store)).await
     }
 
     /// Notifies the state machine that everything in `durable` is on disk. Does not wait for a running apply.
     pub(crate) fn flushed(&self, durable: Snapshot) {
-        let (pool, worker) = (self.pool.clone(), self.worker.clone());
+        let pool = self.pool.clone();
+        let worker = self.worker.clone();
         tokio::spawn(async move {
             let mut worker = worker.lock_owned().await;
-            pool.run(Size::Large, move || {
+            pool.run(JobSize::Large, move || {
                 worker.machine.flushed(&durable);
                 // The snapshot keeps the store open, so it must not outlive the worker.
                 drop(durable);
@@ -136,45 +143,51 @@ impl Applier {
     }
 }
 
-struct Worker {
-    machine: Box<dyn Machine>,
+struct ApplyWorker {
+    machine: Box<dyn AnyMachine>,
     store: Store,
-    progress: Arc<Progress>,
+    progress: Arc<ReplicaProgress>,
     applied: watch::Sender<u64>,
-    skipped: Arc<Skipped>,
-    metrics: metrics::Applies,
+    skipped: Arc<SkippedEntries>,
+    metrics: metrics::ApplyMetrics,
     /// Dropped after the state machine and the store.
-    _runs: watch::Sender<()>,
+    _alive: watch::Sender<()>,
 }
 
-impl Worker {
-    fn restored(&mut self, store: Store) -> Result<(), Failure> {
-        let mark = store.mark()?;
-        let index = mark.applied.map_or(0, |id| id.index);
-        self.skipped.take(index);
+impl ApplyWorker {
+    fn restored(&mut self, store: Store) -> Result<(), ReplicaFailure> {
+        let applied_state = store.applied_state()?;
+        let index = applied_state.applied_index();
+        self.skipped.begin_applying(index);
         let machine = &mut self.machine;
-        guard(index, index, || machine.restored(&store))?;
+        halt_on_panic(index, index, || machine.restored(&store))?;
         self.store = store;
         Ok(())
     }
 
-    /// Records the entry that caused a halt, so that an operator can skip it. `newer` is a membership that is not in
-    /// the store yet.
-    fn poisoned(&self, halt: Halt, entries: &[Committed], newer: Option<&StoredMembership>) -> Halt {
-        let (Some(entry), Ok(mark)) = (entries.iter().find(|entry| entry.index == halt.index), self.store.mark())
+    /// Records the entry that caused a halt, so that an operator can skip it. `unstored_membership` is a membership
+    /// that is not in the store yet.
+    fn record_halting_entry(
+        &self,
+        halt: Halt,
+        entries: &[CommittedEntry],
+        unstored_membership: Option<&StoredMembership>,
+    ) -> Halt {
+        let (Some(entry), Ok(applied_state)) =
+            (entries.iter().find(|entry| entry.index == halt.index), self.store.applied_state())
         else {
             return halt;
         };
-        let membership = Arc::new(newer.unwrap_or(&mark.membership).clone());
+        let membership = Arc::new(unstored_membership.unwrap_or(&applied_state.membership).clone());
         let digest = skipped::digest(&entry.payload);
-        self.skipped.halt(Poison { index: halt.index, digest, membership });
+        self.skipped.halt(HaltingEntry { index: halt.index, digest, membership });
         Halt { reason: format!("{} (digest {digest:08x})", halt.reason), ..halt }
     }
 
-    fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), Failure> {
+    fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), ReplicaFailure> {
         let Some(last) = entries.last().map(|(entry, _)| entry.log_id) else { return Ok(()) };
-        self.skipped.take(last.index);
-        self.skipped.blank(entries.iter_mut().map(|(entry, _)| entry));
+        self.skipped.begin_applying(last.index);
+        self.skipped.blank_skipped(entries.iter_mut().map(|(entry, _)| entry));
         let mut membership = None;
         let mut committed = Vec::with_capacity(entries.len());
         let mut responders = Vec::with_capacity(entries.len());
@@ -182,13 +195,13 @@ impl Worker {
         for (entry, responder) in entries {
             let is_command = match entry.payload {
                 EntryPayload::Blank => false,
-                EntryPayload::Membership(m) => {
-                    membership = Some(StoredMembership::new(Some(entry.log_id), m));
+                EntryPayload::Membership(members) => {
+                    membership = Some(StoredMembership::new(Some(entry.log_id), members));
                     false
                 }
                 EntryPayload::Normal(payload) => {
                     bytes += payload.0.len() as u64;
-                    committed.push(Committed {
+                    committed.push(CommittedEntry {
                         index: entry.log_id.index,
                         term: entry.log_id.leader_id.term,
                         payload: payload.0,
@@ -204,10 +217,12 @@ impl Worker {
         let mut batch = Batch::default();
         let mut replies = Vec::new();
         if let (Some(first), Some(end)) = (committed.first(), committed.last()) {
-            let (machine, store, batch) = (&mut self.machine, &self.store, &mut batch);
+            let machine = &mut self.machine;
+            let store = &self.store;
+            let batch = &mut batch;
             // A panic does not identify the entry that caused it, so none of these entries can be skipped.
-            let applied = guard(first.index, end.index, || Ok(machine.apply(store, &committed, batch)))?;
-            replies = applied.map_err(|halt| self.poisoned(halt, &committed, membership.as_ref()))?;
+            let applied = halt_on_panic(first.index, end.index, || Ok(machine.apply(store, &committed, batch)))?;
+            replies = applied.map_err(|halt| self.record_halting_entry(halt, &committed, membership.as_ref()))?;
             if replies.len() != committed.len() {
                 return Err(Halt {
                     index: first.index,
@@ -228,13 +243,14 @@ impl Worker {
         self.store.write(batch)?;
         crash::point("apply-written");
         if !committed.is_empty() {
-            let (machine, store) = (&mut self.machine, &self.store);
-            guard(last.index, last.index, || {
+            let machine = &mut self.machine;
+            let store = &self.store;
+            halt_on_panic(last.index, last.index, || {
                 machine.applied(store);
                 Ok(())
             })?;
         }
-        self.progress.applied(bytes);
+        self.progress.add_applied_bytes(bytes);
         self.applied.send_replace(last.index);
         self.metrics.record(responders.len(), started.elapsed());
 
@@ -251,13 +267,13 @@ impl Worker {
 
 /// Runs state machine code and turns a panic into a halt that names the entries. Otherwise every rebuild would panic
 /// again.
-fn guard<T>(first: u64, last: u64, run: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
+fn halt_on_panic<T>(first: u64, last: u64, run: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let what = panic
+        let message = panic
             .downcast_ref::<&str>()
             .map(|s| (*s).to_owned())
             .or_else(|| panic.downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "no message".into());
-        Err(Halt { index: first, reason: format!("panic in apply of entries {first} to {last}: {what}") })
+        Err(Halt { index: first, reason: format!("panic in apply of entries {first} to {last}: {message}") })
     })
 }

@@ -11,57 +11,63 @@ use tokio::sync::oneshot;
 
 use crate::error::ReadError;
 use crate::replica::Lease;
-use crate::replica::gate::Gate;
+use crate::replica::gate::CoreGate;
 
 type Waiter = oneshot::Sender<Result<u64, ReadError>>;
 
 #[derive(Default)]
-struct Queue {
+struct WaitingReaders {
     /// Readers that arrived after the current check began.
     next: Vec<Waiter>,
-    running: bool,
+    is_checking: bool,
 }
 
 /// Batches the read barriers of one replica.
 #[derive(Default)]
-pub(crate) struct Barrier {
-    queue: Arc<Mutex<Queue>>,
+pub(crate) struct ReadBarrier {
+    queue: Arc<Mutex<WaitingReaders>>,
 }
 
-impl Barrier {
+impl ReadBarrier {
     /// Waits for a leadership check that began after this call. Returns the read index.
-    pub(crate) async fn pass(
+    pub(crate) async fn wait(
         &self,
         partition: u32,
         lease: Lease,
-        gate: Arc<Gate>,
-        deadline: Duration,
+        gate: Arc<CoreGate>,
+        timeout: Duration,
     ) -> Result<u64, ReadError> {
         let (tx, rx) = oneshot::channel();
-        let begin = {
+        let starts_check = {
             let mut queue = self.queue.lock();
             queue.next.push(tx);
-            !std::mem::replace(&mut queue.running, true)
+            !std::mem::replace(&mut queue.is_checking, true)
         };
-        if begin {
+        if starts_check {
             // Spawn a task, because this caller may be cancelled while others still wait.
-            tokio::spawn(run(partition, self.queue.clone(), lease, gate, deadline));
+            tokio::spawn(run_checks(partition, self.queue.clone(), lease, gate, timeout));
         }
         rx.await.unwrap_or(Err(ReadError::ShuttingDown))
     }
 }
 
-async fn run(partition: u32, queue: Arc<Mutex<Queue>>, lease: Lease, gate: Arc<Gate>, deadline: Duration) {
+async fn run_checks(
+    partition: u32,
+    queue: Arc<Mutex<WaitingReaders>>,
+    lease: Lease,
+    gate: Arc<CoreGate>,
+    timeout: Duration,
+) {
     loop {
         let waiters = {
             let mut queue = queue.lock();
             if queue.next.is_empty() {
-                queue.running = false;
+                queue.is_checking = false;
                 return;
             }
             std::mem::take(&mut queue.next)
         };
-        let confirmed = tokio::time::timeout(deadline, gate.call(lease.confirm()));
+        let confirmed = tokio::time::timeout(timeout, gate.call(lease.confirm()));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),
             Ok(Ok(index)) => Ok(index),

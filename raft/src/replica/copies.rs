@@ -38,18 +38,18 @@ pub struct CopyStatus {
 
 /// The copies of one replica, by the id of the receiving replica.
 #[derive(Default)]
-pub(crate) struct Copies(Mutex<BTreeMap<u64, Receiver>>);
+pub(crate) struct OutgoingCopies(Mutex<BTreeMap<u64, CopyState>>);
 
 #[derive(Default)]
-struct Receiver {
-    stage: Stage,
+struct CopyState {
+    stage: CopyStage,
     /// The transfers that broke since the last failure.
-    broken: u32,
-    failure: Option<Failure>,
+    broken_attempts: u32,
+    failure: Option<CopyFailure>,
 }
 
 #[derive(Default)]
-enum Stage {
+enum CopyStage {
     #[default]
     Waiting,
     Sending(Sending),
@@ -66,41 +66,41 @@ struct Sending {
     /// Cancelled when this attempt is no longer the current one.
     ended: CancellationToken,
     /// When the receiver accepted the transfer.
-    accepted: Option<Instant>,
+    accepted_at: Option<Instant>,
     total_bytes: u64,
     /// The bytes that the receiver had from earlier attempts.
     resumed_bytes: u64,
     new_bytes: u64,
 }
 
-struct Failure {
+struct CopyFailure {
     reason: String,
     at: Instant,
     pause: Duration,
 }
 
 /// One attempt to send a snapshot.
-pub(crate) struct Transfer<'a> {
-    copies: &'a Copies,
+pub(crate) struct SnapshotAttempt<'a> {
+    copies: &'a OutgoingCopies,
     target: u64,
     ended: CancellationToken,
 }
 
-impl Copies {
+impl OutgoingCopies {
     /// Begins to send the snapshot that ends at `index`.
-    pub(crate) fn begin(&self, target: u64, index: u64) -> Transfer<'_> {
+    pub(crate) fn begin(&self, target: u64, index: u64) -> SnapshotAttempt<'_> {
         let ended = CancellationToken::new();
         let sending =
-            Sending { index, ended: ended.clone(), accepted: None, total_bytes: 0, resumed_bytes: 0, new_bytes: 0 };
-        self.0.lock().entry(target).or_default().enter(Stage::Sending(sending));
-        Transfer { copies: self, target, ended }
+            Sending { index, ended: ended.clone(), accepted_at: None, total_bytes: 0, resumed_bytes: 0, new_bytes: 0 };
+        self.0.lock().entry(target).or_default().set_stage(CopyStage::Sending(sending));
+        SnapshotAttempt { copies: self, target, ended }
     }
 
     /// Returns the index of the snapshot of each copy that needs the log after it.
     pub(crate) fn indexes(&self) -> BTreeMap<u64, u64> {
-        let index = |(target, receiver): (&u64, &Receiver)| match receiver.stage {
-            Stage::Waiting => None,
-            Stage::Sending(Sending { index, .. }) | Stage::Replaying { index, .. } => Some((*target, index)),
+        let index = |(target, receiver): (&u64, &CopyState)| match receiver.stage {
+            CopyStage::Waiting => None,
+            CopyStage::Sending(Sending { index, .. }) | CopyStage::Replaying { index, .. } => Some((*target, index)),
         };
         self.0.lock().iter().filter_map(index).collect()
     }
@@ -117,29 +117,35 @@ impl Copies {
 
     /// Returns whether neither entries nor a snapshot may be sent to `target`.
     pub(crate) fn is_paused(&self, target: u64, now: Instant) -> bool {
-        let all = self.0.lock();
-        all.get(&target).and_then(|receiver| receiver.failure.as_ref()).is_some_and(|it| now < it.at + it.pause)
+        let copies = self.0.lock();
+        copies
+            .get(&target)
+            .and_then(|receiver| receiver.failure.as_ref())
+            .is_some_and(|failure| now < failure.at + failure.pause)
     }
 
     /// Forgets the failures of a copy, because an operator asks for it again.
     pub(crate) fn retry(&self, target: u64) {
         if let Some(receiver) = self.0.lock().get_mut(&target) {
-            (receiver.broken, receiver.failure) = (0, None);
+            receiver.broken_attempts = 0;
+            receiver.failure = None;
         }
     }
 
-    /// Forgets the copies for which `is_over` holds, except those whose transfer still runs.
-    pub(crate) fn forget(&self, is_over: impl Fn(u64) -> bool) {
-        self.0.lock().retain(|target, receiver| matches!(receiver.stage, Stage::Sending(_)) || !is_over(*target));
+    /// Forgets the copies for which `has_ended` holds, except those whose transfer still runs.
+    pub(crate) fn forget(&self, has_ended: impl Fn(u64) -> bool) {
+        self.0.lock().retain(|target, receiver| matches!(receiver.stage, CopyStage::Sending(_)) || !has_ended(*target));
     }
 
     pub(crate) fn status(&self, now: Instant, has_caught_up: impl Fn(u64) -> bool) -> Vec<CopyStatus> {
-        let status = |(target, receiver): (&u64, &Receiver)| {
+        let status = |(target, receiver): (&u64, &CopyState)| {
             let (sent_bytes, total_bytes, time_left) = match &receiver.stage {
-                Stage::Waiting => (0, 0, None),
-                Stage::Sending(it) => (it.resumed_bytes + it.new_bytes, it.total_bytes, it.time_left(now)),
-                Stage::Replaying { .. } if has_caught_up(*target) => return None,
-                Stage::Replaying { total_bytes, .. } => (*total_bytes, *total_bytes, None),
+                CopyStage::Waiting => (0, 0, None),
+                CopyStage::Sending(sending) => {
+                    (sending.resumed_bytes + sending.new_bytes, sending.total_bytes, sending.time_left(now))
+                }
+                CopyStage::Replaying { .. } if has_caught_up(*target) => return None,
+                CopyStage::Replaying { total_bytes, .. } => (*total_bytes, *total_bytes, None),
             };
             let failure = receiver.failure.as_ref().map(|failure| failure.reason.clone());
             let node = node_of(*target);
@@ -155,32 +161,33 @@ impl Copies {
     }
 }
 
-impl Receiver {
-    fn enter(&mut self, stage: Stage) {
-        if let Stage::Sending(sending) = std::mem::replace(&mut self.stage, stage) {
+impl CopyState {
+    fn set_stage(&mut self, stage: CopyStage) {
+        if let CopyStage::Sending(sending) = std::mem::replace(&mut self.stage, stage) {
             sending.ended.cancel();
         }
     }
 
     fn fail(&mut self, reason: String, now: Instant) {
-        self.enter(Stage::Waiting);
+        self.set_stage(CopyStage::Waiting);
         let pause = self.failure.as_ref().map_or(PAUSE_MIN, |earlier| (earlier.pause * 2).min(PAUSE_MAX));
-        (self.broken, self.failure) = (0, Some(Failure { reason, at: now, pause }));
+        self.broken_attempts = 0;
+        self.failure = Some(CopyFailure { reason, at: now, pause });
     }
 }
 
 impl Sending {
     fn time_left(&self, now: Instant) -> Option<Duration> {
-        let spent = now.saturating_duration_since(self.accepted?);
+        let elapsed = now.saturating_duration_since(self.accepted_at?);
         let left_bytes = self.total_bytes.saturating_sub(self.resumed_bytes + self.new_bytes);
-        if spent < ESTIMATE_AFTER || left_bytes == 0 || self.new_bytes == 0 {
+        if elapsed < ESTIMATE_AFTER || left_bytes == 0 || self.new_bytes == 0 {
             return None;
         }
-        Some(Duration::from_secs((spent.as_secs_f64() * left_bytes as f64 / self.new_bytes as f64).ceil() as u64))
+        Some(Duration::from_secs((elapsed.as_secs_f64() * left_bytes as f64 / self.new_bytes as f64).ceil() as u64))
     }
 }
 
-impl Transfer<'_> {
+impl SnapshotAttempt<'_> {
     /// Completes when the copy has failed, or a later attempt has begun.
     pub(crate) async fn abandoned(&self) {
         self.ended.cancelled().await;
@@ -189,8 +196,10 @@ impl Transfer<'_> {
     /// Records that the receiver has accepted a snapshot, of which it has `resumed_bytes` already.
     pub(crate) fn accepted(&self, total_bytes: u64, resumed_bytes: u64, now: Instant) {
         self.update(|receiver| {
-            if let Stage::Sending(it) = &mut receiver.stage {
-                (it.accepted, it.total_bytes, it.resumed_bytes) = (Some(now), total_bytes, resumed_bytes);
+            if let CopyStage::Sending(sending) = &mut receiver.stage {
+                sending.accepted_at = Some(now);
+                sending.total_bytes = total_bytes;
+                sending.resumed_bytes = resumed_bytes;
             }
         });
     }
@@ -198,7 +207,7 @@ impl Transfer<'_> {
     /// Counts bytes that were sent.
     pub(crate) fn sent(&self, bytes: u64) {
         self.update(|receiver| {
-            if let Stage::Sending(sending) = &mut receiver.stage {
+            if let CopyStage::Sending(sending) = &mut receiver.stage {
                 sending.new_bytes += bytes;
             }
         });
@@ -207,34 +216,34 @@ impl Transfer<'_> {
     /// Ends the attempt with success. The log stays until the receiver has caught up.
     pub(crate) fn installed(self) {
         self.update(|receiver| {
-            if let Stage::Sending(Sending { index, total_bytes, .. }) = receiver.stage {
-                receiver.enter(Stage::Replaying { index, total_bytes });
+            if let CopyStage::Sending(Sending { index, total_bytes, .. }) = receiver.stage {
+                receiver.set_stage(CopyStage::Replaying { index, total_bytes });
             }
         });
     }
 
     /// Ends the attempt with an error that counts towards the failure of the copy. Dropping it does not count.
-    pub(crate) fn broke(self, reason: &str, now: Instant) {
+    pub(crate) fn record_broken(self, reason: &str, now: Instant) {
         self.update(|receiver| {
-            receiver.broken += 1;
-            if receiver.broken >= ATTEMPTS_MAX {
+            receiver.broken_attempts += 1;
+            if receiver.broken_attempts >= ATTEMPTS_MAX {
                 receiver.fail(format!("its snapshot failed {ATTEMPTS_MAX} times, last: {reason}"), now);
             }
         });
     }
 
     /// Changes the record of the receiver, if this attempt is still the current one.
-    fn update(&self, change: impl FnOnce(&mut Receiver)) {
-        let mut all = self.copies.0.lock();
-        if let Some(receiver) = all.get_mut(&self.target).filter(|_| !self.ended.is_cancelled()) {
+    fn update(&self, change: impl FnOnce(&mut CopyState)) {
+        let mut copies = self.copies.0.lock();
+        if let Some(receiver) = copies.get_mut(&self.target).filter(|_| !self.ended.is_cancelled()) {
             change(receiver);
         }
     }
 }
 
-impl Drop for Transfer<'_> {
+impl Drop for SnapshotAttempt<'_> {
     fn drop(&mut self) {
-        self.update(|receiver| receiver.enter(Stage::Waiting));
+        self.update(|receiver| receiver.set_stage(CopyStage::Waiting));
     }
 }
 
@@ -244,14 +253,15 @@ mod tests {
 
     use super::*;
 
-    fn progress(copies: &Copies, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
-        let all = copies.status(now, |_| false).into_iter();
-        all.map(|it| (it.sent_bytes, it.total_bytes, it.time_left.map(|left| left.as_secs()))).collect()
+    fn progress(copies: &OutgoingCopies, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
+        let copies = copies.status(now, |_| false).into_iter();
+        copies.map(|copy| (copy.sent_bytes, copy.total_bytes, copy.time_left.map(|left| left.as_secs()))).collect()
     }
 
     #[test]
     fn the_time_left_follows_the_rate_of_this_attempt() {
-        let (copies, begun) = (Copies::default(), Instant::now());
+        let copies = OutgoingCopies::default();
+        let begun = Instant::now();
         let transfer = copies.begin(2, 40);
         assert_eq!(progress(&copies, begun), [], "the receiver may be down");
         transfer.accepted(1_000, 500, begun);
@@ -265,8 +275,9 @@ mod tests {
 
     #[test]
     fn a_copy_needs_the_log_until_it_is_over() {
-        let copies = Copies::default();
-        let (earlier, later) = (copies.begin(2, 40), copies.begin(2, 50));
+        let copies = OutgoingCopies::default();
+        let earlier = copies.begin(2, 40);
+        let later = copies.begin(2, 50);
         drop(earlier);
         copies.forget(|_| true);
         assert_eq!(copies.indexes(), [(2, 50)].into());
@@ -279,11 +290,12 @@ mod tests {
 
     #[test]
     fn failures_stop_the_transfer_and_lengthen_the_pause() {
-        let (copies, now) = (Copies::default(), Instant::now());
+        let copies = OutgoingCopies::default();
+        let now = Instant::now();
         let pause = || (0..).find(|seconds| !copies.is_paused(2, now + Duration::from_secs(*seconds))).unwrap();
         for _ in 0..ATTEMPTS_MAX {
             assert_eq!((copies.failure(2), pause()), (None, 0));
-            copies.begin(2, 40).broke("no space", now);
+            copies.begin(2, 40).record_broken("no space", now);
         }
         assert_eq!((copies.failure(2).unwrap().as_str(), pause()), ("its snapshot failed 5 times, last: no space", 2));
         for expected in [4, 8, 16, 30, 30] {

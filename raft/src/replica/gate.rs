@@ -16,12 +16,12 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use crate::types::TypeConfig;
 
 #[derive(Default)]
-pub(crate) struct Gate {
+pub(crate) struct CoreGate {
     closed: CancellationToken,
     callers: TaskTracker,
 }
 
-impl Gate {
+impl CoreGate {
     /// Keeps the core running until the token is dropped, for a call that must not be cancelled. Fails if the gate is
     /// closed.
     pub(crate) fn enter(&self) -> Result<TaskTrackerToken, Fatal<TypeConfig>> {
@@ -35,7 +35,8 @@ impl Gate {
     where
         E: From<Fatal<TypeConfig>>,
     {
-        let (mut call, mut closed) = (pin!(call), pin!(self.closed.cancelled()));
+        let mut call = pin!(call);
+        let mut closed = pin!(self.closed.cancelled());
         poll_fn(|context| {
             // The token covers one poll, so a caller that does not poll cannot delay a stop.
             let _token = match self.enter() {
@@ -82,7 +83,7 @@ mod tests {
 
     #[tokio::test]
     async fn closing_cancels_a_call_even_if_it_is_not_polled() {
-        let gate = Gate::default();
+        let gate = CoreGate::default();
         assert_eq!(gate.call(future::ready::<Outcome>(Ok(()))).await, Ok(()));
         let mut waiting = pin!(gate.call(future::pending::<Outcome>()));
         assert_eq!(waiting.as_mut().now_or_never(), None);
@@ -93,7 +94,7 @@ mod tests {
 
     #[tokio::test]
     async fn closing_waits_for_tokens_and_streams() {
-        let gate = Gate::default();
+        let gate = CoreGate::default();
         let token = gate.enter().unwrap();
         assert_eq!(gate.close().now_or_never(), None);
         drop(token);

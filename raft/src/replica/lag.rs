@@ -22,15 +22,15 @@ const SAMPLES_MAX: usize = 128;
 
 /// The lag of one replica.
 #[derive(Debug)]
-pub(crate) struct Lag(Mutex<State>);
+pub(crate) struct ReplicaLag(Mutex<LagState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct LagState {
     is_behind: bool,
     /// The newest term whose leader has reported a current index, or 0 before the first.
     term: u64,
-    newest: u64,
-    noted_at: Option<Instant>,
+    newest_index: u64,
+    last_report_at: Option<Instant>,
     /// The last index that the leader knows to be stored here, and when it said so.
     confirmed: Option<(u64, Instant)>,
     /// The indexes that may not be applied yet, oldest first.
@@ -42,37 +42,37 @@ struct Sample {
     index: u64,
     /// The time of the previous report, which did not include this index. `None` if there was none, so the entries may
     /// be of any age.
-    after: Option<Instant>,
+    previous_report_at: Option<Instant>,
 }
 
-impl Lag {
-    pub(crate) fn new(is_behind: bool) -> Lag {
-        Lag(Mutex::new(State { is_behind, ..State::default() }))
+impl ReplicaLag {
+    pub(crate) fn new(is_behind: bool) -> ReplicaLag {
+        ReplicaLag(Mutex::new(LagState { is_behind, ..LagState::default() }))
     }
 
     /// Records the commit index in a leader's request. It may be outdated until the leader commits in its own term.
-    pub(crate) fn note_request(&self, request: &AppendEntriesRequest<TypeConfig>) {
+    pub(crate) fn record_request(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let term = request.vote.leader_id.term;
         if let Some(commit) = &request.leader_commit {
-            self.note(term, commit.index, commit.leader_id.term == term, Instant::now());
+            self.record(term, commit.index, commit.leader_id.term == term, Instant::now());
         }
     }
 
     /// Records a heartbeat, whose position is the last index that the leader knows to be stored here.
-    pub(crate) fn note_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
-        self.note_request(request);
+    pub(crate) fn record_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        self.record_request(request);
         self.0.lock().confirmed = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
     }
 
     /// Returns the index of a recent heartbeat. A leader whose appends have timed out learns only later what arrived,
     /// and until then the replica helps no majority.
-    pub(crate) fn confirmed(&self, now: Instant) -> Option<u64> {
+    pub(crate) fn confirmed_index(&self, now: Instant) -> Option<u64> {
         let recent = self.0.lock().confirmed.filter(|(_, at)| now.saturating_duration_since(*at) < CAUGHT_UP_AT);
         recent.map(|(index, _)| index)
     }
 
     /// Records that the replica has to apply `index`. `is_current` means that no later entry was committed.
-    pub(crate) fn note(&self, term: u64, index: u64, is_current: bool, now: Instant) {
+    pub(crate) fn record(&self, term: u64, index: u64, is_current: bool, now: Instant) {
         let state = &mut *self.0.lock();
         if term < state.term {
             return;
@@ -80,17 +80,22 @@ impl Lag {
         if is_current && term > state.term {
             // The last entries of a former leader may have been discarded.
             state.samples.iter_mut().for_each(|sample| sample.index = sample.index.min(index));
-            (state.term, state.newest) = (term, state.newest.min(index));
+            state.term = term;
+            state.newest_index = state.newest_index.min(index);
         }
-        let after = state.noted_at.replace(now);
-        if index <= state.newest {
+        let previous_report_at = state.last_report_at.replace(now);
+        if index <= state.newest_index {
             return;
         }
-        state.newest = index;
-        let is_close = |last: &Sample| last.after.zip(after).is_some_and(|(last, after)| after < last + RESOLUTION);
+        state.newest_index = index;
+        let is_close = |last: &Sample| {
+            last.previous_report_at
+                .zip(previous_report_at)
+                .is_some_and(|(last, previous_report_at)| previous_report_at < last + RESOLUTION)
+        };
         match state.samples.back_mut() {
             Some(last) if is_close(last) => last.index = index,
-            _ => state.samples.push_back(Sample { index, after }),
+            _ => state.samples.push_back(Sample { index, previous_report_at }),
         }
         if state.samples.len() > SAMPLES_MAX {
             state.samples.pop_front();
@@ -105,9 +110,13 @@ impl Lag {
             state.samples.pop_front();
         }
         let limit = if state.is_behind { CAUGHT_UP_AT } else { BEHIND_ABOVE };
-        let is_old = |sample: &Sample| sample.after.is_none_or(|after| now.saturating_duration_since(after) > limit);
+        let is_old = |sample: &Sample| {
+            sample
+                .previous_report_at
+                .is_none_or(|previous_report_at| now.saturating_duration_since(previous_report_at) > limit)
+        };
         state.is_behind = state.term == 0 || state.samples.front().is_some_and(is_old);
-        state.is_behind.then(|| state.newest.saturating_sub(applied))
+        state.is_behind.then(|| state.newest_index.saturating_sub(applied))
     }
 }
 
@@ -119,21 +128,24 @@ mod tests {
 
     #[test]
     fn a_restarted_replica_is_behind_until_it_has_applied_a_current_index() {
-        let (lag, now) = (Lag::new(true), Instant::now());
+        let lag = ReplicaLag::new(true);
+        let now = Instant::now();
         assert_eq!(lag.behind(5, now), Some(0), "no leader has reported");
-        lag.note(2, 7, false, now);
+        lag.record(2, 7, false, now);
         assert_eq!((lag.behind(5, now), lag.behind(7, now)), (Some(2), Some(0)), "the index may be outdated");
-        let lag = Lag::new(true);
-        lag.note(2, 9, true, now);
+        let lag = ReplicaLag::new(true);
+        lag.record(2, 9, true, now);
         assert_eq!((lag.behind(8, now), lag.behind(9, now)), (Some(1), None));
     }
 
     /// Commits ten entries each millisecond, and returns the seconds at which the replica falls behind or catches up.
     fn changes(delay_ms_at: impl Fn(u32) -> u32) -> Vec<u32> {
-        let (lag, begin) = (Lag::new(true), Instant::now());
-        let (mut was_behind, mut changes) = (true, Vec::new());
+        let lag = ReplicaLag::new(true);
+        let begin = Instant::now();
+        let mut was_behind = true;
+        let mut changes = Vec::new();
         for ms in (10..60_000).step_by(10) {
-            lag.note(1, u64::from(ms) * 10, true, begin + ms * MS);
+            lag.record(1, u64::from(ms) * 10, true, begin + ms * MS);
             let applied = u64::from(ms.saturating_sub(delay_ms_at(ms))) * 10;
             let is_behind = lag.behind(applied, begin + ms * MS).is_some();
             if is_behind != was_behind {
@@ -156,30 +168,34 @@ mod tests {
 
     #[test]
     fn entries_that_were_committed_during_a_long_silence_are_old() {
-        let (lag, begin) = (Lag::new(true), Instant::now());
-        lag.note(1, 5, true, begin);
+        let lag = ReplicaLag::new(true);
+        let begin = Instant::now();
+        lag.record(1, 5, true, begin);
         assert_eq!(lag.behind(5, begin), None);
-        lag.note(1, 8, true, begin + 60_000 * MS);
+        lag.record(1, 8, true, begin + 60_000 * MS);
         assert_eq!(lag.behind(5, begin + 60_000 * MS), Some(3));
     }
 
     #[test]
     fn only_a_recent_heartbeat_confirms_the_matched_index() {
-        let (lag, log_id) = (Lag::new(true), crate::types::log_id);
-        let (vote, prev_log_id, leader_commit) =
-            (crate::types::Vote::new(1, 1), Some(log_id(1, 4)), Some(log_id(1, 9)));
+        let lag = ReplicaLag::new(true);
+        let log_id = crate::types::log_id;
+        let vote = crate::types::Vote::new(1, 1);
+        let prev_log_id = Some(log_id(1, 4));
+        let leader_commit = Some(log_id(1, 9));
         let before = Instant::now();
-        lag.note_heartbeat(&AppendEntriesRequest { vote, prev_log_id, leader_commit, entries: Vec::new() });
-        assert_eq!((lag.confirmed(before), lag.behind(4, before)), (Some(4), Some(5)));
-        assert_eq!(lag.confirmed(Instant::now() + CAUGHT_UP_AT), None);
+        lag.record_heartbeat(&AppendEntriesRequest { vote, prev_log_id, leader_commit, entries: Vec::new() });
+        assert_eq!((lag.confirmed_index(before), lag.behind(4, before)), (Some(4), Some(5)));
+        assert_eq!(lag.confirmed_index(Instant::now() + CAUGHT_UP_AT), None);
     }
 
     #[test]
     fn the_discarded_entries_of_a_former_leader_are_not_awaited() {
-        let (lag, now) = (Lag::new(true), Instant::now());
-        lag.note(1, 20, true, now);
-        lag.note(2, 12, true, now);
-        lag.note(1, 21, true, now);
+        let lag = ReplicaLag::new(true);
+        let now = Instant::now();
+        lag.record(1, 20, true, now);
+        lag.record(2, 12, true, now);
+        lag.record(1, 21, true, now);
         assert_eq!((lag.behind(11, now), lag.behind(12, now)), (Some(1), None));
     }
 }

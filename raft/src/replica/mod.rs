@@ -1,4 +1,7 @@
 //! One running replica of a group: its Raft core, state machine and rows.
+//!
+//! The **core** is openraft's task. A new replica starts empty, and is **filled** once it has applied the entry that
+//! gave it its final role: voter, or any member in partition 0.
 
 pub(crate) mod adapter;
 pub(crate) mod apply;
@@ -25,16 +28,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::error::{Error, Halt};
 use crate::log::Log;
-use crate::log::skipped::Skipped;
-use crate::replica::adapter::{Adapter, Rows, SnapshotData};
-use crate::replica::apply::{Applier, Failure, Machine};
-use crate::replica::barrier::Barrier;
-use crate::replica::copies::Copies;
-use crate::replica::gate::Gate;
-use crate::replica::lag::Lag;
-use crate::replica::pool::Pool;
+use crate::log::skipped::SkippedEntries;
+use crate::replica::adapter::{ReplicaRows, SnapshotData, StateMachineAdapter};
+use crate::replica::apply::{AnyMachine, Applier, ReplicaFailure};
+use crate::replica::barrier::ReadBarrier;
+use crate::replica::copies::OutgoingCopies;
+use crate::replica::gate::CoreGate;
+use crate::replica::lag::ReplicaLag;
+use crate::replica::pool::ApplyPool;
 use crate::ticker::Ticker;
-use crate::types::{FOUNDING, LogId, StoredMembership, TypeConfig, Vote, leads, log_group, node_of, replica_id};
+use crate::types::{
+    FOUNDING_SEQUENCE, LogId, StoredMembership, TypeConfig, Vote, leads, log_group, node_of, replica_id,
+};
 
 /// How often a stuck apply is logged, and how long shutdown waits for it.
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });
@@ -42,40 +47,40 @@ pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) {
 /// Most heartbeats and votes that wait for one core.
 const CONTROL_REQUESTS_MAX: usize = 32;
 
-pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, Adapter>;
+pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, StateMachineAdapter>;
 
 /// The parameters of [`RunningReplica::start`].
-pub(crate) struct Start<'a, N> {
+pub(crate) struct StartParameters<'a, N> {
     pub(crate) partition: u32,
-    pub(crate) machine: Box<dyn Machine>,
+    pub(crate) machine: Box<dyn AnyMachine>,
     pub(crate) raft_config: Arc<RaftConfig>,
     pub(crate) network: N,
     // The replica shares the next four with `network`.
     pub(crate) acks: Arc<Acks>,
-    pub(crate) copies: Arc<Copies>,
-    pub(crate) silent: Arc<AtomicBool>,
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) copies: Arc<OutgoingCopies>,
+    pub(crate) appends_paused: Arc<AtomicBool>,
+    pub(crate) gate: Arc<CoreGate>,
     pub(crate) log: &'a Log,
     pub(crate) applied: watch::Sender<u64>,
-    pub(crate) skipped: Arc<Skipped>,
+    pub(crate) skipped: Arc<SkippedEntries>,
     pub(crate) timing: Timing,
     pub(crate) ticker: Ticker,
-    pub(crate) pool: Arc<Pool>,
+    pub(crate) pool: Arc<ApplyPool>,
 }
 
 pub(crate) struct RunningReplica {
     pub(crate) id: u64,
     /// Every call that sends a message to the core must pass `gate`.
-    pub(crate) raft: Raft<TypeConfig, Adapter>,
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) rows: Arc<Rows>,
-    pub(crate) barrier: Barrier,
+    pub(crate) raft: Raft<TypeConfig, StateMachineAdapter>,
+    pub(crate) gate: Arc<CoreGate>,
+    pub(crate) rows: Arc<ReplicaRows>,
+    pub(crate) barrier: ReadBarrier,
     pub(crate) acks: Arc<Acks>,
-    pub(crate) copies: Arc<Copies>,
+    pub(crate) copies: Arc<OutgoingCopies>,
     /// Whether this leader has paused its appends. See `elections`.
-    pub(crate) silent: Arc<AtomicBool>,
+    pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
-    pub(crate) lag: Arc<Lag>,
+    pub(crate) lag: Arc<ReplicaLag>,
     control_permits: Arc<Semaphore>,
     /// Whether it ran before, and was not created just now.
     is_reopened: bool,
@@ -84,80 +89,85 @@ pub(crate) struct RunningReplica {
     /// Whether a leader has reported a later membership without it.
     pub(crate) is_removed: AtomicBool,
     /// Whether it may have been removed while the node was down. It stays so until a leader contacts it.
-    pub(crate) is_in_doubt: AtomicBool,
+    pub(crate) may_be_removed: AtomicBool,
     /// Closes after the last apply.
-    applies: watch::Receiver<()>,
-    opened: Instant,
+    applier_alive: watch::Receiver<()>,
+    opened_at: Instant,
 }
 
 impl RunningReplica {
     /// Starts the replica on its rows.
-    pub(crate) async fn start<N>(rows: Arc<Rows>, start: Start<'_, N>) -> Result<RunningReplica, Error>
+    pub(crate) async fn start<N>(
+        rows: Arc<ReplicaRows>,
+        parameters: StartParameters<'_, N>,
+    ) -> Result<RunningReplica, Error>
     where
         N: RaftNetworkFactory<TypeConfig>,
         N::Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotData>,
     {
-        rows.filter.set(start.machine.compaction_filter());
-        let store = rows.slot.get();
-        let (applier, applies) = Applier::new(
-            start.pool,
-            start.partition,
-            start.machine,
+        rows.filter.set(parameters.machine.compaction_filter());
+        let store = rows.store();
+        let (applier, applier_alive) = Applier::new(
+            parameters.pool,
+            parameters.partition,
+            parameters.machine,
             store.clone(),
             rows.progress.clone(),
-            start.applied,
-            start.skipped.clone(),
+            parameters.applied,
+            parameters.skipped.clone(),
         );
         applier.restored(store).await.map_err(|failure| {
             rows.progress.fail(&failure);
             Error::from(failure)
         })?;
-        applier.publish(rows.slot.get().mark()?.applied.map_or(0, |id| id.index));
+        applier.publish(rows.store().applied_state()?.applied_index());
         let current = rows.current.lock().clone();
-        let mut log = start.log.group(log_group(start.partition, current.incarnation)).without(start.skipped);
-        let promised = {
+        let mut log =
+            parameters.log.group(log_group(parameters.partition, current.incarnation)).with_skipped(parameters.skipped);
+        let has_voted = {
             let vote = log.get_log_reader().await.read_vote().await;
             vote.map_err(|e| Error::io("read the vote", e))?.is_some()
         };
         let state = log.get_log_state().await.map_err(|e| Error::io("read the log", e))?;
-        let applied = rows.slot.get().mark()?.applied;
-        if let Some(halt) = out_of_reach(applied, state.last_purged_log_id).or_else(|| forgotten(applied, promised)) {
-            rows.progress.fail(&Failure::Halt(halt.clone()));
+        let applied = rows.store().applied_state()?.applied;
+        if let Some(halt) =
+            detect_log_gap(applied, state.last_purged_log_id).or_else(|| detect_lost_log(applied, has_voted))
+        {
+            rows.progress.fail(&ReplicaFailure::Halt(halt.clone()));
             return Err(Error::Halt(halt));
         }
-        let adapter = Adapter::new(rows.clone(), applier);
-        let raft =
-            Raft::build(current.replica, start.raft_config, start.network, log, adapter).await.map_err(|fatal| {
-                match rows.progress.failure() {
-                    Some(failure) => Error::from(failure.clone()),
-                    None => Error::Raft(fatal.to_string()),
-                }
+        let adapter = StateMachineAdapter::new(rows.clone(), applier);
+        let raft = Raft::build(current.replica, parameters.raft_config, parameters.network, log, adapter)
+            .await
+            .map_err(|fatal| match rows.progress.failure() {
+                Some(failure) => Error::from(failure.clone()),
+                None => Error::Raft(fatal.to_string()),
             })?;
-        let alone = rows.progress.durable_mark().membership.voter_ids().eq([current.replica]);
-        let contact = Arc::new(Contact::new(start.timing, promised && !alone));
+        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current.replica]);
+        let contact = Arc::new(Contact::new(parameters.timing, has_voted && !is_only_voter));
         // Starting an election would be a vote for itself.
         raft.runtime_config().elect(contact.may_be_elected());
-        let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING)
-            || is_full_member(&rows.slot.get().mark()?.membership, start.partition, current.replica);
-        start.ticker.within(|| raft.run());
+        let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING_SEQUENCE)
+            || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica);
+        parameters.ticker.within(|| raft.run());
         let replica = RunningReplica {
             id: current.replica,
             raft,
-            gate: start.gate,
+            gate: parameters.gate,
             rows,
-            barrier: Barrier::default(),
-            acks: start.acks,
-            copies: start.copies,
-            silent: start.silent,
+            barrier: ReadBarrier::default(),
+            acks: parameters.acks,
+            copies: parameters.copies,
+            appends_paused: parameters.appends_paused,
             contact,
-            lag: Arc::new(Lag::new(promised)),
+            lag: Arc::new(ReplicaLag::new(has_voted)),
             control_permits: Arc::new(Semaphore::new(CONTROL_REQUESTS_MAX)),
-            is_reopened: promised,
+            is_reopened: has_voted,
             is_filled: AtomicBool::new(is_filled),
             is_removed: AtomicBool::new(false),
-            is_in_doubt: AtomicBool::new(false),
-            applies,
-            opened: Instant::now(),
+            may_be_removed: AtomicBool::new(false),
+            applier_alive,
+            opened_at: Instant::now(),
         };
         Ok(replica)
     }
@@ -167,24 +177,26 @@ impl RunningReplica {
     pub(crate) fn is_complete(&self, applied: u64) -> bool {
         let raft_metrics = self.raft.server_metrics();
         let raft_metrics = raft_metrics.borrow_watched();
-        let (committed, effective) = (&raft_metrics.committed_membership_config, &raft_metrics.membership_config);
-        let counts = |membership: &StoredMembership| is_full_member(membership, self.rows.partition, self.id);
+        let committed = &raft_metrics.committed_membership_config;
+        let effective = &raft_metrics.membership_config;
+        let has_final_role = |membership: &StoredMembership| is_full_member(membership, self.rows.partition, self.id);
         if !self.is_filled.load(Ordering::Relaxed) {
-            if !counts(committed) || committed.log_id().is_some_and(|id| id.index > applied) {
+            if !has_final_role(committed) || committed.log_id().is_some_and(|id| id.index > applied) {
                 return false;
             }
             self.is_filled.store(true, Ordering::Relaxed);
         }
         // A core that has just started reports no membership.
-        effective.log_id().is_none() || counts(effective)
+        effective.log_id().is_none() || has_final_role(effective)
     }
 
     /// See [`Group::behind`](crate::Group::behind). `is_led` is whether the group has a live leader.
     pub(crate) fn behind(&self, applied: u64, is_led: bool, timing: &Timing) -> Option<u64> {
-        let (raft_metrics, now) = (self.raft_metrics(), Instant::now());
+        let raft_metrics = self.raft_metrics();
+        let now = Instant::now();
         if leads(&raft_metrics) {
             // A leader counts its uncommitted entries too, so it is behind when it cannot commit.
-            self.lag.note(raft_metrics.vote.leader_id.term, raft_metrics.last_log_index.unwrap_or(0), true, now);
+            self.lag.record(raft_metrics.vote.leader_id.term, raft_metrics.last_log_index.unwrap_or(0), true, now);
         }
         // After a restart, the rows may be older than the entry that made it a member.
         let is_member = self.is_complete(applied)
@@ -195,17 +207,17 @@ impl RunningReplica {
         // A follower applies entries before they are on its disk, but acknowledges them only afterwards.
         let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
         // The position is unknown until the first sync after a start or a vote.
-        let stored = flushed.or_else(|| self.rows.progress.durable_mark().applied).map_or(0, |id| id.index);
-        let confirmed = self.lag.confirmed(now).filter(|_| self.is_reopened).unwrap_or(stored);
-        let done = if leads(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
+        let stored = flushed.or_else(|| self.rows.progress.checkpoint_state().applied).map_or(0, |id| id.index);
+        let confirmed = self.lag.confirmed_index(now).filter(|_| self.is_reopened).unwrap_or(stored);
+        let reached_index = if leads(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
         // A leader needs a moment to find a restarted replica.
-        self.lag.behind(done, now).filter(|_| is_led || self.opened.elapsed() < timing.election_max * 4)
+        self.lag.behind(reached_index, now).filter(|_| is_led || self.opened_at.elapsed() < timing.election_max * 4)
     }
 
     /// Enables or disables elections for this replica, depending on its contact with the leader.
-    pub(crate) fn stand(&self, reluctant: bool, we_lead: bool) {
+    pub(crate) fn update_election_permission(&self, avoids_leadership: bool, we_lead: bool) {
         let is_eligible = !we_lead && !self.is_removed.load(Ordering::Relaxed);
-        allow_elections(&self.raft, is_eligible && self.contact.may_start_election(reluctant));
+        allow_elections(&self.raft, is_eligible && self.contact.may_start_election(avoids_leadership));
     }
 
     /// Makes the core send a heartbeat to each follower that has not just acknowledged an append. Does not wait,
@@ -223,7 +235,7 @@ impl RunningReplica {
     /// them.
     pub(crate) async fn stop(&self) {
         self.stop_core().await;
-        ended(self.rows.partition, self.applies.clone()).await;
+        wait_for_last_apply(self.rows.partition, self.applier_alive.clone()).await;
     }
 
     /// Ends the calls into the core, and then the core.
@@ -247,7 +259,7 @@ impl RunningReplica {
     ///
     /// A leader whose requests time out assumes that the follower lags, and sends it a snapshot of entries that it
     /// already has. Installing several of those in a row crashes the core (openraft issue 2116).
-    pub(crate) fn holds(&self, vote: &Vote, last: &LogId) -> bool {
+    pub(crate) fn has_durable_entries(&self, vote: &Vote, last: &LogId) -> bool {
         let Some(flushed) = self.raft.watch_log_progress().get() else {
             return false;
         };
@@ -263,7 +275,7 @@ impl RunningReplica {
     }
 
     /// Returns a rejection if granting this vote could break a leader's lease.
-    fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
+    fn reject_during_lease(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
         if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
             return None;
         }
@@ -278,7 +290,7 @@ impl RunningReplica {
 
     /// Handles a vote request.
     pub(crate) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        match self.too_early(&request) {
+        match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
             None => self.gate.call(self.raft.vote(request)).await.map_err(|e| e.to_string()),
         }
@@ -286,7 +298,7 @@ impl RunningReplica {
 
     /// Handles a pre-vote request.
     pub(crate) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
-        match self.too_early(&request) {
+        match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
             None => self.gate.call(self.raft.pre_vote(request)).await.map_err(|e| e.to_string()),
         }
@@ -299,17 +311,18 @@ fn is_full_member(membership: &StoredMembership, partition: u32, id: u64) -> boo
 }
 
 /// Waits until a replica's [`Applier`] is gone. openraft's worker drops it after the core has ended.
-async fn ended(partition: u32, mut applies: watch::Receiver<()>) {
+async fn wait_for_last_apply(partition: u32, mut applier_alive: watch::Receiver<()>) {
     // Nothing is ever sent, so `changed` returns only when the channel closes.
-    while tokio::time::timeout(APPLY_TIMEOUT, applies.changed()).await.is_err() {
+    while tokio::time::timeout(APPLY_TIMEOUT, applier_alive.changed()).await.is_err() {
         tracing::error!(partition, "applying entries is stuck; the replica cannot restart until that finishes");
     }
 }
 
 /// Detects a gap between the rows and the log. The log is purged only up to a durable checkpoint, so a gap means that
 /// the store's files were lost or replaced. The replica would serve stale data.
-fn out_of_reach(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
-    let (applied, purged) = (applied.map_or(0, |id| id.index), purged?.index);
+fn detect_log_gap(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
+    let applied = applied.map_or(0, |id| id.index);
+    let purged = purged?.index;
     (applied < purged).then(|| Halt {
         index: purged,
         reason: format!("the rows end at entry {applied}, but the log begins after entry {purged}"),
@@ -317,17 +330,17 @@ fn out_of_reach(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
 }
 
 /// Detects a lost log. A replica that applied an entry must have a vote in the log.
-fn forgotten(applied: Option<LogId>, promised: bool) -> Option<Halt> {
-    let index = applied.filter(|_| !promised)?.index;
+fn detect_lost_log(applied: Option<LogId>, has_voted: bool) -> Option<Halt> {
+    let index = applied.filter(|_| !has_voted)?.index;
     let reason = "the log has no record of this replica: its votes and acknowledged entries are lost";
     Some(Halt { index, reason: reason.to_owned() })
 }
 
-impl From<Failure> for Error {
-    fn from(failure: Failure) -> Self {
+impl From<ReplicaFailure> for Error {
+    fn from(failure: ReplicaFailure) -> Self {
         match failure {
-            Failure::Halt(halt) => Error::Halt(halt),
-            Failure::Store(error) => Error::Store(error),
+            ReplicaFailure::Halt(halt) => Error::Halt(halt),
+            ReplicaFailure::Store(error) => Error::Store(error),
         }
     }
 }

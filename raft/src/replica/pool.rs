@@ -2,7 +2,7 @@
 //!
 //! Waking a thread costs more than a small apply. So one thread takes the small jobs in turn, and a further thread is
 //! woken only for a large job, or for one that has waited. A slow or blocked group therefore delays the others by no
-//! more than [`PATIENCE`] and a tick of the timer.
+//! more than [`QUEUE_WAIT_MAX`] and a tick of the timer.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,11 +14,11 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 /// How long a job waits for a busy thread.
-const PATIENCE: Duration = Duration::from_millis(1);
+const QUEUE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 /// The expected cost of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Size {
+pub(crate) enum JobSize {
     Small,
     Large,
 }
@@ -26,33 +26,33 @@ pub(crate) enum Size {
 type Job = Box<dyn FnOnce() + Send>;
 
 /// A queue of small jobs in front of the blocking threads of a runtime.
-pub(crate) struct Pool {
+pub(crate) struct ApplyPool {
     threads: Handle,
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
 }
 
 #[derive(Default)]
-struct State {
+struct PoolState {
     /// The jobs that no thread has taken yet, by the order of their arrival.
     jobs: BTreeMap<u64, Job>,
-    arrived: u64,
+    last_job_number: u64,
     /// Number of threads that will look at the queue again.
-    working: usize,
+    working_threads: usize,
 }
 
-impl Pool {
-    pub(crate) fn new(threads: Handle) -> Arc<Pool> {
-        Arc::new(Pool { threads, state: Mutex::default() })
+impl ApplyPool {
+    pub(crate) fn new(threads: Handle) -> Arc<ApplyPool> {
+        Arc::new(ApplyPool { threads, state: Mutex::default() })
     }
 
     /// Runs `job` on a thread of the pool, and returns its result, or `None` if it panicked. Dropping the future does
     /// not cancel the job.
     pub(crate) async fn run<T: Send + 'static>(
         self: &Arc<Self>,
-        size: Size,
+        size: JobSize,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        if size == Size::Large {
+        if size == JobSize::Large {
             return self.threads.spawn_blocking(job).await.ok();
         }
         let (done, mut outcome) = oneshot::channel();
@@ -60,7 +60,7 @@ impl Pool {
         // Let the other groups of this round queue their jobs, so that one wake-up serves them all.
         tokio::task::yield_now().await;
         if !queued.start_if_idle()
-            && let Ok(outcome) = tokio::time::timeout(PATIENCE, &mut outcome).await
+            && let Ok(outcome) = tokio::time::timeout(QUEUE_WAIT_MAX, &mut outcome).await
         {
             return outcome.ok();
         }
@@ -68,17 +68,17 @@ impl Pool {
         outcome.await.ok()
     }
 
-    fn push(self: &Arc<Self>, job: Job) -> Queued<'_> {
+    fn push(self: &Arc<Self>, job: Job) -> QueuedJob<'_> {
         let mut state = self.state.lock();
-        state.arrived += 1;
-        let number = state.arrived;
+        state.last_job_number += 1;
+        let number = state.last_job_number;
         state.jobs.insert(number, job);
-        Queued { pool: self, number }
+        QueuedJob { pool: self, number }
     }
 
     /// Wakes a thread that runs `first`, and then works until the queue is empty.
-    fn add_thread(self: &Arc<Self>, mut state: MutexGuard<'_, State>, first: Job) {
-        state.working += 1;
+    fn add_thread(self: &Arc<Self>, mut state: MutexGuard<'_, PoolState>, first: Job) {
+        state.working_threads += 1;
         drop(state);
         let pool = self.clone();
         self.threads.spawn_blocking(move || {
@@ -92,36 +92,36 @@ impl Pool {
     fn take(&self) -> Option<Job> {
         let mut state = self.state.lock();
         let job = state.jobs.pop_first().map(|(_, job)| job);
-        state.working -= usize::from(job.is_none());
+        state.working_threads -= usize::from(job.is_none());
         job
     }
 }
 
 /// A job in the queue. If it is still there when this is dropped, it gets a thread of its own.
-struct Queued<'a> {
-    pool: &'a Arc<Pool>,
+struct QueuedJob<'a> {
+    pool: &'a Arc<ApplyPool>,
     number: u64,
 }
 
-impl Queued<'_> {
+impl QueuedJob<'_> {
     /// Gives the job a thread if none is working. Returns whether the job has left the queue.
     fn start_if_idle(&self) -> bool {
         let state = self.pool.state.lock();
-        if state.working > 0 {
+        if state.working_threads > 0 {
             return !state.jobs.contains_key(&self.number);
         }
         self.start(state);
         true
     }
 
-    fn start(&self, mut state: MutexGuard<'_, State>) {
+    fn start(&self, mut state: MutexGuard<'_, PoolState>) {
         if let Some(job) = state.jobs.remove(&self.number) {
             self.pool.add_thread(state, job);
         }
     }
 }
 
-impl Drop for Queued<'_> {
+impl Drop for QueuedJob<'_> {
     fn drop(&mut self) {
         self.start(self.pool.state.lock());
     }
@@ -140,28 +140,28 @@ mod tests {
     /// Time is paused, so no job runs out of patience.
     #[tokio::test(start_paused = true)]
     async fn small_jobs_that_arrive_together_share_a_thread() {
-        let pool = Pool::new(Handle::current());
-        let jobs = (0..16).map(|_| pool.run(Size::Small, || std::thread::current().id()));
+        let pool = ApplyPool::new(Handle::current());
+        let jobs = (0..16).map(|_| pool.run(JobSize::Small, || std::thread::current().id()));
         let threads: HashSet<_> = join_all(jobs).await.into_iter().map(Option::unwrap).collect();
         assert_eq!(threads.len(), 1);
     }
 
     #[tokio::test]
     async fn blocked_jobs_do_not_block_the_others() {
-        let pool = Pool::new(Handle::current());
+        let pool = ApplyPool::new(Handle::current());
         let (releases, waits): (Vec<mpsc::Sender<()>>, Vec<_>) = (0..3).map(|_| mpsc::channel()).unzip();
-        let blocked = join_all(waits.into_iter().map(|wait| pool.run(Size::Small, move || wait.recv().is_err())));
-        let (blocked, other) = tokio::join!(blocked, pool.run(Size::Small, move || drop(releases)));
+        let blocked = join_all(waits.into_iter().map(|wait| pool.run(JobSize::Small, move || wait.recv().is_err())));
+        let (blocked, other) = tokio::join!(blocked, pool.run(JobSize::Small, move || drop(releases)));
         assert_eq!((blocked, other), (vec![Some(true); 3], Some(())));
     }
 
     #[tokio::test]
     async fn a_panic_or_a_dropped_caller_strands_no_job() {
-        let pool = Pool::new(Handle::current());
-        let outcomes = tokio::join!(pool.run(Size::Small, || panic!("on purpose")), pool.run(Size::Small, || 7));
+        let pool = ApplyPool::new(Handle::current());
+        let outcomes = tokio::join!(pool.run(JobSize::Small, || panic!("on purpose")), pool.run(JobSize::Small, || 7));
         assert_eq!(outcomes, (None::<()>, Some(7)));
         let (ran, has_run) = oneshot::channel();
-        assert!(pool.run(Size::Small, move || ran.send(())).now_or_never().is_none());
+        assert!(pool.run(JobSize::Small, move || ran.send(())).now_or_never().is_none());
         has_run.await.unwrap();
     }
 }

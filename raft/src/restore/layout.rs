@@ -18,7 +18,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    pub(super) fn alone(member: Member, partitions: u32) -> Layout {
+    pub(super) fn single_node(member: Member, partitions: u32) -> Layout {
         Layout { voters: vec![vec![member.node]; partitions as usize], members: vec![member], fingerprint: 1 }
     }
 
@@ -40,7 +40,8 @@ impl Layout {
     pub(super) fn membership(&self, partition: u32) -> Result<Membership, Error> {
         let voters = self.voters[partition as usize].iter().map(|node| self.replica(*node)).collect();
         let members = self.members.iter().filter(|member| self.has_replica(partition, member.node));
-        let members: BTreeMap<u64, Member> = members.map(|it| (self.replica(it.node), it.clone())).collect();
+        let members: BTreeMap<u64, Member> =
+            members.map(|member| (self.replica(member.node), member.clone())).collect();
         Membership::new(vec![voters], members).map_err(|error| Error::Raft(error.to_string()))
     }
 }

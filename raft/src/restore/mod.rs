@@ -19,26 +19,27 @@ use crate::files::{make_dir, sync_dir};
 use crate::identity::{Identity, RESTORING};
 use crate::log::{FileIo, Log};
 use crate::node::Config;
-use crate::store::{Batch, Current, GroupDir, Shared, Store};
+use crate::store::{Batch, CurrentFile, GroupDir, Store, StoreResources};
 use crate::types::{StoredMembership, Vote, log_group, log_id, replica_id};
 
 pub use layout::Layout;
-pub use source::{Source, Survivor};
+pub use source::{PartitionSource, SurvivingDataDir};
 
 /// Everything else that a restore creates.
-const CREATED: [&str; 9] = ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
+const CREATED_NAMES: [&str; 9] =
+    ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 
 /// A data directory under construction. If it is dropped before [`finish`](Self::finish), the directory is emptied.
-pub struct Target {
+pub struct RestoreTarget {
     config: Config,
-    shared: Shared,
+    store_resources: StoreResources,
     is_finished: bool,
     /// The directory did not exist before.
     is_new: bool,
     _lock: File,
 }
 
-impl Target {
+impl RestoreTarget {
     /// Fails with [`Error::Foreign`] unless the directory is absent, empty, or left by an unfinished restore.
     pub fn check(dir: &Path) -> Result<(), Error> {
         let foreign = |reason: String| Err(Error::Foreign { dir: dir.to_owned(), reason });
@@ -54,23 +55,23 @@ impl Target {
     }
 
     /// Creates and locks the directory of this configuration.
-    pub fn create(config: Config) -> Result<Target, Error> {
+    pub fn create(config: Config) -> Result<RestoreTarget, Error> {
         config.check()?;
         let dir = &config.dir;
-        Target::check(dir)?;
+        RestoreTarget::check(dir)?;
         let is_new = !dir.exists();
-        let lock = make_dir(dir).and_then(|()| File::create(dir.join(RESTORING))).map_err(failed(dir))?;
+        let lock = make_dir(dir).and_then(|()| File::create(dir.join(RESTORING))).map_err(write_error(dir))?;
         if lock.try_lock().is_err() {
             return Err(Error::Foreign { dir: dir.clone(), reason: "another restore is writing to it".into() });
         }
-        clear(dir).map_err(failed(dir))?;
-        let shared = Shared::new(&config.store, config.partitions as usize)?;
-        Ok(Target { config, shared, is_finished: false, is_new, _lock: lock })
+        remove_created(dir).map_err(write_error(dir))?;
+        let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
+        Ok(RestoreTarget { config, store_resources, is_finished: false, is_new, _lock: lock })
     }
 
     /// Copies the rows of a partition and opens the copy for writing.
-    pub fn copy(&self, partition: u32, source: &Source) -> Result<Store, Error> {
-        let rows = self.place(partition).rows(&self.current());
+    pub fn copy(&self, partition: u32, source: &PartitionSource) -> Result<Store, Error> {
+        let rows = self.group_dir(partition).rows_dir(&self.current());
         let copy = || {
             make_dir(&rows)?;
             for file in backup::files(&source.rows)? {
@@ -82,13 +83,13 @@ impl Target {
             sync_dir(&rows)
         };
         copy().map_err(|error| Error::io(format!("copy {} to {}", source.rows.display(), rows.display()), error))?;
-        Ok(Store::open(&rows, &self.shared, None)?)
+        Ok(Store::open(&rows, &self.store_resources, None)?)
     }
 
     /// Makes this node the only voter of every partition. `stores` holds, for each partition, the rows and the index
     /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
     pub fn finish(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
-        let layout = Layout::alone(self.config.member.clone(), self.config.partitions);
+        let layout = Layout::single_node(self.config.member.clone(), self.config.partitions);
         self.finish_placed(term, stores, &layout)
     }
 
@@ -96,16 +97,16 @@ impl Target {
     /// the partitions that belong to other nodes.
     pub fn finish_placed(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
-        let current = Current { replica: layout.replica(member.node), ..self.current() };
+        let current = CurrentFile { replica: layout.replica(member.node), ..self.current() };
         let mut identity = Identity::open_unchecked(dir, cluster, member.node, *partitions)?;
         let log = Log::open(identity.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
-        let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(failed(dir))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(write_error(dir))?;
         for (partition, (store, index)) in (0..).zip(stores) {
             if !layout.has_replica(partition, member.node) {
                 drop(store);
                 let copy = identity.state_dir(partition);
                 if copy.exists() {
-                    fs::remove_dir_all(copy).map_err(failed(dir))?;
+                    fs::remove_dir_all(copy).map_err(write_error(dir))?;
                 }
                 continue;
             }
@@ -115,47 +116,50 @@ impl Target {
             batch.set_membership(&StoredMembership::new(Some(last), layout.membership(partition)?));
             store.write(batch)?;
             store.flush()?;
-            self.place(partition).set(&current).map_err(failed(dir))?;
+            self.group_dir(partition).set(&current).map_err(write_error(dir))?;
             let mut log = log.group(log_group(partition, current.incarnation));
             let begin = async {
                 log.purge(last).await?;
                 log.save_vote(&Vote::new_committed(term, layout.leader(partition))).await
             };
-            runtime.block_on(begin).map_err(failed(dir))?;
+            runtime.block_on(begin).map_err(write_error(dir))?;
         }
         drop(log);
         identity.complete(&[])?;
-        fs::remove_file(dir.join(RESTORING)).and_then(|()| sync_dir(dir)).map_err(failed(dir))?;
+        fs::remove_file(dir.join(RESTORING)).and_then(|()| sync_dir(dir)).map_err(write_error(dir))?;
         self.is_finished = true;
         Ok(())
     }
 
-    fn place(&self, partition: u32) -> GroupDir {
+    fn group_dir(&self, partition: u32) -> GroupDir {
         GroupDir::new(self.config.dir.join("state").join(partition.to_string()))
     }
 
-    fn current(&self) -> Current {
-        Current { replica: replica_id(self.config.member.node, 1), incarnation: 1, epoch: 1 }
+    fn current(&self) -> CurrentFile {
+        CurrentFile { replica: replica_id(self.config.member.node, 1), incarnation: 1, epoch: 1 }
     }
 }
 
-impl Drop for Target {
+impl Drop for RestoreTarget {
     fn drop(&mut self) {
         let dir = &self.config.dir;
         // If this fails, `RESTORING` stays and the next restore cleans up.
-        if !self.is_finished && clear(dir).and_then(|()| fs::remove_file(dir.join(RESTORING))).is_ok() && self.is_new {
+        if !self.is_finished
+            && remove_created(dir).and_then(|()| fs::remove_file(dir.join(RESTORING))).is_ok()
+            && self.is_new
+        {
             let _ = fs::remove_dir(dir);
         }
     }
 }
 
-fn clear(dir: &Path) -> io::Result<()> {
-    for path in CREATED.iter().map(|name| dir.join(name)).filter(|path| path.exists()) {
+fn remove_created(dir: &Path) -> io::Result<()> {
+    for path in CREATED_NAMES.iter().map(|name| dir.join(name)).filter(|path| path.exists()) {
         if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
     }
     sync_dir(dir)
 }
 
-fn failed(dir: &Path) -> impl Fn(io::Error) -> Error {
+fn write_error(dir: &Path) -> impl Fn(io::Error) -> Error {
     move |error| Error::io(format!("write to {}", dir.display()), error)
 }

@@ -8,31 +8,31 @@ use openraft::EntryPayload;
 
 use crate::error::Error;
 use crate::identity::offline;
-use crate::log::skipped::Skipped;
-use crate::log::verify::Reader;
-use crate::machine::Committed;
+use crate::log::skipped::SkippedEntries;
+use crate::log::verify::OfflineLogReader;
+use crate::machine::CommittedEntry;
 use crate::store::{GroupDir, Store};
 use crate::types::{LogId, log_group, log_id};
 
 /// The data directory of a stopped node. It stays locked while this value exists.
-pub struct Survivor {
+pub struct SurvivingDataDir {
     dir: PathBuf,
     owner: offline::Owner,
     cluster_id: u64,
-    log: Arc<Reader>,
+    log: Arc<OfflineLogReader>,
     _lock: Option<File>,
 }
 
-impl Survivor {
+impl SurvivingDataDir {
     /// Locks the directory and reads its log.
-    pub fn open(dir: &Path) -> Result<Survivor, Error> {
+    pub fn open(dir: &Path) -> Result<SurvivingDataDir, Error> {
         let foreign = |reason: String| Error::Foreign { dir: dir.to_owned(), reason };
-        let lock = offline::hold(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
+        let lock = offline::lock(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
         let lock = lock.ok_or_else(|| foreign("it is in use: stop the node first".into()))?;
         let owner = offline::owner(dir).map_err(foreign)?;
         let (cluster_id, _) = crate::identity::cluster_id::read(dir).map_err(foreign)?;
-        let log = Arc::new(Reader::open(&dir.join("log"))?);
-        Ok(Survivor { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
+        let log = Arc::new(OfflineLogReader::open(&dir.join("log"))?);
+        Ok(SurvivingDataDir { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
     }
 
     /// Returns the cluster name and the number of partitions.
@@ -46,13 +46,14 @@ impl Survivor {
     }
 
     /// Returns its replica of a partition, if it has one.
-    pub fn source(&self, partition: u32) -> Result<Option<Source>, Error> {
+    pub fn source(&self, partition: u32) -> Result<Option<PartitionSource>, Error> {
         let dir = self.dir.join("state").join(partition.to_string());
-        let place = GroupDir::new(dir.clone());
-        let current = place.read()?.filter(|current| current.replica != 0 && place.rows(current).exists());
+        let group_dir = GroupDir::new(dir.clone());
+        let current = group_dir.read()?.filter(|current| current.replica != 0 && group_dir.rows_dir(current).exists());
         let Some(current) = current else { return Ok(None) };
-        let mut source = Source::of_backup(&place.rows(&current))?;
-        let (group, skipped) = (log_group(partition, current.incarnation), Skipped::default());
+        let mut source = PartitionSource::of_backup(&group_dir.rows_dir(&current))?;
+        let group = log_group(partition, current.incarnation);
+        let skipped = SkippedEntries::default();
         skipped.load(&dir)?;
         // After a snapshot the log can be older than the rows.
         source.last = source.last.max(self.log.last(group).unwrap_or(source.last));
@@ -62,18 +63,19 @@ impl Survivor {
 }
 
 /// The rows of one partition, and the log entries that follow them.
-pub struct Source {
+pub struct PartitionSource {
     pub(super) rows: PathBuf,
     applied: u64,
     last: LogId,
-    log: Option<(Arc<Reader>, u32, Skipped)>,
+    /// The log, the replica's group id in it, and its skipped entries. A backup has none.
+    log: Option<(Arc<OfflineLogReader>, u32, SkippedEntries)>,
 }
 
-impl Source {
+impl PartitionSource {
     /// Opens the copy of a checkpoint in directory `rows`.
-    pub fn of_backup(rows: &Path) -> Result<Source, Error> {
-        let last = Store::open_for_reading(rows)?.mark()?.applied.unwrap_or(log_id(0, 0));
-        Ok(Source { rows: rows.to_owned(), applied: last.index, last, log: None })
+    pub fn of_backup(rows: &Path) -> Result<PartitionSource, Error> {
+        let last = Store::open_for_reading(rows)?.applied_state()?.applied.unwrap_or(log_id(0, 0));
+        Ok(PartitionSource { rows: rows.to_owned(), applied: last.index, last, log: None })
     }
 
     /// Opens the rows for reading only. They lack the [entries](Self::entries).
@@ -88,15 +90,15 @@ impl Source {
 
     /// Returns the entries after the rows, up to the end of the log. That includes entries not marked as committed,
     /// because a follower may not know yet that they were acknowledged.
-    pub fn entries(&self) -> impl Iterator<Item = Result<Committed, Error>> {
+    pub fn entries(&self) -> impl Iterator<Item = Result<CommittedEntry, Error>> {
         (self.applied + 1..=self.last.index).filter_map(|index| self.entry(index).transpose())
     }
 
-    fn entry(&self, index: u64) -> Result<Option<Committed>, Error> {
+    fn entry(&self, index: u64) -> Result<Option<CommittedEntry>, Error> {
         let Some((log, group, skipped)) = &self.log else { return Ok(None) };
         let mut entry = log.entry(*group, index).map_err(|error| Error::io(format!("read entry {index}"), error))?;
-        skipped.blank([&mut entry]);
+        skipped.blank_skipped([&mut entry]);
         let EntryPayload::Normal(payload) = entry.payload else { return Ok(None) };
-        Ok(Some(Committed { index, term: entry.log_id.leader_id.term, payload: payload.0 }))
+        Ok(Some(CommittedEntry { index, term: entry.log_id.leader_id.term, payload: payload.0 }))
     }
 }

@@ -1,16 +1,18 @@
 //! The stores that a restore needs to divide old partitions among new ones.
+//!
+//! A **parent** is a partition of the old cluster whose rows go to several new partitions.
 
 use std::fs;
 
-use super::{Source, Target, failed};
+use super::{PartitionSource, RestoreTarget, write_error};
 use crate::error::Error;
 use crate::files::{make_dir, sync_dir};
 use crate::store::Store;
 
-impl Target {
+impl RestoreTarget {
     /// Works like [`copy`](Self::copy), for an old partition that is no partition of the new cluster. Pass the store to
     /// [`discard_parent`](Self::discard_parent) before [`finish`](Self::finish).
-    pub fn copy_parent(&self, parent: u32, source: &Source) -> Result<Store, Error> {
+    pub fn copy_parent(&self, parent: u32, source: &PartitionSource) -> Result<Store, Error> {
         self.copy(self.number_of_parent(parent), source)
     }
 
@@ -19,14 +21,14 @@ impl Target {
         drop(store);
         let state = self.config.dir.join("state");
         let removed = fs::remove_dir_all(state.join(self.number_of_parent(parent).to_string()));
-        removed.and_then(|()| sync_dir(&state)).map_err(failed(&state))
+        removed.and_then(|()| sync_dir(&state)).map_err(write_error(&state))
     }
 
     /// Creates a partition without rows, and opens it for writing.
     pub fn create_empty(&self, partition: u32) -> Result<Store, Error> {
-        let rows = self.place(partition).rows(&self.current());
-        make_dir(&rows).map_err(failed(&rows))?;
-        Ok(Store::open(&rows, &self.shared, None)?)
+        let rows = self.group_dir(partition).rows_dir(&self.current());
+        make_dir(&rows).map_err(write_error(&rows))?;
+        Ok(Store::open(&rows, &self.store_resources, None)?)
     }
 
     /// Numbers the copies of old partitions after the new partitions.

@@ -8,7 +8,7 @@ pub struct Batch {
     pub(super) inner: rocksdb::WriteBatch,
 }
 
-fn check(key: &[u8]) {
+fn assert_not_reserved(key: &[u8]) {
     assert!(key.first().is_some_and(|&b| b != 0), "a row's key must not be empty or start with a zero byte: {key:?}");
 }
 
@@ -22,19 +22,19 @@ impl Batch {
 
     /// Sets a value.
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
-        check(key);
+        assert_not_reserved(key);
         self.inner.put(key, value);
     }
 
     /// Removes one row, if it exists.
     pub fn delete(&mut self, key: &[u8]) {
-        check(key);
+        assert_not_reserved(key);
         self.inner.delete(key);
     }
 
     /// Removes every row with `from <= key < to`; nothing when `from >= to`.
     pub fn delete_range(&mut self, from: &[u8], to: &[u8]) {
-        check(from);
+        assert_not_reserved(from);
         if from < to {
             self.inner.delete_range(from, to);
         }
@@ -42,7 +42,7 @@ impl Batch {
 
     /// Adds to a counter, which is an `i64` in 8 little-endian bytes and zero if absent. Wraps on overflow.
     pub fn add(&mut self, key: &[u8], delta: i64) {
-        check(key);
+        assert_not_reserved(key);
         self.inner.merge(key, delta.to_le_bytes());
     }
 

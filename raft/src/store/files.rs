@@ -9,7 +9,7 @@ const PER_STORE_MIN: u64 = 32;
 
 /// A node's stores get one in this many file descriptors. The log, connections and other nodes in the process share the
 /// rest.
-const PART: u64 = 4;
+const STORES_DIVISOR: u64 = 4;
 
 /// Raises the process's limit of open files to the hard limit, and returns the limit in effect.
 pub(super) fn raise_limit() -> u64 {
@@ -29,23 +29,23 @@ pub(super) fn raise_limit() -> u64 {
 
 /// Returns how many files each store may keep open.
 pub(super) fn per_store(limit: u64, stores: usize) -> i32 {
-    i32::try_from((limit / PART / stores as u64).max(PER_STORE_MIN)).unwrap_or(i32::MAX)
+    i32::try_from((limit / STORES_DIVISOR / stores as u64).max(PER_STORE_MIN)).unwrap_or(i32::MAX)
 }
 
 /// Returns how many files this many stores may keep open together. Many stores need more than their part.
-pub(super) fn of_all(limit: u64, stores: usize) -> u64 {
-    (limit / PART).max(PER_STORE_MIN * stores as u64)
+pub(super) fn for_all_stores(limit: u64, stores: usize) -> u64 {
+    (limit / STORES_DIVISOR).max(PER_STORE_MIN * stores as u64)
 }
 
 /// Returns the limit below which even a node with almost no data runs out of files. The process needs about 32 itself.
 /// A store needs six besides its tables, and about nine tables around its smallest compactions.
-pub(super) fn needed(stores: usize) -> u64 {
+pub(super) fn required_limit(stores: usize) -> u64 {
     32 + 15 * stores as u64
 }
 
 /// Returns the recommended limit for this many stores, if `limit` is lower.
-pub(super) fn wanted(limit: u64, stores: usize) -> Option<u64> {
-    let wanted = PER_STORE * PART * stores as u64;
+pub(super) fn recommended_limit(limit: u64, stores: usize) -> Option<u64> {
+    let wanted = PER_STORE * STORES_DIVISOR * stores as u64;
     (limit < wanted).then_some(wanted)
 }
 
@@ -56,11 +56,11 @@ mod tests {
 
     #[test]
     fn stores_have_their_share_and_a_low_limit_is_reported() {
-        assert_eq!((per_store(1 << 20, 4), wanted(1 << 20, 4)), (65_536, None));
-        assert_eq!((per_store(1_024, 4), wanted(1_024, 4)), (64, Some(2_048)));
-        assert_eq!((per_store(256, 16), wanted(256, 16)), (32, Some(8_192)));
+        assert_eq!((per_store(1 << 20, 4), recommended_limit(1 << 20, 4)), (65_536, None));
+        assert_eq!((per_store(1_024, 4), recommended_limit(1_024, 4)), (64, Some(2_048)));
+        assert_eq!((per_store(256, 16), recommended_limit(256, 16)), (32, Some(8_192)));
         assert_eq!(per_store(u64::MAX, 1), i32::MAX);
-        assert_eq!([0, 8, 16].map(|stores| of_all(1_024, stores)), [256, 256, 512]);
+        assert_eq!([0, 8, 16].map(|stores| for_all_stores(1_024, stores)), [256, 256, 512]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ const SCRUBBED: &str = "SCRUBBED";
 
 /// The content of `CURRENT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Current {
+pub(crate) struct CurrentFile {
     /// The replica id, or 0 after the replica was removed.
     pub(crate) replica: u64,
     /// Counts the replicas that this directory has held, from 1. Each has its own group id in the log.
@@ -38,16 +38,16 @@ impl GroupDir {
     }
 
     /// Reads `CURRENT`, if it exists, and deletes leftover directories.
-    pub(crate) fn open(&self) -> Result<Option<Current>, Error> {
+    pub(crate) fn open(&self) -> Result<Option<CurrentFile>, Error> {
         make_dir(&self.dir).map_err(|e| Error::io(format!("create {}", self.dir.display()), e))?;
         let current = self.read()?;
-        let keep = current.as_ref().filter(|c| c.replica != 0).map(|c| self.rows(c));
+        let keep = current.as_ref().filter(|current| current.replica != 0).map(|current| self.rows_dir(current));
         self.sweep(keep.as_deref()).map_err(|e| Error::io(format!("sweep {}", self.dir.display()), e))?;
         Ok(current)
     }
 
     /// Reads `CURRENT`. Returns `None` if it does not exist.
-    pub(crate) fn read(&self) -> Result<Option<Current>, Error> {
+    pub(crate) fn read(&self) -> Result<Option<CurrentFile>, Error> {
         let path = self.dir.join(CURRENT);
         match fs::read_to_string(&path) {
             Ok(text) => parse(&text).map(Some).map_err(|reason| Error::Foreign { dir: path, reason }),
@@ -74,7 +74,7 @@ impl GroupDir {
     }
 
     /// Returns the rows directory that `current` names.
-    pub(crate) fn rows(&self, current: &Current) -> PathBuf {
+    pub(crate) fn rows_dir(&self, current: &CurrentFile) -> PathBuf {
         self.dir.join(format!("rows-{}", current.epoch))
     }
 
@@ -83,7 +83,7 @@ impl GroupDir {
     }
 
     /// Lists all rows directories, including obsolete ones.
-    pub(crate) fn all_rows(&self) -> Vec<PathBuf> {
+    pub(crate) fn all_rows_dirs(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let mut rows: Vec<PathBuf> =
             entries.filter(|e| e.file_name().to_string_lossy().starts_with("rows-")).map(|e| e.path()).collect();
@@ -97,58 +97,60 @@ impl GroupDir {
     }
 
     /// Returns the directory for a snapshot that is being received.
-    pub(crate) fn incoming(&self) -> PathBuf {
+    pub(crate) fn incoming_dir(&self) -> PathBuf {
         self.dir.join(INCOMING)
     }
 
     /// Returns the path for the outgoing checkpoint `serial`, and creates its parent.
-    pub(crate) fn outgoing(&self, serial: u64) -> io::Result<PathBuf> {
+    pub(crate) fn outgoing_checkpoint_dir(&self, serial: u64) -> io::Result<PathBuf> {
         let dir = self.outgoing_dir();
         fs::create_dir_all(&dir)?;
         Ok(dir.join(serial.to_string()))
     }
 
     /// Replaces `CURRENT` atomically and durably.
-    pub(crate) fn set(&self, current: &Current) -> io::Result<()> {
+    pub(crate) fn set(&self, current: &CurrentFile) -> io::Result<()> {
         let text = checksummed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
         write_atomically(&self.dir, CURRENT, text.as_bytes())
     }
 
     /// Lists the directories beside the rows of `current`: former rows, checkpoints, and a partly received snapshot.
-    pub(crate) fn copies(&self, current: &Current) -> Vec<PathBuf> {
+    pub(crate) fn other_data_dirs(&self, current: &CurrentFile) -> Vec<PathBuf> {
         let outgoing = fs::read_dir(self.outgoing_dir()).into_iter().flatten().flatten().map(|entry| entry.path());
-        let former = self.all_rows().into_iter().filter(|rows| *rows != self.rows(current));
-        former.chain(outgoing).chain(Some(self.incoming()).filter(|dir| dir.exists())).collect()
+        let former = self.all_rows_dirs().into_iter().filter(|rows| *rows != self.rows_dir(current));
+        former.chain(outgoing).chain(Some(self.incoming_dir()).filter(|dir| dir.exists())).collect()
     }
 
     /// Returns the index that [`set_scrubbed`](Self::set_scrubbed) has stored for `current`. A damaged file counts as
     /// none, which only repeats a scrub.
-    pub(crate) fn scrubbed(&self, current: &Current) -> Option<u64> {
+    pub(crate) fn scrubbed(&self, current: &CurrentFile) -> Option<u64> {
         let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
-        let (epoch, index) = checksummed::open(text.trim_end()).ok()?.split_once(' ')?;
+        let (epoch, index) = checksummed::verify(text.trim_end()).ok()?.split_once(' ')?;
         index.parse().ok().filter(|_| epoch.parse() == Ok(current.epoch))
     }
 
-    /// Records that the log and the [copies](Self::copies) are scrubbed up to `index`. That holds only until the rows
-    /// are replaced or deleted.
-    pub(crate) fn set_scrubbed(&self, current: &Current, index: u64) -> io::Result<()> {
+    /// Records that the log and the [other directories](Self::other_data_dirs) are scrubbed up to `index`. That holds
+    /// only until the rows are replaced or deleted.
+    pub(crate) fn set_scrubbed(&self, current: &CurrentFile, index: u64) -> io::Result<()> {
         write_atomically(&self.dir, SCRUBBED, checksummed::line(&format!("{} {index}", current.epoch)).as_bytes())
     }
 
     /// Records that the replica is deleted. Its directories become leftovers, and `CURRENT` keeps the counters.
-    pub(crate) fn vacate(&self, current: &Current) -> io::Result<()> {
-        self.set(&Current { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })
+    pub(crate) fn mark_deleted(&self, current: &CurrentFile) -> io::Result<()> {
+        self.set(&CurrentFile { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })
     }
 }
 
-fn parse(text: &str) -> Result<Current, String> {
-    let odd = || format!("expected \"replica incarnation epoch\", found {text:?}");
-    let line = text.strip_suffix('\n').filter(|line| !line.contains('\n')).ok_or_else(odd)?;
-    let mut words = checksummed::open(line)?.split(' ').map(|word| word.parse::<u64>().ok());
-    let mut number = || words.next().flatten().ok_or_else(odd);
-    let (replica, incarnation, epoch) = (number()?, number()?, number()?);
-    let incarnation = u32::try_from(incarnation).map_err(|_| odd())?;
-    if words.next().is_some() { Err(odd()) } else { Ok(Current { replica, incarnation, epoch }) }
+fn parse(text: &str) -> Result<CurrentFile, String> {
+    let malformed = || format!("expected \"replica incarnation epoch\", found {text:?}");
+    let line = text.strip_suffix('\n').filter(|line| !line.contains('\n')).ok_or_else(malformed)?;
+    let mut words = checksummed::verify(line)?.split(' ').map(|word| word.parse::<u64>().ok());
+    let mut number = || words.next().flatten().ok_or_else(malformed);
+    let replica = number()?;
+    let incarnation = number()?;
+    let epoch = number()?;
+    let incarnation = u32::try_from(incarnation).map_err(|_| malformed())?;
+    if words.next().is_some() { Err(malformed()) } else { Ok(CurrentFile { replica, incarnation, epoch }) }
 }
 
 #[cfg(test)]
@@ -158,14 +160,14 @@ mod tests {
     #[test]
     fn leftovers_of_a_crash_are_deleted_and_current_rows_stay() {
         let dir = tempfile::tempdir().unwrap();
-        let place = GroupDir::new(dir.path().join("0"));
-        assert_eq!(place.open().unwrap(), None);
-        let current = Current { replica: 1 << 32 | 1, incarnation: 1, epoch: 3 };
-        place.set(&current).unwrap();
+        let group_dir = GroupDir::new(dir.path().join("0"));
+        assert_eq!(group_dir.open().unwrap(), None);
+        let current = CurrentFile { replica: 1 << 32 | 1, incarnation: 1, epoch: 3 };
+        group_dir.set(&current).unwrap();
         for name in ["rows-2", "rows-3", "rows-4", "incoming", "outgoing"] {
             fs::create_dir(dir.path().join("0").join(name)).unwrap();
         }
-        assert_eq!(place.open().unwrap(), Some(current.clone()));
+        assert_eq!(group_dir.open().unwrap(), Some(current.clone()));
         let mut left: Vec<String> = fs::read_dir(dir.path().join("0"))
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap())
@@ -187,10 +189,10 @@ mod tests {
     #[test]
     fn every_flipped_bit_is_detected_and_deletes_no_rows() {
         let dir = tempfile::tempdir().unwrap();
-        let place = GroupDir::new(dir.path().to_owned());
-        let current = Current { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
-        place.set(&current).unwrap();
-        fs::create_dir(place.rows(&current)).unwrap();
+        let group_dir = GroupDir::new(dir.path().to_owned());
+        let current = CurrentFile { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
+        group_dir.set(&current).unwrap();
+        fs::create_dir(group_dir.rows_dir(&current)).unwrap();
         let path = dir.path().join(CURRENT);
         let whole = fs::read(&path).unwrap();
         for at in 0..whole.len() {
@@ -198,18 +200,18 @@ mod tests {
                 let mut text = whole.clone();
                 text[at] ^= 1 << bit;
                 fs::write(&path, text).unwrap();
-                assert!(place.open().is_err(), "byte {at}, bit {bit}");
+                assert!(group_dir.open().is_err(), "byte {at}, bit {bit}");
             }
         }
         for length in 0..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();
-            assert!(place.open().is_err(), "cut to {length} bytes");
+            assert!(group_dir.open().is_err(), "cut to {length} bytes");
         }
-        assert!(place.rows(&current).exists());
+        assert!(group_dir.rows_dir(&current).exists());
         fs::write(&path, &whole).unwrap();
-        assert_eq!(place.open().unwrap(), Some(current.clone()));
+        assert_eq!(group_dir.open().unwrap(), Some(current.clone()));
         // The older format without a checksum.
         fs::write(&path, format!("{} 2 13\n", 7u64 << 32 | 1)).unwrap();
-        assert_eq!(place.open().unwrap(), Some(current));
+        assert_eq!(group_dir.open().unwrap(), Some(current));
     }
 }

@@ -31,7 +31,7 @@ impl<'a> InMemory<'a> {
         options
     }
 
-    fn told<T>(&self, answer: Result<T, rocksdb::Error>) -> Result<T, StoreError> {
+    fn record_miss<T>(&self, answer: Result<T, rocksdb::Error>) -> Result<T, StoreError> {
         answer.map_err(|error| {
             if error.kind() == ErrorKind::Incomplete {
                 self.missed.set(true);
@@ -43,7 +43,7 @@ impl<'a> InMemory<'a> {
 
 impl ReadRows for InMemory<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.told(get(self.snapshot.db(), &self.options(), key))
+        self.record_miss(get(self.snapshot.db(), &self.options(), key))
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
@@ -52,7 +52,7 @@ impl ReadRows for InMemory<'_> {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.told(scan(self.snapshot.db(), self.options(), from, to, visit))
+        self.record_miss(scan(self.snapshot.db(), self.options(), from, to, visit))
     }
 }
 

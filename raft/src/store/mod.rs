@@ -1,24 +1,24 @@
 //! Rows of one group: an ordered map from bytes to bytes in one RocksDB directory.
 
+mod applied_state;
 mod batch;
+mod budget;
 mod files;
 mod group_dir;
 mod in_memory;
-mod mark;
 mod options;
 mod scrub;
-mod share;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use budget::StoreBudget;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, InfoLogger, LogLevel, ReadOptions, SnapshotWithThreadMode};
-use share::Share;
 use tokio::sync::watch;
 
 use crate::error::StoreError;
@@ -27,38 +27,38 @@ pub use batch::Batch;
 pub use in_memory::InMemory;
 pub use options::StoreConfig;
 
-pub(crate) use group_dir::{Current, GroupDir};
-pub(crate) use mark::Mark;
-pub(crate) use options::Shared;
+pub(crate) use applied_state::AppliedState;
+pub(crate) use group_dir::{CurrentFile, GroupDir};
+pub(crate) use options::StoreResources;
 
 /// The rows of one group. Cheap to clone, and closed when the last clone is dropped.
 ///
 /// Keys that start with a zero byte are reserved for this crate. Scans skip them.
 #[derive(Clone)]
 pub struct Store {
-    tablet: Arc<Tablet>,
+    database: Arc<Database>,
 }
 
 /// A point-in-time view of the rows, cheap to clone. It keeps overwritten rows on disk, so hold it for seconds, not
 /// hours.
 #[derive(Clone)]
 pub struct Snapshot {
-    view: Arc<View>,
+    view: Arc<OwnedSnapshot>,
 }
 
 /// The compaction backlog of one or more stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Backlog {
+pub(crate) struct CompactionBacklog {
     /// RocksDB's estimate.
     pub(crate) compaction_pending_bytes: u64,
     /// Whether writes are stalled until compaction catches up.
     pub(crate) write_stopped: bool,
 }
 
-impl Backlog {
+impl CompactionBacklog {
     /// Returns the combined backlog.
-    pub(crate) fn and(self, other: Backlog) -> Backlog {
-        Backlog {
+    pub(crate) fn plus(self, other: CompactionBacklog) -> CompactionBacklog {
+        CompactionBacklog {
             compaction_pending_bytes: self.compaction_pending_bytes + other.compaction_pending_bytes,
             write_stopped: self.write_stopped || other.write_stopped,
         }
@@ -90,21 +90,24 @@ pub trait ReadRows {
     }
 }
 
-struct Tablet {
+/// An open RocksDB database, shared by a store and its snapshots.
+struct Database {
     // `None` only during drop, because RocksDB must close before the directory is deleted.
     db: Option<DB>,
     dir: PathBuf,
     /// `None` if the store is read-only.
-    share: Mutex<Option<Share>>,
+    budget: Mutex<Option<StoreBudget>>,
     delete_on_close: AtomicBool,
     // Dropped last, to signal that no file in the directory is open any more.
     open: watch::Sender<()>,
 }
 
-impl Tablet {
-    fn new(db: DB, dir: &Path, share: Option<Share>) -> Arc<Tablet> {
-        let (db, dir, share) = (Some(db), dir.to_owned(), Mutex::new(share));
-        Arc::new(Tablet { db, dir, share, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
+impl Database {
+    fn new(db: DB, dir: &Path, budget: Option<StoreBudget>) -> Arc<Database> {
+        let db = Some(db);
+        let dir = dir.to_owned();
+        let budget = Mutex::new(budget);
+        Arc::new(Database { db, dir, budget, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
     }
 
     fn db(&self) -> &DB {
@@ -112,7 +115,7 @@ impl Tablet {
     }
 }
 
-impl Drop for Tablet {
+impl Drop for Database {
     fn drop(&mut self) {
         drop(self.db.take());
         if self.delete_on_close.load(Ordering::Acquire)
@@ -124,24 +127,25 @@ impl Drop for Tablet {
     }
 }
 
-struct View {
-    // Declared before the tablet, so dropped before it.
+/// A RocksDB snapshot that keeps its database open.
+struct OwnedSnapshot {
+    // Declared before the database, so dropped before it.
     inner: SnapshotWithThreadMode<'static, DB>,
-    tablet: Arc<Tablet>,
+    database: Arc<Database>,
 }
 
-impl View {
+impl OwnedSnapshot {
     #[expect(
         unsafe_code,
         reason = "rocksdb's snapshots borrow the database, which keeps them from crossing threads with it"
     )]
-    fn new(tablet: Arc<Tablet>) -> View {
-        let db: *const DB = tablet.db();
+    fn new(database: Arc<Database>) -> OwnedSnapshot {
+        let db: *const DB = database.db();
         // SAFETY: the database lives inside an `Arc` that this value holds for as long as the snapshot, at an address
         // that never changes, and is neither moved nor closed before the last `Arc` is dropped; `inner` is dropped
-        // before `tablet`.
+        // before `database`.
         let db: &'static DB = unsafe { &*db };
-        View { inner: db.snapshot(), tablet }
+        OwnedSnapshot { inner: db.snapshot(), database }
     }
 }
 
@@ -158,7 +162,7 @@ fn multi_get(db: &DB, mut options: ReadOptions, keys: &[&[u8]]) -> Result<Vec<Op
 }
 
 fn scan(db: &DB, mut options: ReadOptions, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), rocksdb::Error> {
-    let from = if from.first().is_none_or(|&b| b == 0) { mark::FIRST_ROW } else { from };
+    let from = if from.first().is_none_or(|&b| b == 0) { applied_state::FIRST_ROW } else { from };
     if !to.is_empty() {
         if from >= to {
             return Ok(());
@@ -180,38 +184,42 @@ fn scan(db: &DB, mut options: ReadOptions, from: &[u8], to: &[u8], visit: Visit<
 impl Store {
     /// Opens rows outside a node, for tests and measurements; created if absent.
     pub fn open_alone(dir: &Path, config: &StoreConfig, filter: Option<CompactionFilter>) -> Result<Store, StoreError> {
-        Self::open(dir, &Shared::new(config, 1)?, filter)
+        Self::open(dir, &StoreResources::new(config, 1)?, filter)
     }
 
-    pub(crate) fn open(dir: &Path, shared: &Shared, filter: Option<CompactionFilter>) -> Result<Store, StoreError> {
-        let share = shared.share();
-        let db = DB::open(&shared.options(share, filter)?, dir)?;
-        Ok(Store { tablet: Tablet::new(db, dir, Some(share)) })
+    pub(crate) fn open(
+        dir: &Path,
+        store_resources: &StoreResources,
+        filter: Option<CompactionFilter>,
+    ) -> Result<Store, StoreError> {
+        let budget = store_resources.budget();
+        let db = DB::open(&store_resources.options(budget, filter)?, dir)?;
+        Ok(Store { database: Database::new(db, dir, Some(budget)) })
     }
 
-    /// Reads the mark of the rows in `dir` without changing any file.
-    pub(crate) fn mark_of(dir: &Path, shared: &Shared) -> Result<Mark, StoreError> {
-        let db = DB::open_for_read_only(&shared.options(shared.share(), None)?, dir, false)?;
-        Store { tablet: Tablet::new(db, dir, None) }.mark()
+    /// Reads the applied state of the rows in `dir` without changing any file.
+    pub(crate) fn applied_state_of(dir: &Path, store_resources: &StoreResources) -> Result<AppliedState, StoreError> {
+        let db = DB::open_for_read_only(&store_resources.options(store_resources.budget(), None)?, dir, false)?;
+        Store { database: Database::new(db, dir, None) }.applied_state()
     }
 
     /// Opens rows that no node has open, read-only and without creating any file.
     pub(crate) fn open_for_reading(dir: &Path) -> Result<Store, StoreError> {
-        let shared = Shared::new(&StoreConfig::default(), 1)?;
-        let mut options = shared.options(shared.share(), None)?;
+        let store_resources = StoreResources::new(&StoreConfig::default(), 1)?;
+        let mut options = store_resources.options(store_resources.budget(), None)?;
         // Without a custom logger, RocksDB creates a LOG file in the directory.
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| ()));
         let db = DB::open_for_read_only(&options, dir, false)?;
-        Ok(Store { tablet: Tablet::new(db, dir, None) })
+        Ok(Store { database: Database::new(db, dir, None) })
     }
 
     fn db(&self) -> &DB {
-        self.tablet.db()
+        self.database.db()
     }
 
     /// Returns a view of the current rows that later writes do not change.
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot { view: Arc::new(View::new(self.tablet.clone())) }
+        Snapshot { view: Arc::new(OwnedSnapshot::new(self.database.clone())) }
     }
 
     /// Writes a batch atomically. It is not durable before [`flush`](Self::flush).
@@ -219,7 +227,7 @@ impl Store {
     /// Use this only on stores opened with [`open_alone`](Self::open_alone). A write that bypasses the log would make a
     /// replica diverge.
     pub fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        self.db().write_opt(batch.inner, &options::unlogged())?;
+        self.db().write_opt(batch.inner, &options::without_write_ahead_log())?;
         Ok(())
     }
 
@@ -240,23 +248,23 @@ impl Store {
     }
 
     /// Returns the budgets that the store has now, or `None` if it is read-only.
-    pub(crate) fn share(&self) -> Option<Share> {
-        *self.tablet.share.lock()
+    pub(crate) fn budget(&self) -> Option<StoreBudget> {
+        *self.database.budget.lock()
     }
 
     /// Changes the store's budgets. Blocks.
-    pub(crate) fn resize(&self, share: Share) -> Result<(), StoreError> {
-        share.apply(self.db())?;
-        *self.tablet.share.lock() = Some(share);
+    pub(crate) fn resize(&self, budget: StoreBudget) -> Result<(), StoreError> {
+        budget.apply(self.db())?;
+        *self.database.budget.lock() = Some(budget);
         Ok(())
     }
 
     /// Returns the compaction backlog.
-    pub(crate) fn backlog(&self) -> Backlog {
-        let number = |property: &str| self.db().property_int_value(property).ok().flatten().unwrap_or(0);
-        Backlog {
-            compaction_pending_bytes: number("rocksdb.estimate-pending-compaction-bytes"),
-            write_stopped: number("rocksdb.is-write-stopped") > 0,
+    pub(crate) fn backlog(&self) -> CompactionBacklog {
+        let int_property = |property: &str| self.db().property_int_value(property).ok().flatten().unwrap_or(0);
+        CompactionBacklog {
+            compaction_pending_bytes: int_property("rocksdb.estimate-pending-compaction-bytes"),
+            write_stopped: int_property("rocksdb.is-write-stopped") > 0,
         }
     }
 
@@ -268,14 +276,14 @@ impl Store {
 
     /// Returns a future that completes when the last reader is gone and the files are closed.
     pub(crate) fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut open = self.tablet.open.subscribe();
+        let mut open = self.database.open.subscribe();
         // Nothing is ever sent. The loop ends when the sender is dropped.
         async move { while open.changed().await.is_ok() {} }
     }
 
     /// Marks the directory for deletion when the last reader is gone.
     pub(crate) fn delete_on_close(&self) {
-        self.tablet.delete_on_close.store(true, Ordering::Release);
+        self.database.delete_on_close.store(true, Ordering::Release);
     }
 }
 
@@ -287,7 +295,7 @@ impl Snapshot {
     }
 
     fn db(&self) -> &DB {
-        self.view.tablet.db()
+        self.view.database.db()
     }
 
     /// Returns a view that reads only rows that are in memory.

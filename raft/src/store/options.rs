@@ -9,8 +9,8 @@ use rocksdb::{
     WriteOptions, compaction_filter::Decision,
 };
 
+use super::budget::StoreBudget;
 use super::files;
-use super::share::Share;
 use crate::error::{Error, StoreError};
 use crate::store::CompactionFilter;
 
@@ -46,12 +46,12 @@ impl StoreConfig {
         if self.memory_bytes < 8 << 20 {
             return refuse("store.memory_bytes", format!("{} is below the minimum of {}", self.memory_bytes, 8 << 20));
         }
-        let most = self.memory_bytes / 2;
-        if !(1 << 20..=most).contains(&self.write_buffer_bytes) {
+        let buffer_bytes_max = self.memory_bytes / 2;
+        if !(1 << 20..=buffer_bytes_max).contains(&self.write_buffer_bytes) {
             return refuse(
                 "store.write_buffer_bytes",
                 format!(
-                    "{} is not between {} and {most}, half of store.memory_bytes",
+                    "{} is not between {} and {buffer_bytes_max}, half of store.memory_bytes",
                     self.write_buffer_bytes,
                     1 << 20
                 ),
@@ -66,7 +66,7 @@ impl StoreConfig {
 
 /// The resources that a node's stores share.
 #[derive(Clone)]
-pub(crate) struct Shared {
+pub(crate) struct StoreResources {
     config: StoreConfig,
     cache: Cache,
     buffers: WriteBufferManager,
@@ -76,7 +76,7 @@ pub(crate) struct Shared {
     files_max: u64,
 }
 
-impl Shared {
+impl StoreResources {
     pub(crate) fn new(config: &StoreConfig, stores: usize) -> Result<Self, StoreError> {
         let cache = Cache::new_lru_cache(config.memory_bytes);
         // Write buffers are charged to the cache, so that both stay within `memory_bytes`. The manager does not stall
@@ -88,40 +88,40 @@ impl Shared {
         env.set_low_priority_background_threads(threads);
         env.set_high_priority_background_threads(threads.div_euclid(2).max(1));
         let stores = Arc::new(AtomicUsize::new(stores));
-        Ok(Shared { config: config.clone(), cache, buffers, env, stores, files_max: files::raise_limit() })
+        Ok(StoreResources { config: config.clone(), cache, buffers, env, stores, files_max: files::raise_limit() })
     }
 
     /// Sets the number of stores, and returns the share of each. Open stores keep theirs until they are resized.
-    pub(crate) fn divide(&self, stores: usize) -> Share {
+    pub(crate) fn set_store_count(&self, stores: usize) -> StoreBudget {
         self.stores.store(stores, Ordering::Relaxed);
-        self.share()
+        self.budget()
     }
 
     /// Returns the share of one store. Its writes wait while its write buffers are full.
-    pub(super) fn share(&self) -> Share {
+    pub(super) fn budget(&self) -> StoreBudget {
         let stores = self.stores.load(Ordering::Relaxed).max(1);
         let memtable_bytes = (self.config.write_buffer_bytes / stores / MEMTABLES).clamp(64 << 10, MEMTABLE_BYTES_MAX);
-        Share { memtable_bytes, files: files::per_store(self.files_max, stores) }
+        StoreBudget { memtable_bytes, files: files::per_store(self.files_max, stores) }
     }
 
     /// Returns how many files this many stores may keep open together.
-    pub(crate) fn files_of(&self, stores: usize) -> u64 {
-        files::of_all(self.files_max, stores)
+    pub(crate) fn files_max_for(&self, stores: usize) -> u64 {
+        files::for_all_stores(self.files_max, stores)
     }
 
     /// Returns the recommended limit of open files for this many stores, if the process has a lower one.
-    pub(crate) fn files_wanted(&self, stores: usize) -> Option<u64> {
-        files::wanted(self.files_max, stores)
+    pub(crate) fn recommended_file_limit(&self, stores: usize) -> Option<u64> {
+        files::recommended_limit(self.files_max, stores)
     }
 
     /// Fails if the process cannot open the files that this many replicas need.
-    pub(crate) fn check_files(&self, replicas: usize) -> Result<(), Error> {
-        let needed = files::needed(replicas);
+    pub(crate) fn check_file_limit(&self, replicas: usize) -> Result<(), Error> {
+        let needed = files::required_limit(replicas);
         if self.files_max < needed { Err(Error::FileLimit { limit: self.files_max, replicas, needed }) } else { Ok(()) }
     }
 
     /// Returns the options for one store.
-    pub(super) fn options(&self, share: Share, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
+    pub(super) fn options(&self, budget: StoreBudget, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
         // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
@@ -144,7 +144,7 @@ impl Shared {
         options.set_block_based_table_factory(&table);
         options.set_env(&self.env);
         options.set_write_buffer_manager(&self.buffers);
-        share.configure(&mut options);
+        budget.configure(&mut options);
         options.set_min_write_buffer_number_to_merge(i32::try_from(MEMTABLES_PER_FLUSH).expect("few"));
         options.set_max_write_buffer_number(i32::try_from(MEMTABLES).expect("few"));
         options.set_memtable_whole_key_filtering(true);
@@ -154,7 +154,7 @@ impl Shared {
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
         // Each compaction of level 0 rewrites the whole next level, so wait for many files if they can all be open.
-        let has_few_files = self.files_max < 2 * files::needed(self.stores.load(Ordering::Relaxed));
+        let has_few_files = self.files_max < 2 * files::required_limit(self.stores.load(Ordering::Relaxed));
         options.set_level_zero_file_num_compaction_trigger(if has_few_files { 4 } else { 12 });
         options.set_level_zero_slowdown_writes_trigger(40);
         options.set_level_zero_stop_writes_trigger(60);
@@ -168,7 +168,7 @@ impl Shared {
         options.set_max_log_file_size(4 << 20);
         options.set_stats_dump_period_sec(0);
         options.set_stats_persist_period_sec(0);
-        options.set_merge_operator_associative("bosingak.add", add);
+        options.set_merge_operator_associative("bosingak.add", add_counters);
         // Do not merge counters on write, which would need a lookup for each. A flush merges them, and until then
         // readers add up the operands in the memtable.
         options.set_max_successive_merges(0);
@@ -192,7 +192,7 @@ impl Shared {
 }
 
 /// Returns options that disable the write-ahead log. Writes lost in a crash are applied again from the Raft log.
-pub(super) fn unlogged() -> WriteOptions {
+pub(super) fn without_write_ahead_log() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
     options
@@ -200,7 +200,7 @@ pub(super) fn unlogged() -> WriteOptions {
 
 /// Adds `i64` operands with wrapping, so that they can be merged in any grouping. A value that is not 8 bytes long
 /// fails the read or the compaction.
-fn add(_key: &[u8], existing: Option<&[u8]>, operands: &MergeOperands) -> Option<Vec<u8>> {
+fn add_counters(_key: &[u8], existing: Option<&[u8]>, operands: &MergeOperands) -> Option<Vec<u8>> {
     let number = |bytes: &[u8]| bytes.try_into().map(i64::from_le_bytes).ok();
     let mut sum = match existing {
         Some(bytes) => number(bytes)?,
@@ -220,8 +220,8 @@ mod tests {
     #[test]
     fn compaction_frees_the_cached_blocks_of_replaced_files() {
         let dir = tempfile::tempdir().unwrap();
-        let shared = Shared::new(&StoreConfig::default(), 1).unwrap();
-        let store = Store::open(dir.path(), &shared, None).unwrap();
+        let store_resources = StoreResources::new(&StoreConfig::default(), 1).unwrap();
+        let store = Store::open(dir.path(), &store_resources, None).unwrap();
         let keys: Vec<String> = (0..8_000).map(|number| format!("row-{number}")).collect();
         // Two overlapping files, because compaction would only move a single one.
         for _ in 0..2 {
@@ -231,10 +231,10 @@ mod tests {
             store.flush().unwrap();
         }
         assert!(keys.iter().all(|key| store.get(key.as_bytes()).unwrap().is_some()));
-        assert!(shared.cache_bytes() > 8_000_000);
+        assert!(store_resources.cache_bytes() > 8_000_000);
         store.compact();
         // Closing waits until the replaced files are deleted. It frees no blocks by itself.
         drop(store);
-        assert!(shared.cache_bytes() < 1_000_000, "{} bytes are cached", shared.cache_bytes());
+        assert!(store_resources.cache_bytes() < 1_000_000, "{} bytes are cached", store_resources.cache_bytes());
     }
 }

@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
-use super::mark::SCRUBBED;
-use super::share::set_db_option;
+use super::applied_state::SCRUBBED;
+use super::budget::set_db_option;
 use super::{Batch, ReadRows, Store};
 use crate::error::StoreError;
 
 /// The size of the tables that one compaction rewrites. It cannot be interrupted.
 const STEP_BYTES: usize = 256 << 20;
 /// How long to wait for the readers that still see old versions.
-const READERS_WITHIN: Duration = Duration::from_secs(10);
+const READERS_TIMEOUT: Duration = Duration::from_secs(10);
 
-type Keys = Range<Vec<u8>>;
+type KeyRange = Range<Vec<u8>>;
 
 impl Store {
     /// Returns the index of the entry up to which the tables have been scrubbed, or 0. It describes the files, so it
@@ -30,11 +30,12 @@ impl Store {
 
     /// Waits until no reader needs a version that has been overwritten so far, and divides `ranges` into the steps for
     /// [`scrub`](Self::scrub).
-    pub(crate) fn begin_scrub(&self, ranges: &[Keys]) -> Result<Vec<Keys>, StoreError> {
-        let (sequence, begun) = (self.db().latest_sequence_number(), Instant::now());
+    pub(crate) fn begin_scrub(&self, ranges: &[KeyRange]) -> Result<Vec<KeyRange>, StoreError> {
+        let sequence = self.db().latest_sequence_number();
+        let started_at = Instant::now();
         // The property is 0 if there is no snapshot.
-        while (1..sequence).contains(&self.number("rocksdb.oldest-snapshot-sequence")?) {
-            if begun.elapsed() > READERS_WITHIN {
+        while (1..sequence).contains(&self.int_property("rocksdb.oldest-snapshot-sequence")?) {
+            if started_at.elapsed() > READERS_TIMEOUT {
                 return Err(StoreError("a long read still uses the old rows".into()));
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -43,20 +44,20 @@ impl Store {
         let tables = self.db().live_files()?.into_iter();
         let mut tables: Vec<_> = tables.filter_map(|table| Some((table.start_key?, table.size))).collect();
         tables.sort();
-        Ok(ranges.iter().flat_map(|range| steps(range, &tables)).collect())
+        Ok(ranges.iter().flat_map(|range| split_into_steps(range, &tables)).collect())
     }
 
     /// Rewrites all tables that have keys in this range.
-    pub(crate) fn scrub(&self, keys: &Keys) -> Result<(), StoreError> {
+    pub(crate) fn scrub(&self, keys: &KeyRange) -> Result<(), StoreError> {
         // Otherwise a table that is in the last level, or is only moved there, keeps its old versions and tombstones.
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-        let errors = self.number("rocksdb.background-errors")?;
+        let errors = self.int_property("rocksdb.background-errors")?;
         self.db().compact_range_opt(Some(&keys.start), Some(&keys.end), &options);
         // The binding drops the result of a compaction.
-        match self.number("rocksdb.background-errors")? == errors {
+        match self.int_property("rocksdb.background-errors")? == errors {
             true => Ok(()),
-            false => Err(StoreError(format!("a compaction failed; see {}", self.tablet.dir.join("LOG").display()))),
+            false => Err(StoreError(format!("a compaction failed; see {}", self.database.dir.join("LOG").display()))),
         }
     }
 
@@ -77,10 +78,11 @@ impl Store {
     /// Lists the tables and MANIFESTs that are not part of the store: RocksDB is still writing them, or has yet to
     /// delete them.
     pub(crate) fn unused_files(&self) -> io::Result<Vec<PathBuf>> {
-        let dir = &self.tablet.dir;
+        let dir = &self.database.dir;
         let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         let mut names = names.collect::<io::Result<Vec<String>>>()?;
-        let (tables, manifest) = (self.db().live_files(), fs::read_to_string(dir.join("CURRENT"))?);
+        let tables = self.db().live_files();
+        let manifest = fs::read_to_string(dir.join("CURRENT"))?;
         let tables = tables.map_err(io::Error::other)?;
         let used: BTreeSet<&str> =
             tables.iter().map(|table| table.name.trim_start_matches('/')).chain([manifest.trim_end()]).collect();
@@ -88,14 +90,16 @@ impl Store {
         Ok(names.iter().map(|name| dir.join(name)).collect())
     }
 
-    fn number(&self, property: &str) -> Result<u64, StoreError> {
+    fn int_property(&self, property: &str) -> Result<u64, StoreError> {
         self.db().property_int_value(property)?.ok_or_else(|| StoreError(format!("RocksDB has no {property}")))
     }
 }
 
 /// Divides a range into parts of about [`STEP_BYTES`]. `tables` has the first key and the size of each table, in order.
-fn steps(range: &Keys, tables: &[(Vec<u8>, usize)]) -> Vec<Keys> {
-    let (mut steps, mut from, mut bytes) = (Vec::new(), range.start.clone(), 0);
+fn split_into_steps(range: &KeyRange, tables: &[(Vec<u8>, usize)]) -> Vec<KeyRange> {
+    let mut steps = Vec::new();
+    let mut from = range.start.clone();
+    let mut bytes = 0;
     for (first, size) in tables.iter().filter(|(first, _)| range.contains(first)) {
         if bytes >= STEP_BYTES {
             steps.push(std::mem::replace(&mut from, first.clone())..first.clone());
@@ -115,7 +119,10 @@ mod tests {
     #[test]
     fn the_steps_cover_their_range() {
         let tables: Vec<_> = (0..9).map(|key| (vec![key], STEP_BYTES / 2)).collect();
-        assert_eq!(steps(&(vec![2]..vec![7]), &tables), [vec![2]..vec![4], vec![4]..vec![6], vec![6]..vec![7]]);
+        assert_eq!(
+            split_into_steps(&(vec![2]..vec![7]), &tables),
+            [vec![2]..vec![4], vec![4]..vec![6], vec![6]..vec![7]]
+        );
     }
 
     /// Fails if the last level is skipped, the MANIFEST is kept, or tables outside the range are rewritten.
@@ -150,9 +157,9 @@ mod tests {
             store.scrub(&step).unwrap();
         }
         store.end_scrub(7).unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !store.unused_files().unwrap().is_empty() {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", store.unused_files());
+            assert!(started_at.elapsed() < Duration::from_secs(60), "{:?}", store.unused_files());
             std::thread::yield_now();
         }
         assert_eq!((holders("01033330001"), holders("Jonggak"), store.scrubbed().unwrap()), (0, 0, 7));

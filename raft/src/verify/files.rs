@@ -5,10 +5,10 @@ use std::fs;
 use super::{Checker, Damage, Groups};
 use crate::identity::cluster_id::{self, CONFLICT};
 use crate::identity::{counters, missing_state, offline};
-use crate::store::{Current, GroupDir};
+use crate::store::{CurrentFile, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
-const KNOWN: &[&str] = &[
+const KNOWN_NAMES: &[&str] = &[
     "NODE",
     "CLUSTER",
     "CONFLICT",
@@ -25,57 +25,57 @@ const KNOWN: &[&str] = &[
 ];
 
 impl Checker<'_> {
-    pub(super) fn owner(&mut self) {
+    pub(super) fn check_identity(&mut self) {
         let dir = self.dir;
         match offline::owner(dir) {
             Ok(owner) => self.summary.owner = Some((owner.cluster, owner.node, owner.partitions)),
-            Err(reason) => self.found(&dir.join("NODE"), None, reason, Some(Damage::Identity)),
+            Err(reason) => self.report_damage(&dir.join("NODE"), reason, Damage::Identity),
         }
-        match offline::heard_is_whole(dir) {
+        match offline::torn_heard_bytes(dir) {
             Ok(0) => {}
             Ok(torn) => {
                 let what =
                     format!("its last line is torn: the next start discards these {torn} bytes, which were never used");
-                self.found(&dir.join("HEARD"), None, what, None);
+                self.report_harmless(&dir.join("HEARD"), what);
             }
-            Err(reason) => self.found(&dir.join("HEARD"), None, reason, Some(Damage::Identity)),
+            Err(reason) => self.report_damage(&dir.join("HEARD"), reason, Damage::Identity),
         }
         if let Err(reason) = cluster_id::read(dir) {
-            self.found(&dir.join(cluster_id::FILE), None, reason, Some(Damage::Identity));
+            self.report_damage(&dir.join(cluster_id::FILE), reason, Damage::Identity);
         }
         if let Err(reason) = counters::read(dir) {
             // The data itself is intact, and a restore may need it.
-            self.found(&dir.join(counters::FILE), None, reason, None);
+            self.report_harmless(&dir.join(counters::FILE), reason);
         }
         if dir.join(CONFLICT).exists() {
             let what = "another cluster counts this node as its member, so the node does not start with this data";
-            self.found(&dir.join(CONFLICT), None, what, None);
+            self.report_harmless(&dir.join(CONFLICT), what);
         }
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            if !KNOWN.contains(&&*name) {
-                let written = name.ends_with(".tmp");
-                let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
-                self.found(&entry.path(), None, what, None);
+            if !KNOWN_NAMES.contains(&&*name) {
+                let is_temporary = name.ends_with(".tmp");
+                let what = if is_temporary { "left over from an interrupted write" } else { "not a Bosingak file" };
+                self.report_harmless(&entry.path(), what);
             }
         }
     }
 
     /// Reports a path under `state` without which a node does not start.
-    pub(super) fn completeness(&mut self, groups: Option<&Groups>) {
+    pub(super) fn check_completeness(&mut self, groups: Option<&Groups>) {
         let Some((_, _, partitions)) = self.summary.owner else { return };
         let groups: Vec<u32> = groups.into_iter().flat_map(Groups::keys).copied().collect();
-        // `current` reports a file that cannot be read.
+        // `check_current_file` reports a file that cannot be read.
         if let Ok(Some(missing)) = missing_state(self.dir, partitions, &groups) {
-            self.found(&self.dir.join(missing), None, "is missing", Some(Damage::Identity));
+            self.report_damage(&self.dir.join(missing), "is missing", Damage::Identity);
         }
     }
 
     /// Returns the partitions that have a directory, and reports other entries under `state`.
-    pub(super) fn places(&mut self) -> Vec<(u32, GroupDir)> {
+    pub(super) fn partition_dirs(&mut self) -> Vec<(u32, GroupDir)> {
         let state = self.dir.join("state");
-        let partitions = self.summary.owner.as_ref().map(|owner| owner.2);
+        let partitions = self.summary.owner.as_ref().map(|(_, _, partitions)| *partitions);
         let mut numbers = Vec::new();
         match fs::read_dir(&state) {
             Ok(entries) => {
@@ -83,28 +83,28 @@ impl Checker<'_> {
                     let name = entry.file_name().to_string_lossy().into_owned();
                     match name.parse::<u32>() {
                         Ok(number) if number < partitions.unwrap_or(PARTITIONS_MAX) => numbers.push(number),
-                        _ => self.found(&entry.path(), None, "not a partition of this cluster", None),
+                        _ => self.report_harmless(&entry.path(), "not a partition of this cluster"),
                     }
                 }
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-                self.found(&state, None, "there are no rows: the node has never been a member", None);
+                self.report_harmless(&state, "there are no rows: the node has never been a member");
             }
-            Err(e) => self.found(&state, None, format!("cannot be read: {e}"), Some(Damage::Unreadable)),
+            Err(e) => self.report_damage(&state, format!("cannot be read: {e}"), Damage::Unreadable),
         }
         numbers.sort_unstable();
         numbers.into_iter().map(|number| (number, GroupDir::new(state.join(number.to_string())))).collect()
     }
 
     /// Returns the partition's `CURRENT` record if it has a replica.
-    pub(super) fn current(&mut self, place: &GroupDir) -> Option<Current> {
-        match place.read() {
+    pub(super) fn check_current_file(&mut self, group_dir: &GroupDir) -> Option<CurrentFile> {
+        match group_dir.read() {
             // Replica id 0 means that the replica was removed.
             Ok(current) => {
-                let rows = place.all_rows();
+                let rows = group_dir.all_rows_dirs();
                 if current.is_none() && !rows.is_empty() {
                     let what = "is missing, but rows directories exist: the next start would delete them";
-                    self.found(&place.current_file(), None, what, Some(Damage::Identity));
+                    self.report_damage(&group_dir.current_file(), what, Damage::Identity);
                 }
                 current.filter(|current| current.replica > 0)
             }
@@ -113,33 +113,31 @@ impl Checker<'_> {
                     crate::Error::Foreign { reason, .. } => reason,
                     other => other.to_string(),
                 };
-                self.found(&place.current_file(), None, what, Some(Damage::Identity));
+                self.report_damage(&group_dir.current_file(), what, Damage::Identity);
                 None
             }
         }
     }
 
     /// Reports leftovers that a start would delete or resume. Returns whether they include other rows directories.
-    pub(super) fn leftovers(&mut self, place: &GroupDir, current: &Current) -> bool {
-        let rows = place.rows(current);
-        let others: Vec<_> = place.all_rows().into_iter().filter(|dir| *dir != rows).collect();
+    pub(super) fn report_leftovers(&mut self, group_dir: &GroupDir, current: &CurrentFile) -> bool {
+        let rows = group_dir.rows_dir(current);
+        let others: Vec<_> = group_dir.all_rows_dirs().into_iter().filter(|dir| *dir != rows).collect();
         for dir in &others {
-            self.found(dir, None, "obsolete rows: the next start deletes them", None);
+            self.report_harmless(dir, "obsolete rows: the next start deletes them");
         }
-        let incoming = place.incoming();
+        let incoming = group_dir.incoming_dir();
         if incoming.exists() {
             let files = fs::read_dir(&incoming).map_or(0, |entries| entries.count());
             let what = format!(
                 "{files} files of a partly received snapshot: their checksums are verified if the transfer resumes"
             );
-            self.found(&incoming, None, what, None);
+            self.report_harmless(&incoming, what);
         }
-        if place.outgoing_dir().exists() {
-            self.found(
-                &place.outgoing_dir(),
-                None,
+        if group_dir.outgoing_dir().exists() {
+            self.report_harmless(
+                &group_dir.outgoing_dir(),
                 "a checkpoint that was being sent: the next start deletes it",
-                None,
             );
         }
         !others.is_empty()

@@ -7,36 +7,36 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const BLOCK: usize = 32 << 10;
-const HEAD: usize = 7;
+const BLOCK_BYTES: usize = 32 << 10;
+const HEAD_BYTES: usize = 7;
 /// The record types of recycled files, which have a log number after the head.
 const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 
 /// Damage found in a file.
-pub(super) struct Bad {
+pub(super) struct FileDamage {
     pub(super) path: PathBuf,
     pub(super) offset: Option<u64>,
     pub(super) what: String,
 }
 
 /// Checks both files. Returns the path, offset and length of the MANIFEST's torn tail, if it has one.
-pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
-    let bad = |path: &Path, offset, what: String| Bad { path: path.to_owned(), offset, what };
+pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamage> {
+    let damage = |path: &Path, offset, what: String| FileDamage { path: path.to_owned(), offset, what };
     let current = dir.join("CURRENT");
-    let text = fs::read(&current).map_err(|e| bad(&current, None, format!("cannot be read: {e}")))?;
+    let text = fs::read(&current).map_err(|e| damage(&current, None, format!("cannot be read: {e}")))?;
     let name = std::str::from_utf8(&text).ok().and_then(|text| text.strip_suffix('\n'));
     let name =
         name.filter(|name| name.strip_prefix("MANIFEST-").is_some_and(|n| n.bytes().all(|b| b.is_ascii_digit())));
     let Some(name) = name else {
-        return Err(bad(&current, None, format!("names no MANIFEST: {:?}", String::from_utf8_lossy(&text))));
+        return Err(damage(&current, None, format!("names no MANIFEST: {:?}", String::from_utf8_lossy(&text))));
     };
     let path = dir.join(name);
     let bytes =
-        fs::read(&path).map_err(|e| bad(&path, None, format!("is named in CURRENT, but cannot be read: {e}")))?;
+        fs::read(&path).map_err(|e| damage(&path, None, format!("is named in CURRENT, but cannot be read: {e}")))?;
     match records(&bytes) {
         Ok(end) if end == bytes.len() => Ok(None),
         Ok(end) => Ok(Some((path, end as u64, (bytes.len() - end) as u64))),
-        Err((offset, what)) => Err(bad(&path, Some(offset as u64), what.to_owned())),
+        Err((offset, what)) => Err(damage(&path, Some(offset as u64), what.to_owned())),
     }
 }
 
@@ -45,24 +45,25 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
     let mut at = 0;
     // A record may have several fragments, and is complete only with the last one.
     let mut whole = 0;
-    let mut inside = false;
+    let mut is_inside_record = false;
     while at < bytes.len() {
-        let left = BLOCK - at % BLOCK;
-        if left < HEAD {
-            let padding = &bytes[at..bytes.len().min(at + left)];
+        let block_rest = BLOCK_BYTES - at % BLOCK_BYTES;
+        if block_rest < HEAD_BYTES {
+            let padding = &bytes[at..bytes.len().min(at + block_rest)];
             if padding.iter().any(|byte| *byte != 0) {
                 return Err((at, "the padding at the end of a block is not zero"));
             }
             at += padding.len();
             continue;
         }
-        let Some(head) = bytes.get(at..at + HEAD) else { break };
-        let (length, kind) = (usize::from(u16::from_le_bytes([head[4], head[5]])), head[6]);
-        let size = HEAD + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
+        let Some(head) = bytes.get(at..at + HEAD_BYTES) else { break };
+        let length = usize::from(u16::from_le_bytes([head[4], head[5]]));
+        let kind = head[6];
+        let size = HEAD_BYTES + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
         if !(1..=8).contains(&kind) {
             return Err((at, "invalid record type"));
         }
-        if size > left {
+        if size > block_rest {
             return Err((at, "a record is longer than its block"));
         }
         let Some(record) = bytes.get(at..at + size) else { break };
@@ -70,18 +71,21 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         if masked(crc32c(&record[6..])) != stored {
             return Err((at, "wrong checksum"));
         }
-        let (begins, ends) = (matches!(kind, 1 | 2 | 5 | 6), matches!(kind, 1 | 4 | 5 | 8));
-        if begins == inside {
+        // The types are 1 for a whole record, and 2, 3 and 4 for its first, middle and last fragment. Recycled files
+        // add 4.
+        let begins = matches!(kind, 1 | 2 | 5 | 6);
+        let ends = matches!(kind, 1 | 4 | 5 | 8);
+        if begins == is_inside_record {
             return Err((at, "a fragment of a record is missing"));
         }
-        inside = !ends;
+        is_inside_record = !ends;
         at += size;
         if ends {
             whole = at;
         }
     }
     // Padding after the last record belongs to it.
-    Ok(if inside || at < bytes.len() { whole } else { bytes.len() })
+    Ok(if is_inside_record || at < bytes.len() { whole } else { bytes.len() })
 }
 
 /// Masks a checksum as RocksDB does, so that data with embedded checksums can be checksummed safely.
@@ -89,7 +93,7 @@ fn masked(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
-const TABLE: [u32; 256] = {
+const CRC_TABLE: [u32; 256] = {
     let mut table = [0; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -107,7 +111,7 @@ const TABLE: [u32; 256] = {
 
 /// Computes CRC-32C (Castagnoli). `crc32fast` implements only the IEEE polynomial.
 fn crc32c(bytes: &[u8]) -> u32 {
-    !bytes.iter().fold(!0, |crc: u32, byte| crc >> 8 ^ TABLE[usize::from(crc as u8 ^ byte)])
+    !bytes.iter().fold(!0, |crc: u32, byte| crc >> 8 ^ CRC_TABLE[usize::from(crc as u8 ^ byte)])
 }
 
 #[cfg(test)]

@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 
 use crate::identity::offline;
 use crate::log;
-use crate::log::skipped::{self, Skipped};
-use crate::store::{Current, GroupDir, Store};
+use crate::log::skipped::{self, SkippedEntries};
+use crate::store::{CurrentFile, GroupDir, Store};
 use crate::types::log_group;
 
 /// An irregularity in a data directory.
@@ -56,7 +56,7 @@ pub enum Damage {
 
 impl Damage {
     /// Describes the effect for the operator.
-    pub fn means(self) -> &'static str {
+    pub fn effect(self) -> &'static str {
         match self {
             Damage::Identity => {
                 "a node will not or must not start on this directory: it could use another replica's votes or delete rows"
@@ -121,63 +121,72 @@ pub struct Partition<'a> {
     pub applied: u64,
 }
 
-/// Checks `dir`. Calls `tell` for every finding, and `rows` for every store that opens. Locks the directory, so that no
-/// node starts during the check.
+/// Checks `dir`. Calls `on_finding` for every finding, and `rows` for every store that opens. Locks the directory, so
+/// that no node starts during the check.
 pub fn directory(
     dir: &Path,
-    tell: &mut dyn FnMut(Finding),
+    on_finding: &mut dyn FnMut(Finding),
     rows: &mut dyn FnMut(Partition<'_>),
 ) -> Result<Summary, Error> {
     let unreadable = |source| Error::Io { dir: dir.to_owned(), source };
     fs::read_dir(dir).map_err(unreadable)?;
-    if let Some(reason) = crate::identity::unfit(dir) {
+    if let Some(reason) = crate::identity::reason_not_to_start(dir) {
         return Err(unreadable(io::Error::other(reason)));
     }
     let known = ["NODE", "HEARD", "LOCK", "log", "state"];
     if !known.iter().any(|name| dir.join(name).exists()) {
         return Err(Error::Foreign(dir.to_owned()));
     }
-    let Some(_held) = offline::hold(dir).map_err(unreadable)? else { return Err(Error::InUse(dir.to_owned())) };
-    let mut look = Checker { dir, tell, summary: Summary::default() };
-    look.owner();
-    let groups = look.log();
-    look.completeness(groups.as_ref());
-    for (number, place) in look.places() {
-        look.partition(number, &place, groups.as_ref(), rows);
+    let Some(_held) = offline::lock(dir).map_err(unreadable)? else { return Err(Error::InUse(dir.to_owned())) };
+    let mut checker = Checker { dir, on_finding, summary: Summary::default() };
+    checker.check_identity();
+    let groups = checker.check_log();
+    checker.check_completeness(groups.as_ref());
+    for (number, group_dir) in checker.partition_dirs() {
+        checker.check_partition(number, &group_dir, groups.as_ref(), rows);
     }
-    Ok(look.summary)
+    Ok(checker.summary)
 }
 
-type Groups = BTreeMap<u32, log::verify::GroupMarks>;
+type Groups = BTreeMap<u32, log::verify::GroupSummary>;
 
 struct Checker<'a> {
     dir: &'a Path,
-    tell: &'a mut dyn FnMut(Finding),
+    on_finding: &'a mut dyn FnMut(Finding),
     summary: Summary,
 }
 
 impl Checker<'_> {
-    fn found(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
+    fn report(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
         let path = path.strip_prefix(self.dir).unwrap_or(path).to_owned();
-        (self.tell)(Finding { path, offset, what: what.into(), damage });
+        (self.on_finding)(Finding { path, offset, what: what.into(), damage });
+    }
+
+    fn report_damage(&mut self, path: &Path, what: impl Into<String>, damage: Damage) {
+        self.report(path, None, what, Some(damage));
+    }
+
+    fn report_harmless(&mut self, path: &Path, what: impl Into<String>) {
+        self.report(path, None, what, None);
     }
 
     /// Checks the log. Returns the marks of every group, or `None` if the log is damaged.
-    fn log(&mut self) -> Option<Groups> {
+    fn check_log(&mut self) -> Option<Groups> {
         let dir = self.dir.join("log");
-        let report = match log::verify::look(&dir) {
+        let report = match log::verify::check_log(&dir) {
             Ok(report) => report,
             Err(error) => {
-                self.found(&dir, None, format!("cannot be read: {error}"), Some(Damage::Log));
+                self.report_damage(&dir, format!("cannot be read: {error}"), Damage::Log);
                 return None;
             }
         };
-        (self.summary.log_segments, self.summary.log_records) = (report.segments, report.records);
+        self.summary.log_segments = report.segments;
+        self.summary.log_records = report.records;
         if let Some((path, offset, bytes)) = &report.torn {
             let what = format!(
                 "the last write is torn: the next start discards these {bytes} bytes, which were never acknowledged"
             );
-            self.found(path, Some(*offset), what, None);
+            self.report(path, Some(*offset), what, None);
         }
         for error in &report.damage {
             let path = log::verify::path_of(error).unwrap_or(&dir);
@@ -185,89 +194,96 @@ impl Checker<'_> {
                 log::Error::Corrupt { offset, reason, .. } => (Some(*offset), reason.clone()),
                 other => (None, other.to_string()),
             };
-            self.found(path, offset, what, Some(Damage::Log));
+            self.report(path, offset, what, Some(Damage::Log));
         }
         report.groups
     }
 
-    fn partition(
+    fn check_partition(
         &mut self,
         number: u32,
-        place: &GroupDir,
+        group_dir: &GroupDir,
         groups: Option<&Groups>,
         rows: &mut dyn FnMut(Partition<'_>),
     ) {
-        let Some(current) = self.current(place) else { return };
+        let Some(current) = self.check_current_file(group_dir) else { return };
         self.summary.replicas += 1;
         let state = self.dir.join("state").join(number.to_string());
-        if let Err(error) = Skipped::default().load(&state) {
-            self.found(&state.join(skipped::FILE), None, error.to_string(), Some(Damage::Identity));
+        if let Err(error) = SkippedEntries::default().load(&state) {
+            self.report_damage(&state.join(skipped::FILE), error.to_string(), Damage::Identity);
         }
-        let dir = place.rows(&current);
-        let before = self.leftovers(place, &current);
+        let dir = group_dir.rows_dir(&current);
+        let has_other_rows = self.report_leftovers(group_dir, &current);
         if !dir.join("CURRENT").exists() {
             // A replica whose creation was interrupted has neither rows nor log records.
             let empty = groups.is_some_and(|groups| !groups.contains_key(&log_group(number, current.incarnation)));
-            if empty && !dir.exists() && !before {
-                self.found(&dir, None, "there are no rows yet", None);
+            if empty && !dir.exists() && !has_other_rows {
+                self.report_harmless(&dir, "there are no rows yet");
             } else {
-                self.found(&dir, None, "there are no rows, though CURRENT names them", Some(Damage::Rows));
+                self.report_damage(&dir, "there are no rows, though CURRENT names them", Damage::Rows);
             }
             return;
         }
-        if !self.rocksdb_files(&dir) {
+        if !self.check_rocksdb_files(&dir) {
             return;
         }
-        let opened = Store::open_for_reading(&dir).and_then(|store| Ok((store.mark()?, store)));
+        let opened = Store::open_for_reading(&dir).and_then(|store| Ok((store.applied_state()?, store)));
         match opened {
-            Ok((mark, store)) => {
-                let applied = mark.applied.map_or(0, |id| id.index);
-                self.against_the_log(number, &current, &dir, applied, groups);
+            Ok((applied_state, store)) => {
+                let applied = applied_state.applied_index();
+                self.check_against_log(number, &current, &dir, applied, groups);
                 let path = dir.strip_prefix(self.dir).unwrap_or(&dir);
                 rows(Partition { number, path, store: &store, applied });
             }
-            Err(error) => self.found(&dir, None, format!("cannot be opened: {}", error.0), Some(Damage::Rows)),
+            Err(error) => self.report_damage(&dir, format!("cannot be opened: {}", error.0), Damage::Rows),
         }
     }
 
     /// Checks that the log has every entry after the last applied one.
-    fn against_the_log(&mut self, number: u32, current: &Current, dir: &Path, applied: u64, groups: Option<&Groups>) {
+    fn check_against_log(
+        &mut self,
+        number: u32,
+        current: &CurrentFile,
+        dir: &Path,
+        applied: u64,
+        groups: Option<&Groups>,
+    ) {
         let Some(groups) = groups else { return };
         match groups.get(&log_group(number, current.incarnation)) {
             None if applied > 0 => {
                 let what = format!(
                     "has applied entry {applied}, but the log has no record of this replica: its votes are lost"
                 );
-                self.found(dir, None, what, Some(Damage::Log));
+                self.report_damage(dir, what, Damage::Log);
             }
             Some(marks) if marks.purged > applied => {
                 let what = format!("has applied entry {applied}, but the log begins after entry {}", marks.purged);
-                self.found(dir, None, what, Some(Damage::Behind));
+                self.report_damage(dir, what, Damage::Behind);
             }
             _ => {}
         }
     }
 
     /// Checks the MANIFEST and the tables. Returns whether the store is safe to open.
-    fn rocksdb_files(&mut self, dir: &Path) -> bool {
+    fn check_rocksdb_files(&mut self, dir: &Path) -> bool {
         match manifest::check(dir) {
             Ok(None) => {}
             Ok(Some((path, offset, bytes))) => {
                 let what = format!(
                     "its last {bytes} bytes are torn; the rows return to the previous flush, and the log replays the rest"
                 );
-                self.found(&path, Some(offset), what, None);
+                self.report(&path, Some(offset), what, None);
             }
-            Err(manifest::Bad { path, offset, what }) => {
-                self.found(&path, offset, what, Some(Damage::Rows));
+            Err(manifest::FileDamage { path, offset, what }) => {
+                self.report(&path, offset, what, Some(Damage::Rows));
                 return false;
             }
         }
         match tables::check(dir) {
             Ok(()) => {}
             Err(error) => {
-                let (path, offset) = tables::named(&error).unwrap_or((dir.to_owned(), None));
-                self.found(&path, offset, error, Some(Damage::Rows));
+                let (path, offset) = tables::location_in_error(&error).unwrap_or((dir.to_owned(), None));
+                self.report(&path, offset, error, Some(Damage::Rows));
                 return false;
             }
         }

@@ -13,7 +13,7 @@ use std::ptr::null_mut;
 use librocksdb_sys as ffi;
 
 /// Discards a log message. A custom logger keeps RocksDB from creating a LOG file in the directory.
-unsafe extern "C" fn mute(_: *mut c_void, _: c_uint, _: *mut c_char, _: usize) {}
+unsafe extern "C" fn discard_log_message(_: *mut c_void, _: c_uint, _: *mut c_char, _: usize) {}
 
 /// The RocksDB handles for one check, freed on drop.
 struct Handles {
@@ -43,7 +43,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
     // SAFETY: every pointer is one of these: a handle that RocksDB created; the path, which is zero-terminated and
     // outlives the call; or the address of `error`, which RocksDB sets to null or to a string that it allocated.
     unsafe {
-        let logger = ffi::rocksdb_logger_create_callback_logger(4, Some(mute), null_mut());
+        let logger = ffi::rocksdb_logger_create_callback_logger(4, Some(discard_log_message), null_mut());
         let options = ffi::rocksdb_options_create();
         let mut handles = Handles { options, logger, db: null_mut() };
         ffi::rocksdb_options_set_info_log(options, logger);
@@ -66,7 +66,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
 }
 
 /// Extracts the file and offset from a RocksDB message of the form `… in FILE offset N size M`.
-pub(super) fn named(error: &str) -> Option<(PathBuf, Option<u64>)> {
+pub(super) fn location_in_error(error: &str) -> Option<(PathBuf, Option<u64>)> {
     let words: Vec<&str> = error.split_whitespace().collect();
     let at = words.iter().position(|word| word.ends_with(".sst"))?;
     let offset = match words.get(at + 1..at + 3) {

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft::{
-    Batch, Checkpoints, Committed, Config, Group, Halt, Health, Leadership, Member, Node, ProposeError, ReadRows,
-    Snapshot, StateMachine, Store, Timing,
+    Batch, CheckpointConfig, CommittedEntry, Config, Group, Halt, Health, Leadership, Member, Node, ProposeError,
+    ReadRows, Snapshot, StateMachine, Store, Timing,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -28,7 +28,7 @@ impl StateMachine for Counters {
     /// The digest after the entry.
     type Reply = u64;
 
-    fn apply(&mut self, _store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<u64>, Halt> {
+    fn apply(&mut self, _store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<u64>, Halt> {
         let mut replies = Vec::new();
         for entry in entries {
             let halt = |reason: &str| Halt { index: entry.index, reason: reason.to_owned() };
@@ -96,7 +96,7 @@ pub struct Cluster {
     pub nodes: Vec<Option<Node<Counters>>>,
     pub partitions: u32,
     pub balance: bool,
-    pub checkpoints: Checkpoints,
+    pub checkpoints: CheckpointConfig,
     pub snapshot_bytes_per_second: u64,
     pub founder_wait: Duration,
 }
@@ -108,8 +108,8 @@ async fn free_port() -> (TcpListener, u16) {
 }
 
 /// Returns settings that checkpoint and purge as early as possible.
-pub fn eager() -> Checkpoints {
-    Checkpoints {
+pub fn eager() -> CheckpointConfig {
+    CheckpointConfig {
         log_bytes: 1,
         age: Duration::ZERO,
         log_bytes_max: 1 << 30,
@@ -129,11 +129,11 @@ impl Cluster {
     }
 
     pub async fn new(nodes: usize, partitions: u32) -> Cluster {
-        Cluster::with(nodes, partitions, false, Checkpoints::default()).await
+        Cluster::with(nodes, partitions, false, CheckpointConfig::default()).await
     }
 
     /// Opens `nodes` nodes and bootstraps a cluster of them.
-    pub async fn with(nodes: usize, partitions: u32, balance: bool, checkpoints: Checkpoints) -> Cluster {
+    pub async fn with(nodes: usize, partitions: u32, balance: bool, checkpoints: CheckpointConfig) -> Cluster {
         let cluster = Cluster::unfounded(nodes, partitions, balance, checkpoints).await;
         let founding = cluster.live().into_iter().map(|node| node.init(&cluster.members));
         futures::future::try_join_all(founding).await.expect("founded");
@@ -141,7 +141,7 @@ impl Cluster {
     }
 
     /// Opens `nodes` nodes and bootstraps a cluster with these voters of each partition.
-    pub async fn placed(nodes: usize, voters: &[Vec<u64>], checkpoints: Checkpoints) -> Cluster {
+    pub async fn placed(nodes: usize, voters: &[Vec<u64>], checkpoints: CheckpointConfig) -> Cluster {
         let cluster = Cluster::unfounded(nodes, voters.len() as u32, false, checkpoints).await;
         cluster.found(voters).await;
         cluster
@@ -154,7 +154,7 @@ impl Cluster {
     }
 
     /// Opens `nodes` nodes that are not a cluster yet.
-    pub async fn unfounded(nodes: usize, partitions: u32, balance: bool, checkpoints: Checkpoints) -> Cluster {
+    pub async fn unfounded(nodes: usize, partitions: u32, balance: bool, checkpoints: CheckpointConfig) -> Cluster {
         let mut cluster = Cluster {
             dir: tempfile::tempdir().expect("a directory"),
             members: Vec::new(),

@@ -47,11 +47,14 @@ pub fn payload(gid: u32, term: u64, index: u64, bytes: usize) -> Vec<u8> {
     tag.bytes().cycle().take(bytes).collect()
 }
 
-/// Appends and waits until durable.
+/// Appends and waits until durable. Checks the invariants before and after the wait.
 pub async fn append(log: &mut GroupLog, entries: Vec<Entry>) -> io::Result<()> {
     let (callback, told) = flushed();
     log.append(entries, callback).await?;
-    told.await
+    log.check_invariants();
+    let outcome = told.await;
+    log.check_invariants();
+    outcome
 }
 
 /// Returns a callback for an append, and a future of its result.
@@ -68,6 +71,7 @@ pub async fn fill(log: &mut GroupLog, term: u64, range: std::ops::Range<u64>, by
 }
 
 pub async fn read(log: &GroupLog) -> Vec<Entry> {
+    log.check_invariants();
     log.clone().try_get_log_entries(..).await.expect("reads")
 }
 
@@ -89,6 +93,7 @@ pub async fn settle(log: &GroupLog) {
     // Flush twice. The first may share a batch with the earlier requests, and cleanup runs after the reply.
     log.flush().await.expect("flushes");
     log.flush().await.expect("flushes");
+    log.check_invariants();
 }
 
 pub fn segments(dir: &Path) -> Vec<PathBuf> {

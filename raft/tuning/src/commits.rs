@@ -2,8 +2,8 @@
 //!
 //! openraft notifies every follower of every commit at once, with an empty append if it has no entries to send. That
 //! costs a second round trip per entry, and a separate apply whose rows lie far apart in memory, although no request
-//! waits for a follower to apply. Here all groups of a node advance a follower's commit index on a common [`Beat`], so
-//! that their notifications share a write, and their applies a wake-up.
+//! waits for a follower to apply. Here all groups of a node advance a follower's commit index on a common
+//! [`CommitBeat`], so that their notifications share a write, and their applies a wake-up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,101 +29,103 @@ pub const QUIET_FOR: Duration = Duration::from_millis(500);
 
 /// The times at which a node sends commit indexes to one peer. Clones share them.
 #[derive(Clone)]
-pub struct Beat<C: RaftTypeConfig>(Arc<Mutex<Option<Latest<C>>>>);
+pub struct CommitBeat<C: RaftTypeConfig>(Arc<Mutex<Option<LatestBeat<C>>>>);
 
 /// The beat that was planned last. Dropping the sender makes it happen at once.
-type Latest<C> = (Due<C>, oneshot::Sender<()>);
+type LatestBeat<C> = (PlannedBeat<C>, oneshot::Sender<()>);
 
 #[derive(Clone)]
-struct Due<C: RaftTypeConfig> {
+struct PlannedBeat<C: RaftTypeConfig> {
     at: InstantOf<C>,
     hurried: Shared<oneshot::Receiver<()>>,
 }
 
-impl<C: RaftTypeConfig> Default for Beat<C> {
+impl<C: RaftTypeConfig> Default for CommitBeat<C> {
     fn default() -> Self {
-        Beat(Arc::default())
+        CommitBeat(Arc::default())
     }
 }
 
-impl<C: RaftTypeConfig> Beat<C> {
+impl<C: RaftTypeConfig> CommitBeat<C> {
     /// Sends the waiting commit indexes at once, because a read on the peer waits for them.
     pub fn hurry(&self) {
         self.0.lock().take();
     }
 
     /// Returns the next beat. After a whole interval without one, that is the present.
-    fn next(&self) -> Due<C> {
-        let (mut latest, now) = (self.0.lock(), C::now());
+    fn next(&self) -> PlannedBeat<C> {
+        let mut latest = self.0.lock();
+        let now = C::now();
         let at = match &*latest {
             Some((planned, _)) if planned.at >= now => return planned.clone(),
             Some((past, _)) => now.max(past.at + COMMIT_INTERVAL),
             None => now,
         };
         let (hurry, hurried) = oneshot::channel();
-        latest.insert((Due { at, hurried: hurried.shared() }, hurry)).0.clone()
+        latest.insert((PlannedBeat { at, hurried: hurried.shared() }, hurry)).0.clone()
     }
 }
 
-struct Batcher<C: RaftTypeConfig, S> {
+struct CommitBatcher<C: RaftTypeConfig, S> {
     appends: S,
-    beat: Beat<C>,
+    beat: CommitBeat<C>,
     /// The commit index of the previous append, and when it was first sent.
     sent: Option<(Option<LogIdOf<C>>, InstantOf<C>)>,
     /// The beat on which a newer commit index is sent.
-    due: Option<Due<C>>,
+    due: Option<PlannedBeat<C>>,
 }
 
 /// Holds each empty append until the next beat, and drops it if another append follows first. The reply to the later
 /// append covers it. Between beats, an append keeps the previous append's commit index.
 ///
 /// The first append passes unchanged, because it probes the follower's position.
-pub fn batch_commits<C, S>(appends: S, beat: Beat<C>) -> BoxStream<'static, AppendEntriesRequest<C>>
+pub fn batch_commits<C, S>(appends: S, beat: CommitBeat<C>) -> BoxStream<'static, AppendEntriesRequest<C>>
 where
     C: RaftTypeConfig,
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
 {
     // openraft's stream panics if it is polled after its end, which would happen when the last append is delayed.
-    let batcher = Batcher { appends: appends.fuse(), beat, sent: None, due: None };
+    let batcher = CommitBatcher { appends: appends.fuse(), beat, sent: None, due: None };
     Box::pin(stream::unfold(batcher, |mut batcher| async move {
         let append = batcher.next().await?;
         Some((append, batcher))
     }))
 }
 
-impl<C, S> Batcher<C, S>
+impl<C, S> CommitBatcher<C, S>
 where
     C: RaftTypeConfig,
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin,
 {
     async fn next(&mut self) -> Option<AppendEntriesRequest<C>> {
         let mut append = self.appends.next().await?;
-        let Some((sent_commit, sent_at)) = self.sent.clone() else { return Some(self.send(append)) };
+        let Some((sent_commit, sent_at)) = self.sent.clone() else { return Some(self.record_sent(append)) };
         if !append.entries.is_empty() && append.leader_commit == sent_commit {
             return Some(append);
         }
         if C::now() >= sent_at + QUIET_FOR {
-            return Some(self.send(append));
+            return Some(self.record_sent(append));
         }
-        let Due { at, mut hurried } = self.due.get_or_insert_with(|| self.beat.next()).clone();
+        let PlannedBeat { at, mut hurried } = self.due.get_or_insert_with(|| self.beat.next()).clone();
         while append.entries.is_empty() {
             let wait = at.saturating_duration_since(C::now());
             match C::select3(self.appends.next(), &mut hurried, C::sleep(wait)).await {
                 Select3::First(Some(next)) => append = next,
-                _ => return Some(self.send(append)),
+                _ => return Some(self.record_sent(append)),
             }
         }
         // If these entries are already committed, no later append will carry their commit index.
-        let ends = append.entries.last().is_none_or(|last| append.leader_commit >= Some(last.log_id()));
-        if ends || C::now() >= at {
-            return Some(self.send(append));
+        let is_all_committed = append.entries.last().is_none_or(|last| append.leader_commit >= Some(last.log_id()));
+        if is_all_committed || C::now() >= at {
+            return Some(self.record_sent(append));
         }
         append.leader_commit = sent_commit;
         Some(append)
     }
 
-    fn send(&mut self, append: AppendEntriesRequest<C>) -> AppendEntriesRequest<C> {
-        (self.sent, self.due) = (Some((append.leader_commit.clone(), C::now())), None);
+    fn record_sent(&mut self, append: AppendEntriesRequest<C>) -> AppendEntriesRequest<C> {
+        self.sent = Some((append.leader_commit.clone(), C::now()));
+        self.due = None;
         append
     }
 }

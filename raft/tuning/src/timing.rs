@@ -1,4 +1,12 @@
 //! The protocol's timeouts, and the openraft configuration derived from them.
+//!
+//! With the defaults, after a leader's last acknowledged message:
+//!
+//! ```text
+//! 300 ms          the leader's lease ends: a read needs a round trip to a majority again
+//! 450 ms          the follower's lease ends: it may vote for another replica
+//! 700 to 900 ms   the follower starts an election, or later if the leader has recently been slow
+//! ```
 
 use std::time::Duration;
 
@@ -37,14 +45,14 @@ impl Timing {
 
     /// Returns how long after a majority's acknowledgement a leader may assume that no other node leads. It is shorter
     /// than the followers' [`lease`](Self::lease), so that their clocks may run up to 50% faster than the leader's.
-    pub fn trust(&self) -> Duration {
+    pub fn leader_lease(&self) -> Duration {
         self.lease() * 2 / 3
     }
 
     /// Returns the longest round trip with which a leader can work. An acknowledgement counts from when its request was
-    /// sent, so a slower one leaves almost nothing of the leader's [`trust`](Self::trust).
+    /// sent, so a slower one leaves almost nothing of the leader's [`leader_lease`](Self::leader_lease).
     pub fn round_trip_max(&self) -> Duration {
-        self.trust() * 5 / 6
+        self.leader_lease() * 5 / 6
     }
 
     /// Returns the longest silence that a follower allows a leader that has been busy.

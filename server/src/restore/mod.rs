@@ -27,7 +27,7 @@ mod wallets;
 use std::path::PathBuf;
 
 use node::config::Config;
-use raft::restore::Target;
+use raft::restore::RestoreTarget;
 use scheduler::time::Timestamp;
 
 pub use placement::Placement;
@@ -102,7 +102,7 @@ impl From<scheduler::store::StoreError> for Error {
 /// the gift key.
 pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timestamp) -> Result<Report, Error> {
     let Options { partitions, planned, gift_key_lost, placement } = options;
-    Target::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
+    RestoreTarget::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
         true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
         false => error.into(),
     })?;
@@ -127,7 +127,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let layout =
         placement.as_ref().map(|placement| placement.layout(config, &sources, partitions, planned, is_key_lost));
     let layout = layout.transpose()?;
-    let target = Target::create(raft::Config { partitions, ..raft_config(config) })?;
+    let target = RestoreTarget::create(raft::Config { partitions, ..raft_config(config) })?;
     let mut replicas = Vec::new();
     for (partition, (source, copy)) in (0..).zip(&sources.partitions) {
         let belongs_to_other_nodes = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));

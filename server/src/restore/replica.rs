@@ -4,7 +4,7 @@ use bytes::Bytes;
 use domain::Domains;
 use node::replica::machine::{self, RaftRows};
 use prost::Message;
-use raft::restore::Source;
+use raft::restore::PartitionSource;
 use raft::{Batch, Store};
 use scheduler::command::{Command, Entry, Kind};
 use scheduler::machine::Machine;
@@ -29,7 +29,7 @@ pub(super) struct RestoredReplica {
 
 impl RestoredReplica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
-    pub fn open(partition: u32, store: Store, source: &Source) -> Result<RestoredReplica, Error> {
+    pub fn open(partition: u32, store: Store, source: &PartitionSource) -> Result<RestoredReplica, Error> {
         let mut replica = RestoredReplica::new(partition, store, source.last().1)?;
         for entry in source.entries() {
             let entry = entry?;
@@ -45,7 +45,7 @@ impl RestoredReplica {
     }
 
     /// Opens the rows of a backup without copying them, for the settings and the report.
-    pub fn read_only(partition: u32, source: &Source) -> Result<RestoredReplica, Error> {
+    pub fn read_only(partition: u32, source: &PartitionSource) -> Result<RestoredReplica, Error> {
         Ok(RestoredReplica {
             is_read_only: true,
             ..RestoredReplica::new(partition, source.open_rows()?, source.last().1)?

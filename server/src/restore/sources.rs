@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use node::cluster::partition_list;
 use node::replica::machine::RaftRows;
-use raft::restore::{Source, Survivor};
+use raft::restore::{PartitionSource, SurvivingDataDir};
 use scheduler::record::Meta;
 
 use super::Error;
@@ -17,7 +17,7 @@ pub(super) struct Sources {
     /// The name of the old cluster.
     pub cluster: String,
     /// The newest copy of each partition.
-    pub partitions: Vec<(Source, CopyInfo)>,
+    pub partitions: Vec<(PartitionSource, CopyInfo)>,
     /// The data directories stay locked while these exist.
     directories: Vec<SourceDirectory>,
 }
@@ -41,7 +41,7 @@ struct SourceDirectory {
 
 enum SourceContent {
     Backup(Manifest),
-    Survivor(Survivor),
+    Survivor(SurvivingDataDir),
 }
 
 impl Sources {
@@ -98,7 +98,7 @@ impl SourceDirectory {
         }
         let content = match report.manifest {
             Some(manifest) => SourceContent::Backup(manifest),
-            None => SourceContent::Survivor(Survivor::open(path)?),
+            None => SourceContent::Survivor(SurvivingDataDir::open(path)?),
         };
         Ok(SourceDirectory { path: path.to_owned(), content })
     }
@@ -141,10 +141,10 @@ impl SourceDirectory {
     }
 
     /// Returns its copy of a partition, unless it has none or an empty one.
-    fn partition_copy(&self, partition: u32) -> Result<Option<(Source, CopyInfo)>, Error> {
+    fn partition_copy(&self, partition: u32) -> Result<Option<(PartitionSource, CopyInfo)>, Error> {
         let source = match &self.content {
             SourceContent::Backup(_) => {
-                Some(Source::of_backup(&self.path.join(manifest::partition_folder(partition)))?)
+                Some(PartitionSource::of_backup(&self.path.join(manifest::partition_folder(partition)))?)
             }
             SourceContent::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
         };

@@ -7,7 +7,7 @@
 
 use node::cluster::shares::even_share;
 use node::replica::routing;
-use raft::restore::Target;
+use raft::restore::RestoreTarget;
 use raft::{Batch, Store};
 use scheduler::command::TopicSettings;
 use scheduler::split::{Children, Owner};
@@ -38,7 +38,7 @@ pub(super) fn new_count(requested: Option<u32>, old: u32) -> Result<u32, Error> 
 /// Replaces the old partitions with `count` new ones, and returns these in order. Each parent is deleted as soon as it
 /// is divided, so the disk holds only one of them twice.
 pub(super) fn divide(
-    target: &Target,
+    target: &RestoreTarget,
     parents: Vec<RestoredReplica>,
     count: u32,
 ) -> Result<Vec<RestoredReplica>, Error> {

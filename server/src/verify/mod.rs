@@ -188,7 +188,7 @@ impl Report {
                 None => writeln!(out, "\nharmless: {}{location}: {}", path.display(), finding.what)?,
                 Some(damage) => {
                     writeln!(out, "\nDAMAGE: {}{location}: {}", path.display(), finding.what)?;
-                    writeln!(out, "  means: {}\n  to do: {}", damage.means(), damage.remedy())?;
+                    writeln!(out, "  means: {}\n  to do: {}", damage.effect(), damage.remedy())?;
                 }
             }
         }
@@ -219,7 +219,7 @@ impl Report {
                 "offset": finding.offset,
                 "what": finding.what,
                 "damage": finding.damage.is_some(),
-                "means": finding.damage.map(raft::verify::Damage::means),
+                "means": finding.damage.map(raft::verify::Damage::effect),
                 "to_do": finding.damage.map(raft::verify::Damage::remedy),
             })
         });

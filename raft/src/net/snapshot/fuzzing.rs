@@ -18,13 +18,13 @@ fn transfer(input: &[u8]) -> bool {
     let Some(Some(Body::Begin(begin))) = frames.next() else { return false };
     let _ = wire::snapshot_meta(begin.last, begin.membership);
     let names: HashSet<&str> = begin.files.iter().map(|f| f.name.as_str()).collect();
-    if names.len() != begin.files.len() || begin.files.len() > FILES || !names.iter().all(|n| is_plain(n)) {
+    if names.len() != begin.files.len() || begin.files.len() > FILES || !names.iter().all(|n| is_safe_file_name(n)) {
         return false;
     }
     let scratch = Scratch::new("snapshot");
     let dir = scratch.path().join("incoming");
     let files = begin.files.clone();
-    let Ok((have, mut writer)) = Writer::open(dir.clone(), files.clone()) else { return false };
+    let Ok((have, mut writer)) = ChunkWriter::open(dir.clone(), files.clone()) else { return false };
     assert!(have.iter().zip(&files).all(|(have, file)| *have <= file.size), "kept more than the whole");
     let mut taken = true;
     for frame in frames {
@@ -35,7 +35,7 @@ fn transfer(input: &[u8]) -> bool {
         }
     }
     drop(writer);
-    let sealed = seal(&dir, &files).is_ok();
+    let sealed = verify_and_sync(&dir, &files).is_ok();
     for entry in fs::read_dir(&dir).expect("the directory of a transfer") {
         let path = entry.expect("an entry").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();

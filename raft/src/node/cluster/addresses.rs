@@ -13,8 +13,8 @@ use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, led};
-use crate::node::cluster::membership::{self, AGREE};
+use crate::group::{GroupInner, require_leader};
+use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
 use crate::wire;
@@ -22,27 +22,27 @@ use crate::wire::admin_request::Action;
 use crate::wire::frame::Body;
 
 /// Shortest and longest interval between checks. It doubles while no address changes.
-const SOON: Duration = Duration::from_millis(200);
-const LATER: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
 /// Timeout of an announcement to one node.
-const ANNOUNCE_WITHIN: Duration = Duration::from_millis(500);
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl NodeInner {
     /// Returns the member with its current addresses.
     pub(crate) fn current_address(&self, member: &Member) -> Member {
-        match member.node == self.me() {
+        match member.node == self.id() {
             true if self.config.announce => self.config.member.clone(),
             true => member.clone(),
-            false => self.links.addresses.of(member),
+            false => self.links.addresses.resolve(member),
         }
     }
 
     /// Records another node's announcement.
-    pub(crate) fn note_address(&self, now: Member) {
-        let node = now.node;
-        let written = self.written().into_iter().filter(|member| member.node == node);
-        self.links.addresses.record(now, written);
+    pub(crate) fn record_address(&self, current: Member) {
+        let node = current.node;
+        let stored = self.stored_members().into_iter().filter(|member| member.node == node);
+        self.links.addresses.record(current, stored);
     }
 
     /// See [`Node::readdress`](crate::Node::readdress).
@@ -51,26 +51,28 @@ impl NodeInner {
             let action = Action::Readdress(member.clone().into());
             // The member is asked first, and at its new address, so that its refusal leaves everything as it was.
             let body = Body::AdminRequest(action.clone().into());
-            match self.ask(member.node, &member.peer_endpoint, 0, body, AGREE * 3).await {
+            match self.ask(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
                 Ok(Body::AdminReply(reply)) if reply.permanent => {
                     return Err(ChangeError::Permanent(reply.reason));
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    return Err(ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)));
+                    return Err(ChangeError::no_response(member.node, &error));
                 }
             }
             // A group that needs the member's vote has no leader until its replicas know the address.
             let members = self.members();
-            futures::future::join_all(members.iter().map(|to| self.send_admin(to, 0, action.clone(), ANNOUNCE_WITHIN)))
-                .await;
-            self.everywhere(action).await
+            futures::future::join_all(
+                members.iter().map(|to| self.send_admin(to, 0, action.clone(), ANNOUNCE_TIMEOUT)),
+            )
+            .await;
+            self.send_to_all_leaders(action).await
         }
         .boxed()
     }
 
     /// Returns the members as stored in the memberships of this node's groups, without duplicates.
-    fn written(&self) -> Vec<Member> {
+    fn stored_members(&self) -> Vec<Member> {
         let mut all: Vec<Member> = Vec::new();
         for raft_metrics in self.groups.iter().filter_map(|group| group.metrics()) {
             for (_, member) in raft_metrics.membership_config.membership().nodes() {
@@ -83,20 +85,20 @@ impl NodeInner {
     }
 
     /// Announces this node's addresses at every known address of the other nodes.
-    async fn announce(&self, written: &[Member]) {
+    async fn announce(&self, stored: &[Member]) {
         let founders = self.founders.read().clone();
-        let others = written.iter().map(|member| self.current_address(member)).chain(founders);
-        let others = others.filter(|member| member.node != self.me());
+        let others = stored.iter().map(|member| self.current_address(member)).chain(founders);
+        let others = others.filter(|member| member.node != self.id());
         let mut others: Vec<_> = others.map(|member| (member.node, member.peer_endpoint)).collect();
         others.sort_unstable();
         others.dedup();
         let replies = others.iter().map(|(node, address)| {
             let action = Action::Here(self.config.member.clone().into());
-            self.ask(*node, address, 0, Body::AdminRequest(wire::AdminRequest::from(action)), ANNOUNCE_WITHIN)
+            self.ask(*node, address, 0, Body::AdminRequest(wire::AdminRequest::from(action)), ANNOUNCE_TIMEOUT)
         });
         for ((_, address), reply) in others.iter().zip(futures::future::join_all(replies).await) {
             match reply {
-                Ok(Body::AdminReply(wire::AdminReply { leader: Some(there), .. })) => self.note_address(there.into()),
+                Ok(Body::AdminReply(wire::AdminReply { leader: Some(peer), .. })) => self.record_address(peer.into()),
                 Ok(_) => {}
                 Err(error) => tracing::debug!(address, %error, "cannot announce this node's address"),
             }
@@ -106,19 +108,20 @@ impl NodeInner {
 
 /// Keeps the members' addresses up to date until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    let (mut pause, mut seen) = (SOON, 0);
+    let mut pause = CHECK_INTERVAL_MIN;
+    let mut seen_changes = 0;
     loop {
         for group in &node.groups {
-            renew(&node, group).await;
+            store_new_addresses(&node, group).await;
         }
-        let written = node.written();
-        let outdated = written.iter().any(|member| member.node == node.me() && *member != node.current_address(member));
+        let stored = node.stored_members();
+        let outdated = stored.iter().any(|member| member.node == node.id() && *member != node.current_address(member));
         if outdated {
-            node.announce(&written).await;
+            node.announce(&stored).await;
         }
         let changes = node.links.addresses.changes();
-        pause = if changes == seen { (pause * 2).min(LATER) } else { SOON };
-        seen = changes;
+        pause = if changes == seen_changes { (pause * 2).min(CHECK_INTERVAL_MAX) } else { CHECK_INTERVAL_MIN };
+        seen_changes = changes;
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             () = node.stop.cancelled() => return,
@@ -127,10 +130,10 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 /// Handles [`Action::Readdress`].
-pub(crate) async fn correct(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
+pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let own = &node.config.member;
     if member.node != own.node {
-        node.note_address(member.clone());
+        node.record_address(member.clone());
     } else if node.config.announce && member != *own {
         let Member { node, endpoint, peer_endpoint } = own;
         return Err(ChangeError::Permanent(format!(
@@ -139,15 +142,16 @@ pub(crate) async fn correct(node: &NodeInner, group: &GroupInner, member: Member
     }
     let outdated = |raft_metrics: &openraft::RaftMetrics<TypeConfig>| -> BTreeMap<u64, Member> {
         let replicas = raft_metrics.membership_config.nodes();
-        let replicas = replicas.filter(|(_, written)| written.node == member.node && **written != member);
+        let replicas = replicas.filter(|(_, stored)| stored.node == member.node && **stored != member);
         replicas.map(|(id, _)| (*id, member.clone())).collect()
     };
-    if outdated(&led(group)?.1).is_empty() {
+    if outdated(&require_leader(group)?.1).is_empty() {
         return Ok(());
     }
-    let _turn = tokio::time::timeout(AGREE, group.changing.lock()).await.map_err(|_| ChangeError::Busy)?;
+    let _guard =
+        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     membership::leave_joint(group).await?;
-    let (replica, raft_metrics) = led(group)?;
+    let (replica, raft_metrics) = require_leader(group)?;
     match outdated(&raft_metrics) {
         moved if moved.is_empty() => Ok(()),
         moved => membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await,
@@ -155,13 +159,13 @@ pub(crate) async fn correct(node: &NodeInner, group: &GroupInner, member: Member
 }
 
 /// Writes changed addresses into the group's membership, if this node leads the group.
-async fn renew(node: &NodeInner, group: &GroupInner) {
-    let Ok(_turn) = group.changing.try_lock() else { return };
-    let Ok((replica, raft_metrics)) = led(group) else { return };
+async fn store_new_addresses(node: &NodeInner, group: &GroupInner) {
+    let Ok(_guard) = group.membership_lock.try_lock() else { return };
+    let Ok((replica, raft_metrics)) = require_leader(group) else { return };
     let members = raft_metrics.membership_config.membership();
     let moved = members.nodes().map(|(id, member)| (*id, member, node.current_address(member)));
     let moved: BTreeMap<u64, Member> =
-        moved.filter(|(_, written, now)| *written != now).map(|(id, _, now)| (id, now)).collect();
+        moved.filter(|(_, stored, current)| *stored != current).map(|(id, _, current)| (id, current)).collect();
     if moved.is_empty() || members.get_joint_config().len() > 1 {
         return;
     }

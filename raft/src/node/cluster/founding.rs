@@ -20,31 +20,31 @@ use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
 use crate::replica::RunningReplica;
 use crate::status::Health;
-use crate::types::{Entry, FOUNDING, Member, Membership, TypeConfig, Vote, log_id, replica_id};
+use crate::types::{Entry, FOUNDING_SEQUENCE, Member, Membership, TypeConfig, Vote, log_id, replica_id};
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 use crate::wire::{self, AdminReply};
 
-const ASK: Duration = Duration::from_secs(1);
-const AGAIN: Duration = Duration::from_millis(50);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How long the initializing node waits for the other replicas. Without them, the group starts one or two election
 /// timeouts later.
-const GATHER: Duration = Duration::from_secs(5);
+const VOTERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The initial members and each partition's voters, all sorted by id.
-struct Layout {
+struct BootstrapLayout {
     members: Vec<Member>,
     voters: Vec<Vec<u64>>,
 }
 
-impl Layout {
+impl BootstrapLayout {
     fn has_replica(&self, partition: u32, node: u64) -> bool {
         partition == 0 || self.voters[partition as usize].contains(&node)
     }
 
     /// Returns the node that initializes each group, which becomes its first leader.
-    fn starters(&self) -> Vec<u64> {
+    fn first_leaders(&self) -> Vec<u64> {
         if spread::is_nested(&self.voters) {
             self.voters.iter().enumerate().map(|(partition, voters)| voters[partition % voters.len()]).collect()
         } else {
@@ -60,14 +60,14 @@ impl Layout {
 }
 
 /// Creates and initializes the groups that do not exist yet. Without `voters`, every member votes in every partition.
-pub(crate) async fn found(
+pub(crate) async fn bootstrap(
     node: &Arc<NodeInner>,
     members: &[Member],
     voters: Option<Vec<Vec<u64>>>,
 ) -> Result<(), Error> {
     node.check_conflict()?;
     let remember_founders = || *node.founders.write() = members.to_vec();
-    let layout = match check(node, members).and_then(|members| check_voters(node, members, voters)) {
+    let layout = match check_members(node, members).and_then(|members| check_voters(node, members, voters)) {
         Ok(layout) => layout,
         // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
         Err(_) if is_founded(node).await => {
@@ -78,16 +78,17 @@ pub(crate) async fn found(
     };
     remember_founders();
     *node.layout.lock() = Some(layout.digest());
-    let me = node.me();
-    let mut missing = missing(node)?;
+    let me = node.id();
+    let mut missing = groups_never_created(node)?;
     if missing.len() == node.groups.len() {
-        node.shared.check_files(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
-        let waited = tokio::time::Instant::now() + node.config.founder_wait;
-        let known = remember(node, &layout.members).await?;
-        agree(node, &layout).await?;
+        node.store_resources
+            .check_file_limit(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
+        let wait_until = tokio::time::Instant::now() + node.config.founder_wait;
+        let reported_ids = check_no_earlier_contact(node, &layout.members).await?;
+        check_same_layout(node, &layout).await?;
         // A cluster that has grown beyond the initial members can only be found by its calls.
-        node.stop.run_until_cancelled(tokio::time::sleep_until(waited)).await.ok_or_else(shutting_down)?;
-        let id = choose_id(node, &layout.members[0], &known).await?;
+        node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
+        let id = choose_id(node, &layout.members[0], &reported_ids).await?;
         node.check_conflict()?;
         node.cluster_id.set(id, true)?;
     }
@@ -95,14 +96,14 @@ pub(crate) async fn found(
         missing.rotate_left(1);
         for group in missing {
             if layout.has_replica(group.partition, me) && group.health() == Health::Vacant {
-                node.create(group, replica_id(me, FOUNDING), 0).await?;
+                node.create(group, replica_id(me, FOUNDING_SEQUENCE), 0).await?;
             }
         }
     }
     node.cluster_id.is_founding.store(false, Ordering::SeqCst);
-    for (group, starter) in node.groups.iter().zip(layout.starters()) {
-        if starter == me {
-            start(node, group, &layout).await?;
+    for (group, first_leader) in node.groups.iter().zip(layout.first_leaders()) {
+        if first_leader == me {
+            initialize_group(node, group, &layout).await?;
         }
     }
     Ok(())
@@ -112,18 +113,18 @@ pub(crate) async fn found(
 pub(crate) fn check_founder(node: Arc<NodeInner>, members: Vec<Member>) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
         node.check_conflict()?;
-        if missing(&node)?.len() == node.groups.len() {
-            remember(&node, &check(&node, &members)?).await?;
+        if groups_never_created(&node)?.len() == node.groups.len() {
+            check_no_earlier_contact(&node, &check_members(&node, &members)?).await?;
         }
         Ok(())
     })
 }
 
 /// Returns the groups that never had a replica here. A deleted replica leaves its `CURRENT` file.
-fn missing(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error> {
+fn groups_never_created(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error> {
     let mut missing = Vec::new();
     for group in &node.groups {
-        if node.place(group.partition).read()?.is_none() {
+        if node.group_dir(group.partition).read()?.is_none() {
             missing.push(group);
         }
     }
@@ -133,17 +134,22 @@ fn missing(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error> {
 /// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a core that
 /// has just started.
 async fn is_founded(node: &NodeInner) -> bool {
-    let (first, until) = (&node.groups[0], Instant::now() + ASK);
+    let first = &node.groups[0];
+    let until = Instant::now() + REQUEST_TIMEOUT;
     while first.health() != Health::Vacant && Instant::now() < until {
         if first.replica().is_err() || first.membership().is_some() {
             return true;
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     false
 }
 
-fn check_voters(node: &NodeInner, members: Vec<Member>, voters: Option<Vec<Vec<u64>>>) -> Result<Layout, Error> {
+fn check_voters(
+    node: &NodeInner,
+    members: Vec<Member>,
+    voters: Option<Vec<Vec<u64>>>,
+) -> Result<BootstrapLayout, Error> {
     let refuse = |reason: String| Err(Error::Config { field: "voters", reason });
     let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
     let mut voters = voters.unwrap_or_else(|| vec![ids.clone(); node.groups.len()]);
@@ -157,13 +163,14 @@ fn check_voters(node: &NodeInner, members: Vec<Member>, voters: Option<Vec<Vec<u
             return refuse(format!("partition {partition} has {nodes:?}, but needs different members of {ids:?}"));
         }
     }
-    Ok(Layout { members, voters })
+    Ok(BootstrapLayout { members, voters })
 }
 
-fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
+/// Validates the list of initial members, and returns it sorted by id.
+fn check_members(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
     let refuse = |reason: String| Err(Error::Config { field: "members", reason });
-    let ids: BTreeSet<u64> = members.iter().map(|m| m.node).collect();
-    let addresses: BTreeSet<&str> = members.iter().map(|m| m.peer_endpoint.as_str()).collect();
+    let ids: BTreeSet<u64> = members.iter().map(|member| member.node).collect();
+    let addresses: BTreeSet<&str> = members.iter().map(|member| member.peer_endpoint.as_str()).collect();
     if ids.len() != members.len() || addresses.len() != members.len() {
         return refuse("two of the members have the same id or the same peer address".into());
     }
@@ -171,7 +178,7 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
         return refuse(format!("this node ({}) is not in the list with the same id and addresses", node.config.member));
     }
     let mut members = members.to_vec();
-    members.sort_by_key(|m| m.node);
+    members.sort_by_key(|member| member.node);
     Ok(members)
 }
 
@@ -179,13 +186,13 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
 /// means that the node lost its data and its votes. Returns the cluster id that each member has reported.
 ///
 /// From now on, a call from any other node that counts this one as a member stops it too.
-async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Option<u64>>, Error> {
-    let me = node.me();
+async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Option<u64>>, Error> {
+    let me = node.id();
     *node.founders.write() = members.to_vec();
     node.cluster_id.is_founding.store(true, Ordering::SeqCst);
-    let asked = members.iter().filter(|m| m.node != me).map(|member| async move {
-        let reply = ask(node, member, Action::Heard(replica_id(me, FOUNDING))).await?;
-        match reply.result == i32::from(Kind::No) {
+    let asked = members.iter().filter(|member| member.node != me).map(|member| async move {
+        let reply = ask_until_answered(node, member, Action::Heard(replica_id(me, FOUNDING_SEQUENCE))).await?;
+        match reply.has_result(Kind::No) {
             true => Ok(reply.cluster_id),
             false => Err(Error::Amnesia { node: me, peer: member.node }),
         }
@@ -193,26 +200,27 @@ async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Optio
     try_join_all(asked).await
 }
 
-/// Returns the id of the cluster, which the `first` member chooses. `known` are the ids that the others have reported.
-/// Returns 0 if a member is choosing one already; the cluster then gets its id by agreement.
-async fn choose_id(node: &Arc<NodeInner>, first: &Member, known: &[Option<u64>]) -> Result<u64, Error> {
-    if let Some(id) = known.iter().flatten().find(|id| **id != 0) {
+/// Returns the id of the cluster, which the `first` member chooses. `reported_ids` are the ids that the others have
+/// reported. Returns 0 if a member is choosing one already; the cluster then gets its id by agreement.
+async fn choose_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option<u64>]) -> Result<u64, Error> {
+    if let Some(id) = reported_ids.iter().flatten().find(|id| **id != 0) {
         return Ok(*id);
     }
-    if first.node == node.me() {
+    if first.node == node.id() {
         return Ok(match node.cluster_id.get() {
-            0 if !known.contains(&None) => cluster_id::random(),
+            0 if !reported_ids.contains(&None) => cluster_id::random(),
             // An interrupted bootstrap may have told this id to another member.
             stored => stored,
         });
     }
     loop {
-        let reply = ask(node, first, Action::HasReplica(replica_id(first.node, FOUNDING))).await?;
+        let reply =
+            ask_until_answered(node, first, Action::HasReplica(replica_id(first.node, FOUNDING_SEQUENCE))).await?;
         let id = reply.cluster_id.unwrap_or(0);
-        if id != 0 || reply.result == i32::from(Kind::Ok) {
+        if id != 0 || reply.has_result(Kind::Ok) {
             return Ok(id);
         }
-        node.stop.run_until_cancelled(tokio::time::sleep(AGAIN / 5)).await.ok_or_else(shutting_down)?;
+        node.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY / 5)).await.ok_or_else(shutting_down)?;
     }
 }
 
@@ -222,11 +230,11 @@ fn shutting_down() -> Error {
 
 /// Checks that every other member bootstraps the same layout. Nodes that disagree, or new nodes that take themselves
 /// for initial members of an existing cluster, could form two groups for one partition.
-async fn agree(node: &Arc<NodeInner>, layout: &Layout) -> Result<(), Error> {
-    let ours = wire::Bootstrap { replica: replica_id(node.me(), FOUNDING), layout: layout.digest() };
-    for member in layout.members.iter().filter(|m| m.node != node.me()) {
-        let reply = ask(node, member, Action::Bootstrap(ours)).await?;
-        if reply.result != i32::from(Kind::Ok) {
+async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> Result<(), Error> {
+    let ours = wire::Bootstrap { replica: replica_id(node.id(), FOUNDING_SEQUENCE), layout: layout.digest() };
+    for member in layout.members.iter().filter(|member| member.node != node.id()) {
+        let reply = ask_until_answered(node, member, Action::Bootstrap(ours)).await?;
+        if !reply.has_result(Kind::Ok) {
             return Err(Error::Config { field: "members", reason: format!("node {} {}", member.node, reply.reason) });
         }
     }
@@ -234,7 +242,7 @@ async fn agree(node: &Arc<NodeInner>, layout: &Layout) -> Result<(), Error> {
 }
 
 /// Handles [`Action::Bootstrap`].
-pub(crate) fn compare(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
+pub(crate) fn check_peer_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
     let is_founder = node.groups[0].membership().map(|membership| membership.get_node(&theirs.replica).is_some());
     let ours = *node.layout.lock();
     let reason = match (is_founder, ours) {
@@ -249,24 +257,25 @@ pub(crate) fn compare(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), C
 }
 
 /// Repeats a request until the member can answer it.
-async fn ask(node: &Arc<NodeInner>, member: &Member, action: Action) -> Result<AdminReply, Error> {
+async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Action) -> Result<AdminReply, Error> {
     let mut warned = false;
     loop {
-        let error = match node.send_admin(member, 0, action.clone(), ASK).await {
-            Ok(reply) if reply.result == i32::from(Kind::Busy) => "it has not begun to bootstrap".to_owned(),
+        let error = match node.send_admin(member, 0, action.clone(), REQUEST_TIMEOUT).await {
+            Ok(reply) if reply.has_result(Kind::Busy) => "it has not begun to bootstrap".to_owned(),
             Ok(reply) => return Ok(reply),
             Err(error) => error.to_string(),
         };
         if !std::mem::replace(&mut warned, true) {
             tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
         }
-        node.stop.run_until_cancelled(tokio::time::sleep(AGAIN)).await.ok_or_else(shutting_down)?;
+        node.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await.ok_or_else(shutting_down)?;
     }
 }
 
-async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Result<(), Error> {
-    let founding = |node: u64| replica_id(node, FOUNDING);
-    let Some(replica) = group.replica().ok().filter(|replica| replica.id == founding(node.me())) else {
+/// Writes a group's first membership, after waiting a while for its other voters. Does nothing if it has one.
+async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &BootstrapLayout) -> Result<(), Error> {
+    let founding = |node: u64| replica_id(node, FOUNDING_SEQUENCE);
+    let Some(replica) = group.replica().ok().filter(|replica| replica.id == founding(node.id())) else {
         // The replica is halted, removed or replaced, so there is nothing to start.
         return Ok(());
     };
@@ -281,14 +290,14 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     if is_initialized.await.map_err(|e| fatal(&e))?.map_err(|e| fatal(&e))? {
         return Ok(());
     }
-    let gathered = Instant::now() + GATHER;
+    let deadline = Instant::now() + VOTERS_TIMEOUT;
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
-        while Instant::now() < gathered {
-            let ready = node.send_admin(member, group.partition, Action::MayLead(true), ASK).await;
-            if ready.is_ok_and(|reply| reply.result == i32::from(Kind::Ok)) {
+        while Instant::now() < deadline {
+            let ready = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
+            if ready.is_ok_and(|reply| reply.has_result(Kind::Ok)) {
                 break;
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
     let members = layout.members.iter().filter(|member| layout.has_replica(group.partition, member.node));
@@ -296,7 +305,7 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     if members.len() > voters.len() {
         let voters = voters.iter().copied().map(founding).collect();
         let membership = Membership::new(vec![voters], members).map_err(|e| fatal(&e))?;
-        return replica.gate.call(start_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
+        return replica.gate.call(initialize_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
     }
     match replica.gate.call(replica.raft.initialize(members)).await {
         Ok(()) => {
@@ -309,10 +318,14 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     }
 }
 
-/// Does what openraft's `initialize` does, which accepts only voters: it writes the first entry, and starts an election.
+/// Does what openraft's `initialize` does, which accepts only voters: it writes the first entry, and starts an
+/// election.
 ///
 /// The entry comes from a leader of term 0 that does not exist, so a replica that has met a real one rejects it.
-async fn start_with_learners(replica: &RunningReplica, membership: Membership) -> Result<(), RaftError<TypeConfig>> {
+async fn initialize_with_learners(
+    replica: &RunningReplica,
+    membership: Membership,
+) -> Result<(), RaftError<TypeConfig>> {
     let entries = vec![Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership) }];
     let first =
         AppendEntriesRequest { vote: Vote::new_committed(0, 0), prev_log_id: None, entries, leader_commit: None };

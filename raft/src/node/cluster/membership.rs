@@ -10,7 +10,7 @@ use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
 use crate::error::{ChangeError, ReadError};
 use crate::group::transfer::transfer;
-use crate::group::{GroupInner, is_alive, led};
+use crate::group::{GroupInner, is_alive, require_leader};
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
@@ -20,10 +20,10 @@ use crate::wire::admin_request::Action;
 use crate::{crash, metrics, wire};
 
 /// Timeout for committing one membership entry.
-pub(crate) const AGREE: Duration = Duration::from_secs(10);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Confirms with a majority that this node leads the group.
-pub(crate) async fn confirm(group: &GroupInner) -> Result<(), ChangeError> {
+pub(crate) async fn confirm_leadership(group: &GroupInner) -> Result<(), ChangeError> {
     group.read_barrier().await.map(drop).map_err(|error| match error {
         ReadError::NotLeader { leader } => ChangeError::NotLeader { leader },
         ReadError::NoQuorum | ReadError::Unavailable { .. } | ReadError::ShuttingDown => {
@@ -32,7 +32,9 @@ pub(crate) async fn confirm(group: &GroupInner) -> Result<(), ChangeError> {
     })
 }
 
-fn changed<T>(outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> Result<T, ChangeError> {
+fn map_write_error<T>(
+    outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>,
+) -> Result<T, ChangeError> {
     outcome.map_err(|e| match e {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ChangeError::NotLeader { leader: forward.leader_node.map(Leader::from) }
@@ -49,7 +51,7 @@ fn changed<T>(outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConf
     })
 }
 
-async fn in_time<T>(what: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, ChangeError> {
+async fn with_timeout<T>(what: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, ChangeError> {
     tokio::time::timeout(limit, work)
         .await
         .map_err(|_| ChangeError::TimedOut(format!("{what} took more than {limit:?}")))
@@ -64,17 +66,22 @@ pub(crate) async fn change(
     change_keeping(replica, raft_metrics, members, false).await
 }
 
-/// Like [`change`]. With `keep`, the replicas that lose their vote stay as learners.
+/// Like [`change`]. With `keeps_learners`, the replicas that lose their vote stay as learners.
 pub(crate) async fn change_keeping(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
-    keep: bool,
+    keeps_learners: bool,
 ) -> Result<(), ChangeError> {
-    let guard = Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
-    let wait = replica.raft.wait(Some(AGREE));
+    let precondition =
+        Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
+    let wait = replica.raft.wait(Some(COMMIT_TIMEOUT));
     let change = async {
-        let mut change = std::pin::pin!(replica.gate.call(replica.raft.change_membership_if(members, keep, [guard])));
+        let mut change = std::pin::pin!(replica.gate.call(replica.raft.change_membership_if(
+            members,
+            keeps_learners,
+            [precondition]
+        )));
         if crash::is_armed("move-joint") {
             // openraft leaves the joint state only when `change` is polled again.
             let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");
@@ -86,18 +93,22 @@ pub(crate) async fn change_keeping(
         }
         change.await
     };
-    let at = Some(changed(in_time("committing the membership change", AGREE, change).await?)?.log_id);
+    let change_id =
+        Some(map_write_error(with_timeout("committing the membership change", COMMIT_TIMEOUT, change).await?)?.log_id);
     // The next step is planned from the metrics.
-    let _ = wait.metrics(|m| *m.membership_config.log_id() >= at, "the new membership").await;
+    let _ = wait.metrics(|m| *m.membership_config.log_id() >= change_id, "the new membership").await;
     Ok(())
 }
 
 /// Returns the id of the member's replica, if it has one. Fails if that node is a member at another address.
-pub(crate) fn find(raft_metrics: &RaftMetrics<TypeConfig>, member: &Member) -> Result<Option<u64>, ChangeError> {
-    match raft_metrics.membership_config.nodes().find(|(_, known)| known.node == member.node) {
-        Some((_, known)) if known.peer_endpoint != member.peer_endpoint => Err(ChangeError::Refused(format!(
+pub(crate) fn find_replica(
+    raft_metrics: &RaftMetrics<TypeConfig>,
+    member: &Member,
+) -> Result<Option<u64>, ChangeError> {
+    match raft_metrics.membership_config.nodes().find(|(_, listed)| listed.node == member.node) {
+        Some((_, listed)) if listed.peer_endpoint != member.peer_endpoint => Err(ChangeError::Refused(format!(
             "node {} is already a member at {}; remove it before adding it at {}",
-            member.node, known.peer_endpoint, member.peer_endpoint
+            member.node, listed.peer_endpoint, member.peer_endpoint
         ))),
         found => Ok(found.map(|(id, _)| *id)),
     }
@@ -105,23 +116,23 @@ pub(crate) fn find(raft_metrics: &RaftMetrics<TypeConfig>, member: &Member) -> R
 
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
 pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
-    let _turn = group.changing.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (_, raft_metrics) = led(group)?;
+    let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+    let (_, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
-    let id = match find(&raft_metrics, &member)? {
+    let id = match find_replica(&raft_metrics, &member)? {
         Some(id) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
         Some(id) => id,
         None => {
             // Override any announcement from an earlier membership of this node.
-            node.note_address(member.clone());
+            node.record_address(member.clone());
             add_learner(node, group, &member).await?
         }
     };
     super::moves::catch_up(node, group, &member, id).await?;
-    let (replica, raft_metrics) = led(group)?;
+    let (replica, raft_metrics) = require_leader(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
     Ok(())
@@ -137,43 +148,46 @@ pub(crate) async fn add_learner(
     group: &GroupInner,
     member: &Member,
 ) -> Result<u64, ChangeError> {
-    let _turn = group.admitting.lock().await;
-    let (replica, raft_metrics) = led(group)?;
+    let _guard = group.admission_lock.lock().await;
+    let (replica, raft_metrics) = require_leader(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
     let create = wire::AdminRequest { term: raft_metrics.current_term, ..Action::Create(id).into() };
-    let reply = node.send_admin(member, group.partition, create, AGREE).await;
-    let reply =
-        reply.map_err(|error| ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)))?;
-    admin::outcome(Ok(reply))?;
+    let reply = node.send_admin(member, group.partition, create, COMMIT_TIMEOUT).await;
+    let reply = reply.map_err(|error| ChangeError::no_response(member.node, &error))?;
+    admin::into_result(Ok(reply))?;
     crash::step("move-created").await;
     change(&replica, &raft_metrics, ChangeMembers::AddNodes([(id, member.clone())].into())).await?;
     Ok(id)
 }
 
 /// Removes a node from the group, which this node must lead. Succeeds if the node is not a member.
-pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone: u64) -> Result<(), ChangeError> {
-    let _turn = group.changing.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, raft_metrics) = led(group)?;
+pub(crate) async fn remove(
+    node: &Arc<NodeInner>,
+    group: &Arc<GroupInner>,
+    leaving_node: u64,
+) -> Result<(), ChangeError> {
+    let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+    let (replica, raft_metrics) = require_leader(group)?;
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
-    let leaving = membership.nodes().filter(|(id, _)| node_of(**id) == gone);
+    let leaving = membership.nodes().filter(|(id, _)| node_of(**id) == leaving_node);
     let leaving: Vec<(u64, Member)> = leaving.map(|(id, m)| (*id, m.clone())).collect();
     let ids: BTreeSet<u64> = leaving.iter().map(|(id, _)| *id).collect();
     if ids.is_empty() {
         return Ok(());
     }
-    let left: BTreeSet<u64> = membership.voter_ids().filter(|v| !ids.contains(v)).collect();
-    if left.is_empty() {
+    let remaining_voters: BTreeSet<u64> = membership.voter_ids().filter(|voter| !ids.contains(voter)).collect();
+    if remaining_voters.is_empty() {
         return Err(ChangeError::Refused("it is the last voter".into()));
     }
-    let alive = left.iter().filter(|id| is_alive(group, &raft_metrics, **id)).count();
-    if alive * 2 <= left.len() {
+    let alive = remaining_voters.iter().filter(|id| is_alive(group, &raft_metrics, **id)).count();
+    if alive * 2 <= remaining_voters.len() {
         return Err(ChangeError::Refused(format!(
             "only {alive} of the {} remaining voters respond, which is not a majority",
-            left.len()
+            remaining_voters.len()
         )));
     }
     if ids.contains(&raft_metrics.id) {
@@ -184,16 +198,17 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
         transfer(group, target.node).await?;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(target)) });
     }
-    let voters: BTreeSet<u64> = membership.voter_ids().filter(|v| ids.contains(v)).collect();
+    let voters: BTreeSet<u64> = membership.voter_ids().filter(|voter| ids.contains(voter)).collect();
     let members = if voters.is_empty() { ChangeMembers::RemoveNodes(ids) } else { ChangeMembers::RemoveVoters(voters) };
     change(&replica, &raft_metrics, members).await?;
-    tracing::info!(partition = group.partition, node = gone, "a node was removed");
-    metrics::follower_removed(group.partition, gone);
+    tracing::info!(partition = group.partition, node = leaving_node, "a node was removed");
+    metrics::follower_removed(group.partition, leaving_node);
     for (id, member) in leaving {
         // Best effort: the group rejects a removed replica even if it misses this request.
-        let (node_, partition) = (node.clone(), group.partition);
+        let sender = node.clone();
+        let partition = group.partition;
         node.tasks.spawn(async move {
-            let reply = node_.send_admin(&member, partition, Action::Destroy(id), AGREE).await;
+            let reply = sender.send_admin(&member, partition, Action::Destroy(id), COMMIT_TIMEOUT).await;
             if let Err(error) = reply {
                 tracing::warn!(partition, node = member.node, %error, "cannot notify a removed node");
             }
@@ -204,7 +219,7 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
 
 /// Finishes a membership change that an earlier leader left in the joint state, unless another change is running.
 pub(crate) async fn finish_joint(group: &GroupInner) {
-    let Ok(_turn) = group.changing.try_lock() else { return };
+    let Ok(_guard) = group.membership_lock.try_lock() else { return };
     match leave_joint(group).await {
         Ok(()) | Err(ChangeError::Busy | ChangeError::NotLeader { .. }) => {}
         Err(error) => {
@@ -213,9 +228,9 @@ pub(crate) async fn finish_joint(group: &GroupInner) {
     }
 }
 
-/// Leaves the joint state, if the group is in it. The caller holds `changing`.
+/// Leaves the joint state, if the group is in it. The caller holds `membership_lock`.
 pub(crate) async fn leave_joint(group: &GroupInner) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = led(group)?;
+    let (replica, raft_metrics) = require_leader(group)?;
     let effective = &raft_metrics.membership_config;
     let [_, last] = effective.membership().get_joint_config().as_slice() else { return Ok(()) };
     if effective.log_id() != raft_metrics.committed_membership_config.log_id() {

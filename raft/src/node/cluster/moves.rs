@@ -14,10 +14,10 @@ use openraft::{ChangeMembers, RaftMetrics};
 use tokio::sync::MutexGuard;
 
 use crate::error::ChangeError;
-use crate::group::transfer::{ready, transfer};
-use crate::group::{GroupInner, is_alive, led};
+use crate::group::transfer::{transfer, transfer_candidates};
+use crate::group::{GroupInner, is_alive, require_leader};
 use crate::node::admin;
-use crate::node::cluster::membership::{self, AGREE};
+use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
 use crate::types::{Leader, Member, TypeConfig, has_caught_up, leads, node_of};
@@ -26,13 +26,13 @@ use crate::wire::admin_request::Action;
 use crate::{crash, metrics, wire};
 
 /// Timeout of a small request, and the interval at which the leader checks that a new replica still exists.
-const ASK: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long one request waits for a new replica. The copy continues after that, and so does a repeated request.
-const CATCH_UP: Duration = Duration::from_secs(600);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long a node may take to delete a stale replica that is in the way of a new one.
-const CLEAN_UP: Duration = Duration::from_secs(5);
+const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeInner {
     /// See [`Node::place`](crate::Node::place).
@@ -49,7 +49,7 @@ impl NodeInner {
             for voter in voters {
                 members.push(self.await_member(*voter).await?.into());
             }
-            self.at_leader(partition, Action::Place(wire::Members { members })).await
+            self.send_to_leader(partition, Action::Place(wire::Members { members })).await
         }
         .boxed()
     }
@@ -58,7 +58,7 @@ impl NodeInner {
     pub(crate) fn join(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let node = member.node;
-            self.at_leader(0, Action::Join(member.into())).await?;
+            self.send_to_leader(0, Action::Join(member.into())).await?;
             // Let the caller see the new member, unless this node lags.
             let _ = self.await_member(node).await;
             Ok(())
@@ -68,11 +68,11 @@ impl NodeInner {
 
     /// Returns a member. Waits briefly, because this node may not have the entry that added it yet.
     async fn await_member(&self, node: u64) -> Result<Member, ChangeError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             match self.members().into_iter().find(|member| member.node == node) {
                 Some(member) => return Ok(member),
-                None if begun.elapsed() >= self.config.timing.election_max => {
+                None if started_at.elapsed() >= self.config.timing.election_max => {
                     return Err(ChangeError::UnknownNode(node));
                 }
                 None => tokio::time::sleep(self.config.timing.heartbeat / 10).await,
@@ -83,12 +83,12 @@ impl NodeInner {
 
 /// Makes `member` a learner of the group, which this node must lead, and waits until it has caught up.
 pub(crate) async fn join(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
-    let _turn = take_turn(group).await?;
-    if membership::find(&led(group)?.1, &member)?.is_none() {
+    let _guard = begin_change(group).await?;
+    if membership::find_replica(&require_leader(group)?.1, &member)?.is_none() {
         // Override any announcement from an earlier membership of this node.
-        node.note_address(member.clone());
+        node.record_address(member.clone());
     }
-    let id = admit(node, group, &member, Duration::ZERO).await?;
+    let id = ensure_replica(node, group, &member, Duration::ZERO).await?;
     catch_up(node, group, &member, id).await
 }
 
@@ -96,22 +96,22 @@ pub(crate) async fn join(node: &Arc<NodeInner>, group: &GroupInner, member: Memb
 ///
 /// If this node is not among them, the result is [`ChangeError::NotLeader`] with the leader that must continue.
 pub(crate) async fn place(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member]) -> Result<(), ChangeError> {
-    let _turn = take_turn(group).await?;
+    let _guard = begin_change(group).await?;
     if group.partition != 0 {
-        let (_, raft_metrics) = led(group)?;
+        let (_, raft_metrics) = require_leader(group)?;
         let learners = raft_metrics.membership_config.membership().learner_ids();
         let unwanted: BTreeSet<u64> =
             learners.filter(|id| wanted.iter().all(|member| member.node != node_of(*id))).collect();
         if !unwanted.is_empty() {
-            change(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
+            change_and_delete(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
         }
     }
     let mut replicas = Vec::new();
     for member in wanted {
-        replicas.push((member, admit(node, group, member, CLEAN_UP).await?));
+        replicas.push((member, ensure_replica(node, group, member, CLEAN_UP_TIMEOUT).await?));
     }
     let voters: BTreeSet<u64> = replicas.iter().map(|(_, id)| *id).collect();
-    let before: BTreeSet<u64> = led(group)?.1.membership_config.voter_ids().collect();
+    let before: BTreeSet<u64> = require_leader(group)?.1.membership_config.voter_ids().collect();
     if before == voters {
         return Ok(());
     }
@@ -126,37 +126,38 @@ pub(crate) async fn place(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[M
         if alive.is_disjoint(&before) {
             // Only a voter can lead, and no present one stays.
             let with_me = voters.iter().copied().chain([me]).collect();
-            change(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
+            change_and_delete(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
         }
         let successor = hand_over(node, group, wanted).await?;
         crash::step("move-transferred").await;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(successor)) });
     }
-    change(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
+    change_and_delete(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
     let nodes: Vec<u64> = wanted.iter().map(|member| member.node).collect();
     tracing::info!(partition = group.partition, voters = ?nodes, "moved a partition");
     Ok(())
 }
 
 /// Waits until no other change runs, confirms the leadership, and finishes a change that was left half done.
-async fn take_turn(group: &GroupInner) -> Result<MutexGuard<'_, ()>, ChangeError> {
-    led(group)?;
-    let turn = tokio::time::timeout(AGREE, group.changing.lock()).await.map_err(|_| ChangeError::Busy)?;
+async fn begin_change(group: &GroupInner) -> Result<MutexGuard<'_, ()>, ChangeError> {
+    require_leader(group)?;
+    let guard =
+        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     // A deposed leader must not create replicas: they would replace those that its successor has added.
-    membership::confirm(group).await?;
+    membership::confirm_leadership(group).await?;
     membership::leave_joint(group).await?;
-    Ok(turn)
+    Ok(guard)
 }
 
 /// Returns the id of the member's replica, after adding one as a learner if there is none. Retries a rejected creation
-/// for `patience`.
-async fn admit(
+/// for `retry_period`.
+async fn ensure_replica(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     member: &Member,
-    patience: Duration,
+    retry_period: Duration,
 ) -> Result<u64, ChangeError> {
-    let (_, raft_metrics) = led(group)?;
+    let (_, raft_metrics) = require_leader(group)?;
     let membership = &raft_metrics.membership_config;
     let present = membership.nodes().map(|(id, _)| *id).find(|id| node_of(*id) == member.node);
     if let Some(id) = present {
@@ -164,12 +165,12 @@ async fn admit(
             return Ok(id);
         }
         // The learner has halted or lost its data.
-        change(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+        change_and_delete(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match membership::add_learner(node, group, member).await {
-            Err(ChangeError::Refused(_)) if begun.elapsed() < patience => {}
+            Err(ChangeError::Refused(_)) if started_at.elapsed() < retry_period => {}
             outcome => return outcome,
         }
         tokio::time::sleep(group.timing.heartbeat * 2).await;
@@ -181,10 +182,10 @@ fn is_voter(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
 }
 
 async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member, id: u64) -> Result<bool, ChangeError> {
-    match node.send_admin(member, group.partition, Action::HasReplica(id), ASK).await {
-        Ok(reply) if reply.result == i32::from(Kind::No) => Ok(false),
-        Ok(reply) => admin::outcome(Ok(reply)).map(|()| true),
-        Err(error) => Err(ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node))),
+    match node.send_admin(member, group.partition, Action::HasReplica(id), REQUEST_TIMEOUT).await {
+        Ok(reply) if reply.has_result(Kind::No) => Ok(false),
+        Ok(reply) => admin::into_result(Ok(reply)).map(|()| true),
+        Err(error) => Err(ChangeError::no_response(member.node, &error)),
     }
 }
 
@@ -197,49 +198,53 @@ pub(crate) async fn catch_up(
     member: &Member,
     id: u64,
 ) -> Result<(), ChangeError> {
-    let (begun, mut responded) = (Instant::now(), Instant::now());
-    led(group)?.0.copies.retry(id);
-    let is_done = |m: &RaftMetrics<TypeConfig>| is_voter(m, id) || (has_caught_up(m, id) && is_alive(group, m, id));
+    let started_at = Instant::now();
+    let mut responded_at = Instant::now();
+    require_leader(group)?.0.copies.retry(id);
+    let is_done = |latest: &RaftMetrics<TypeConfig>| {
+        is_voter(latest, id) || (has_caught_up(latest, id) && is_alive(group, latest, id))
+    };
     loop {
-        let (replica, raft_metrics) = led(group)?;
+        let (replica, raft_metrics) = require_leader(group)?;
         if is_done(&raft_metrics) {
             return Ok(());
         }
-        let wait = replica.raft.wait(Some(ASK));
-        if wait.metrics(|m| !leads(m) || is_done(m), "a learner catches up").await.is_ok() {
-            return led(group).map(drop);
+        let wait = replica.raft.wait(Some(REQUEST_TIMEOUT));
+        if wait.metrics(|latest| !leads(latest) || is_done(latest), "a learner catches up").await.is_ok() {
+            return require_leader(group).map(drop);
         }
-        let of = format!("the new replica of partition {} on node {}", group.partition, member.node);
+        let subject = format!("the new replica of partition {} on node {}", group.partition, member.node);
         if let Some(reason) = replica.copies.failure(id) {
             if group.partition != 0 {
-                change(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+                change_and_delete(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
             }
-            return Err(ChangeError::Permanent(format!("{of} cannot be filled: {reason}")));
+            return Err(ChangeError::Permanent(format!("{subject} cannot be filled: {reason}")));
         }
         match has_replica(node, group, member, id).await {
-            Ok(true) => responded = Instant::now(),
-            Ok(false) => return Err(ChangeError::Permanent(format!("{of} has halted or is gone"))),
-            Err(_) if responded.elapsed() < AGREE => {}
-            Err(_) => return Err(ChangeError::TimedOut(format!("{of} has not responded for {AGREE:?}"))),
+            Ok(true) => responded_at = Instant::now(),
+            Ok(false) => return Err(ChangeError::Permanent(format!("{subject} has halted or is gone"))),
+            Err(_) if responded_at.elapsed() < COMMIT_TIMEOUT => {}
+            Err(_) => return Err(ChangeError::TimedOut(format!("{subject} has not responded for {COMMIT_TIMEOUT:?}"))),
         }
-        if begun.elapsed() >= CATCH_UP {
-            return Err(ChangeError::TimedOut(format!("{of} is still being copied after {CATCH_UP:?}")));
+        if started_at.elapsed() >= CATCH_UP_TIMEOUT {
+            return Err(ChangeError::TimedOut(format!("{subject} is still being copied after {CATCH_UP_TIMEOUT:?}")));
         }
     }
 }
 
 /// Returns this leader's id and those of `voters` that respond. Fails if they are not a majority.
 async fn alive_majority(group: &GroupInner, voters: &BTreeSet<u64>) -> Result<(u64, BTreeSet<u64>), ChangeError> {
-    let alive = |m: &RaftMetrics<TypeConfig>| -> BTreeSet<u64> {
-        voters.iter().copied().filter(|id| is_alive(group, m, *id)).collect()
+    let alive = |latest: &RaftMetrics<TypeConfig>| -> BTreeSet<u64> {
+        voters.iter().copied().filter(|id| is_alive(group, latest, *id)).collect()
     };
     // A new leader has not had a reply from every follower yet.
-    let (replica, _) = led(group)?;
+    let (replica, _) = require_leader(group)?;
     let wait = replica.raft.wait(Some(group.timing.election_max));
-    let _ = wait.metrics(|m| alive(m).len() == voters.len(), "the voters respond").await;
-    let alive = alive(&led(group)?.1);
+    let _ = wait.metrics(|latest| alive(latest).len() == voters.len(), "the voters respond").await;
+    let alive = alive(&require_leader(group)?.1);
     if alive.len() * 2 <= voters.len() {
-        let (alive, all) = (alive.len(), voters.len());
+        let alive = alive.len();
+        let all = voters.len();
         return Err(ChangeError::Refused(format!("only {alive} of the {all} voters respond, which is not a majority")));
     }
     Ok((replica.id, alive))
@@ -247,11 +252,11 @@ async fn alive_majority(group: &GroupInner, voters: &BTreeSet<u64>) -> Result<(u
 
 /// Transfers leadership to one of `wanted`. A node that avoids leadership gets it only if no other one is ready.
 async fn hand_over(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member]) -> Result<Member, ChangeError> {
-    let begun = Instant::now();
-    while begun.elapsed() < AGREE {
-        let (_, raft_metrics) = led(group)?;
-        for (_, member) in ready(group, &raft_metrics) {
-            let is_urgent = begun.elapsed() >= group.timing.election_max * 2;
+    let started_at = Instant::now();
+    while started_at.elapsed() < COMMIT_TIMEOUT {
+        let (_, raft_metrics) = require_leader(group)?;
+        for (_, member) in transfer_candidates(group, &raft_metrics) {
+            let is_urgent = started_at.elapsed() >= group.timing.election_max * 2;
             let stays = wanted.iter().any(|wanted| wanted.node == member.node);
             if stays && (is_urgent || balance::may_lead(node, group, &member).await) {
                 match transfer(group, member.node).await {
@@ -263,17 +268,17 @@ async fn hand_over(node: &Arc<NodeInner>, group: &GroupInner, wanted: &[Member])
         }
         tokio::time::sleep(group.timing.heartbeat).await;
     }
-    Err(ChangeError::TimedOut(format!("none of the new voters was ready to lead within {AGREE:?}")))
+    Err(ChangeError::TimedOut(format!("none of the new voters was ready to lead within {COMMIT_TIMEOUT:?}")))
 }
 
 /// Changes the membership, and deletes the replicas that it no longer has. In partition 0, a former voter stays as a
 /// learner.
-async fn change(
+async fn change_and_delete(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
-    let (replica, before) = led(group)?;
+    let (replica, before) = require_leader(group)?;
     membership::change_keeping(&replica, &before, members, group.partition == 0).await?;
     crash::step("move-changed").await;
     let after = replica.raft_metrics().membership_config;
@@ -285,7 +290,9 @@ async fn change(
 
 async fn destroy(node: &Arc<NodeInner>, partition: u32, id: u64, member: Member) {
     metrics::follower_removed(partition, member.node);
-    if let Err(error) = admin::outcome(node.send_admin(&member, partition, Action::Destroy(id), ASK).await) {
+    if let Err(error) =
+        admin::into_result(node.send_admin(&member, partition, Action::Destroy(id), REQUEST_TIMEOUT).await)
+    {
         tracing::info!(partition, node = member.node, %error, "a node will delete its removed replica later");
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct CounterTask {
     stored: Counters,
     /// The state of the log that the stored counter covers. A restart alone must not raise the counter, or an old copy
     /// could catch up with it.
-    counted: Vec<(Vote, Option<LogId>)>,
+    counted_log_state: Vec<(Vote, Option<LogId>)>,
 }
 
 impl CounterTask {
@@ -30,7 +30,7 @@ impl CounterTask {
         let dir = node.config.dir.clone();
         let stored = counters::read(&dir).map_err(|reason| Error::Foreign { dir, reason })?;
         node.counters.merge(stored.clone());
-        let task = CounterTask { counted: node.log()?.votes_and_ends(), stored, node };
+        let task = CounterTask { counted_log_state: node.log()?.votes_and_ends(), stored, node };
         task.refresh_key()?;
         Ok(task)
     }
@@ -48,9 +48,9 @@ impl CounterTask {
             let Ok(task) = storing.await else { return };
             self = task;
             if is_outdated {
-                return node.die(counters::OUTDATED.into());
+                return node.report_fatal(counters::OUTDATED.into());
             }
-            for member in node.members().iter().filter(|member| member.node != node.me()) {
+            for member in node.members().iter().filter(|member| member.node != node.id()) {
                 if let Ok(link) = node.links.get(member.node, &member.peer_endpoint, Lane::Control).open() {
                     let request = Action::Counters(self.stored.clone()).into();
                     link.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
@@ -61,7 +61,7 @@ impl CounterTask {
 
     /// Returns the key of this directory, which changes when the node joins a cluster. See `Counters` in `peer.proto`.
     fn refresh_key(&self) -> Result<Option<u64>, Error> {
-        let current = self.node.place(0).read()?.filter(|current| current.replica != 0);
+        let current = self.node.group_dir(0).read()?.filter(|current| current.replica != 0);
         let key = current.map(|current| current.replica ^ (self.node.cluster_id.get() >> 32));
         self.node.counters.own_key.store(key.unwrap_or(0), Ordering::SeqCst);
         Ok(key)
@@ -71,12 +71,12 @@ impl CounterTask {
         let Some(key) = self.refresh_key()? else { return Ok(()) };
         let log_state = self.node.log()?.votes_and_ends();
         let mut next = self.node.counters.latest.lock().clone();
-        *next.values.entry(key).or_default() += u64::from(log_state != self.counted);
+        *next.values.entry(key).or_default() += u64::from(log_state != self.counted_log_state);
         if next != self.stored {
             counters::write(&self.node.config.dir, &next).map_err(|e| Error::io("write COUNTERS", e))?;
             self.node.counters.latest.lock().values.insert(key, next.values[&key]);
             self.stored = next;
-            self.counted = log_state;
+            self.counted_log_state = log_state;
         }
         Ok(())
     }

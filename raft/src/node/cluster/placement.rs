@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::placement::{Placement, View};
+use crate::group::placement::{GroupView, Placement};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -19,18 +19,19 @@ use crate::wire::admin_request::Action;
 impl NodeInner {
     /// See [`Node::members`](crate::Node::members).
     pub(crate) fn members(&self) -> Vec<Member> {
-        let first = &self.groups[0];
-        let known = first.membership();
-        let is_starting = known.is_none() && first.health() == Health::Running;
+        let partition_zero = &self.groups[0];
+        let cluster_membership = partition_zero.membership();
+        let is_starting = cluster_membership.is_none() && partition_zero.health() == Health::Running;
         // Every node is a member of partition 0, unless its removal is unfinished. The membership of a replica that is
         // catching up, or that was removed, may list former members.
-        let others = self.groups[1..].iter().filter(|group| known.is_none() || group.is_local());
+        let others = self.groups[1..].iter().filter(|group| cluster_membership.is_none() || group.is_local());
         let others: Vec<_> = others.filter_map(|group| group.own_membership()).collect();
         let mut listed = BTreeMap::new();
-        for membership in known.iter().chain(&others) {
+        for membership in cluster_membership.iter().chain(&others) {
             listed.extend(membership.nodes().map(|(_, member)| (member.node, member)));
         }
-        let mut members: BTreeMap<_, _> = listed.into_iter().map(|(id, it)| (id, self.current_address(it))).collect();
+        let mut members: BTreeMap<_, _> =
+            listed.into_iter().map(|(id, member)| (id, self.current_address(member))).collect();
         if members.is_empty() || is_starting {
             for founder in self.founders.read().iter() {
                 members.entry(founder.node).or_insert_with(|| founder.clone());
@@ -41,15 +42,15 @@ impl NodeInner {
 
     /// See [`Node::is_placed`](crate::Node::is_placed).
     pub(crate) fn is_placed(&self) -> bool {
-        let Some(first) = self.groups[0].placement() else { return false };
-        let differs = |group: &Arc<GroupInner>| match group.membership() {
+        let Some(partition_zero) = self.groups[0].placement() else { return false };
+        let lacks_a_voter = |group: &Arc<GroupInner>| match group.membership() {
             Some(members) => {
                 let voters = members.membership().get_joint_config().iter().flatten();
-                first.voters.iter().any(|node| voters.clone().all(|voter| node_of(*voter) != *node))
+                partition_zero.voters.iter().any(|node| voters.clone().all(|voter| node_of(*voter) != *node))
             }
             None => group.health() == Health::Vacant,
         };
-        !first.learners.is_empty() || self.groups.iter().any(differs)
+        !partition_zero.learners.is_empty() || self.groups.iter().any(lacks_a_voter)
     }
 
     /// See [`Node::placement`](crate::Node::placement).
@@ -59,14 +60,14 @@ impl NodeInner {
 
     async fn placement_of(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
         let reply = self.ask_leader(group.partition, Action::Describe(true)).await?;
-        let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(View::try_from);
+        let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(GroupView::try_from);
         let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
         Ok(Placement::new(group.partition, Some(view.leader), &view.membership))
     }
 }
 
 /// Handles [`Action::Describe`]. Returns this node's view, and whether it is that of a confirmed leader.
-pub(crate) async fn describe(group: &GroupInner) -> (Option<View>, Result<(), ChangeError>) {
-    let confirmed = membership::confirm(group).await;
+pub(crate) async fn describe(group: &GroupInner) -> (Option<GroupView>, Result<(), ChangeError>) {
+    let confirmed = membership::confirm_leadership(group).await;
     (group.view(), confirmed)
 }

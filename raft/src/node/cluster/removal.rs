@@ -10,13 +10,13 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use crate::group::placement::View;
+use crate::group::placement::GroupView;
 use crate::node::host::NodeInner;
 use crate::types::{Member, node_of};
 use crate::wire::admin_request::Action;
 
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl NodeInner {
     /// See [`Node::is_removed`](crate::Node::is_removed).
@@ -46,24 +46,25 @@ impl NodeInner {
         if self.groups.iter().all(|group| group.replica().is_err()) {
             return false;
         }
-        let (first, members) = (&self.groups[0], self.members());
-        let others = members.iter().filter(|member| member.node != self.me());
+        let partition_zero = &self.groups[0];
+        let members = self.members();
+        let others = members.iter().filter(|member| member.node != self.id());
         let views = futures::future::join_all(others.map(|member| self.view_of(member))).await;
         let theirs = views.into_iter().flatten().map(|view| view.membership);
         let Some(newest) = theirs.max_by_key(|membership| *membership.log_id()) else { return false };
-        if first.membership().is_some_and(|own| own.log_id() > newest.log_id()) {
+        if partition_zero.membership().is_some_and(|own| own.log_id() > newest.log_id()) {
             return false;
         }
-        match first.replica() {
+        match partition_zero.replica() {
             // Another machine may have replaced this one under the same node id.
             Ok(replica) => newest.get_node(&replica.id).is_none(),
-            Err(_) => newest.nodes().all(|(id, _)| node_of(*id) != self.me()),
+            Err(_) => newest.nodes().all(|(id, _)| node_of(*id) != self.id()),
         }
     }
 
-    async fn view_of(self: &Arc<Self>, member: &Member) -> Option<View> {
-        let reply = self.send_admin(member, 0, Action::Describe(true), ANSWER_WITHIN).await.ok()?;
-        View::try_from(reply.group?).ok()
+    async fn view_of(self: &Arc<Self>, member: &Member) -> Option<GroupView> {
+        let reply = self.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT).await.ok()?;
+        GroupView::try_from(reply.group?).ok()
     }
 }
 
@@ -71,7 +72,7 @@ impl NodeInner {
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let checks = async {
         loop {
-            node.ticker.tick(CHECK_EVERY).await;
+            node.ticker.tick(CHECK_INTERVAL).await;
             node.refresh_is_removed().await;
         }
     };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, led};
+use crate::group::{GroupInner, require_leader};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -16,21 +16,21 @@ use crate::types::Member;
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Deletes stale replicas until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_EVERY)).await.is_some() {
+    while node.stop.run_until_cancelled(node.ticker.tick(CHECK_INTERVAL)).await.is_some() {
         for group in &node.groups {
-            let Some((replica, leader)) = suspect(&node, group) else { continue };
+            let Some((replica, leader)) = unlisted_replica(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the
             // deletion.
-            let turn = node.opening.lock().await;
-            let asked = node.send_admin(&leader, group.partition, Action::IsMember(replica), ANSWER_WITHIN);
-            let Some(answer) = node.stop.run_until_cancelled(asked).await else { return };
-            if answer.is_ok_and(|answer| answer.result == i32::from(Kind::No))
-                && let Err(error) = node.destroy_in_turn(&turn, group, replica).await
+            let guard = node.replica_lock.lock().await;
+            let request = node.send_admin(&leader, group.partition, Action::IsMember(replica), REPLY_TIMEOUT);
+            let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
+            if reply.is_ok_and(|reply| reply.has_result(Kind::No))
+                && let Err(error) = node.destroy_locked(&guard, group, replica).await
             {
                 tracing::warn!(partition = group.partition, %error, "cannot delete a removed replica");
             }
@@ -39,11 +39,11 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 /// Returns the replica on this node and the group's leader, if the leader does not list that replica.
-fn suspect(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
+fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
     let hint = group.fresh_hint()?;
     let replica = match group.health() {
         Health::Running => group.replica().ok()?.id,
-        Health::Halted(_) => node.place(group.partition).read().ok()??.replica,
+        Health::Halted(_) => node.group_dir(group.partition).read().ok()??.replica,
         Health::Vacant | Health::Rebuilding | Health::Stopped => return None,
     };
     let leader = Member::from(hint.leader()?);
@@ -52,9 +52,9 @@ fn suspect(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
 
 /// Handles [`Action::IsMember`]. The answer `false` is final: the replica has no part in the group.
 pub(crate) async fn is_member(group: &GroupInner, replica: u64) -> Result<bool, ChangeError> {
-    let _turn = group.admitting.try_lock().map_err(|_| ChangeError::Busy)?;
-    membership::confirm(group).await?;
-    let (_, raft_metrics) = led(group)?;
+    let _guard = group.admission_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+    membership::confirm_leadership(group).await?;
+    let (_, raft_metrics) = require_leader(group)?;
     let memberships = [&raft_metrics.membership_config, &raft_metrics.committed_membership_config];
     Ok(memberships.iter().any(|membership| membership.get_node(&replica).is_some()))
 }

@@ -10,27 +10,28 @@ use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::transfer::{ready, transfer};
+use crate::group::transfer::{transfer, transfer_candidates};
 use crate::metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
-use crate::store::Backlog;
+use crate::store::CompactionBacklog;
 use crate::types::{Member, TypeConfig};
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
 /// How long a group must have had the same leader before the balancer moves it.
-const SETTLED: Duration = Duration::from_secs(5);
+const LEADER_AGE_MIN: Duration = Duration::from_secs(5);
 
-const ASK: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Most transfers at once. On a sick node each may wait for a timeout, so they must not all wait in turn.
 const TRANSFERS_MAX: usize = 16;
 
+/// Asks a member whether it agrees to lead the group.
 pub(crate) async fn may_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
-    let asked = node.send_admin(member, group.partition, Action::MayLead(true), ASK).await;
-    asked.is_ok_and(|reply| reply.result == i32::from(Kind::Ok))
+    let reply = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
+    reply.is_ok_and(|reply| reply.has_result(Kind::Ok))
 }
 
 /// Returns the voter with the smallest lag that is ready and agrees to lead.
@@ -39,7 +40,7 @@ pub(crate) async fn best_target(
     group: &GroupInner,
     raft_metrics: &RaftMetrics<TypeConfig>,
 ) -> Option<Member> {
-    for (_, member) in ready(group, raft_metrics) {
+    for (_, member) in transfer_candidates(group, raft_metrics) {
         if may_lead(node, group, &member).await {
             return Some(member);
         }
@@ -48,21 +49,21 @@ pub(crate) async fn best_target(
 }
 
 /// Transfers leadership of a group to its best other voter. Returns its partition if this node still leads it.
-async fn give_up(node: &Arc<NodeInner>, group: &GroupInner) -> Option<u32> {
+async fn transfer_to_best_voter(node: &Arc<NodeInner>, group: &GroupInner) -> Option<u32> {
     if let Some(member) = best_target(node, group, &group.leader_metrics()?).await {
-        report(group, transfer(group, member.node).await);
+        log_failed_transfer(group, transfer(group, member.node).await);
     }
     group.leader_metrics().map(|_| group.partition)
 }
 
 /// Transfers leadership of every group that this node leads. Returns the partitions that it still leads.
 pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
-    let mut left = Vec::new();
+    let mut still_led = Vec::new();
     for groups in node.groups.chunks(TRANSFERS_MAX) {
-        let transfers = groups.iter().map(|group| give_up(node, group));
-        left.extend(futures::future::join_all(transfers).await.into_iter().flatten());
+        let transfers = groups.iter().map(|group| transfer_to_best_voter(node, group));
+        still_led.extend(futures::future::join_all(transfers).await.into_iter().flatten());
     }
-    left
+    still_led
 }
 
 /// See [`Node::hand_over`](crate::Node::hand_over).
@@ -70,22 +71,24 @@ pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
     async move {
         node.set_draining(true);
         let timing = &node.config.timing;
-        let (mut was_done, mut successor_seen) = (false, Instant::now());
+        let mut was_done = false;
+        let mut successor_seen = Instant::now();
         loop {
-            let left = transfer_all(node).await;
-            let groups = left.iter().map(|partition| &*node.groups[*partition as usize]);
-            let shared: Vec<_> = groups.filter(|group| !other_voters(node, group).is_empty()).collect();
+            let still_led = transfer_all(node).await;
+            let groups = still_led.iter().map(|partition| &*node.groups[*partition as usize]);
+            let transferable: Vec<_> = groups.filter(|group| !other_voters(node, group).is_empty()).collect();
             // An election may be finishing right now, so it takes two consecutive rounds to be done.
-            if shared.is_empty() && was_done {
-                return left;
+            if transferable.is_empty() && was_done {
+                return still_led;
             }
-            was_done = shared.is_empty();
-            let successors = futures::future::join_all(shared.iter().map(|group| has_successor(node, group))).await;
+            was_done = transferable.is_empty();
+            let successors =
+                futures::future::join_all(transferable.iter().map(|group| has_successor(node, group))).await;
             if successors.contains(&true) {
                 successor_seen = Instant::now();
             } else if successor_seen.elapsed() >= timing.election_max * 2 {
                 // That is long enough for a voter that has just started, or that was busy, to agree.
-                return left;
+                return still_led;
             }
             tokio::time::sleep(timing.heartbeat).await;
         }
@@ -96,77 +99,81 @@ pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
 fn other_voters(node: &NodeInner, group: &GroupInner) -> Vec<Member> {
     let Some(membership) = group.membership() else { return Vec::new() };
     let voters = membership.voter_ids().filter_map(|id| membership.get_node(&id));
-    voters.filter(|member| member.node != node.me()).cloned().collect()
+    voters.filter(|member| member.node != node.id()).cloned().collect()
 }
 
 /// Returns whether another voter agrees to lead, and enough voters respond to elect it. It may still have to catch up.
 async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
     let others = other_voters(node, group);
-    let asked = others.iter().map(|member| node.send_admin(member, group.partition, Action::MayLead(true), ASK));
-    let replies: Vec<_> = futures::future::join_all(asked).await.into_iter().flatten().collect();
-    (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.result == i32::from(Kind::Ok))
+    let requests =
+        others.iter().map(|member| node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT));
+    let replies: Vec<_> = futures::future::join_all(requests).await.into_iter().flatten().collect();
+    (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.has_result(Kind::Ok))
 }
 
 /// Once a second until the node stops: updates gauges, finishes interrupted membership changes, moves leaders, and
 /// closes unused connections.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     (0..node.config.partitions).for_each(metrics::start_at_zero);
-    let mut since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
-    let mut beat = tokio::time::interval(Duration::from_secs(1));
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
+    let mut interval = tokio::time::interval(Duration::from_secs(1));
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut candidacy = node.candidacy.subscribe();
     loop {
         tokio::select! {
             () = node.stop.cancelled() => return,
-            _ = beat.tick() => {}
+            _ = interval.tick() => {}
             _ = candidacy.changed() => {}
         }
         let avoids_leadership = node.avoids_leadership();
         if avoids_leadership {
             transfer_all(&node).await;
         }
-        let backlog = node.groups.iter().map(|group| group.backlog()).fold(Backlog::default(), Backlog::and);
-        metrics::stores(node.shared.write_buffer_bytes(), node.shared.cache_bytes(), backlog);
-        let mut choice = None;
-        for (group, since) in node.groups.iter().zip(&mut since) {
+        let backlog =
+            node.groups.iter().map(|group| group.backlog()).fold(CompactionBacklog::default(), CompactionBacklog::plus);
+        metrics::stores(node.store_resources.write_buffer_bytes(), node.store_resources.cache_bytes(), backlog);
+        let mut preferred_leaders = None;
+        for (group, leading_since) in node.groups.iter().zip(&mut leading_since) {
             metrics::status(&group.status());
             let Some(raft_metrics) = group.leader_metrics() else {
-                *since = None;
+                *leading_since = None;
                 continue;
             };
             membership::finish_joint(group).await;
             let term = raft_metrics.vote.leader_id.term;
-            if since.is_none_or(|(led, _)| led != term) {
-                *since = Some((term, Instant::now()));
+            if leading_since.is_none_or(|(led_term, _)| led_term != term) {
+                *leading_since = Some((term, Instant::now()));
             }
             // A leader that was elected in the middle of a membership change may have lost its vote by finishing it.
             let is_voter = raft_metrics.membership_config.voter_ids().any(|id| id == raft_metrics.id);
             if !is_voter {
-                give_up(&node, group).await;
-            } else if node.config.balance && !avoids_leadership && since.is_some_and(|(_, at)| at.elapsed() >= SETTLED)
+                transfer_to_best_voter(&node, group).await;
+            } else if node.config.balance
+                && !avoids_leadership
+                && leading_since.is_some_and(|(_, at)| at.elapsed() >= LEADER_AGE_MIN)
             {
                 // A new leader would have to start the copy for a new replica again.
-                if group.changing.try_lock().is_err() {
+                if group.membership_lock.try_lock().is_err() {
                     continue;
                 }
-                let choice = choice.get_or_insert_with(|| Choice::new(&node));
-                let Some(wanted) = choice.leader(group.partition as usize) else { continue };
-                let Some(member) = preferred(&node, group, &raft_metrics, wanted).await else { continue };
-                report(group, transfer(group, member.node).await);
+                let preferred_leaders = preferred_leaders.get_or_insert_with(|| PreferredLeaders::new(&node));
+                let Some(wanted) = preferred_leaders.leader(group.partition as usize) else { continue };
+                let Some(member) = ready_voter_on(&node, group, &raft_metrics, wanted).await else { continue };
+                log_failed_transfer(group, transfer(group, member.node).await);
                 // At most one transfer per tick, so that the next decision sees its effect. A failed one is not retried
                 // at once.
-                *since = None;
+                *leading_since = None;
                 break;
             }
         }
-        let known: Vec<String> = node.members().into_iter().map(|m| m.peer_endpoint).collect();
-        if !known.is_empty() {
-            node.links.retain(|address| known.iter().any(|k| k == address));
+        let member_addresses: Vec<String> = node.members().into_iter().map(|member| member.peer_endpoint).collect();
+        if !member_addresses.is_empty() {
+            node.links.retain(|address| member_addresses.iter().any(|known| known == address));
         }
     }
 }
 
-fn report(group: &GroupInner, outcome: Result<(), ChangeError>) {
+fn log_failed_transfer(group: &GroupInner, outcome: Result<(), ChangeError>) {
     match outcome {
         // Another transfer or an election was faster.
         Ok(()) | Err(ChangeError::NotLeader { .. }) => {}
@@ -175,44 +182,49 @@ fn report(group: &GroupInner, outcome: Result<(), ChangeError>) {
 }
 
 /// The preferred leaders of all partitions.
-enum Choice {
+enum PreferredLeaders {
     /// Every node has every partition. The fields are the voters and the pin of each partition.
     Everywhere(Vec<Vec<u64>>, Vec<u64>),
     /// The leader of each partition, or nothing while the voters of one are unknown.
     Placed(Vec<u64>),
 }
 
-impl Choice {
+impl PreferredLeaders {
     fn new(node: &NodeInner) -> Self {
-        let voters: Vec<Vec<u64>> =
-            node.groups.iter().map(|group| group.placement().map(|it| it.voters).unwrap_or_default()).collect();
+        let voters: Vec<Vec<u64>> = node
+            .groups
+            .iter()
+            .map(|group| group.placement().map(|placement| placement.voters).unwrap_or_default())
+            .collect();
         let pins: Vec<u64> = node.pinned.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
         if spread::is_nested(&voters) {
-            Choice::Everywhere(voters, pins)
+            PreferredLeaders::Everywhere(voters, pins)
         } else {
-            Choice::Placed(spread::leaders(&voters, &pins))
+            PreferredLeaders::Placed(spread::leaders(&voters, &pins))
         }
     }
 
     fn leader(&self, partition: usize) -> Option<u64> {
         match self {
-            Choice::Everywhere(voters, pins) => placement(&voters[partition], pins).get(partition).copied(),
-            Choice::Placed(leaders) => leaders.get(partition).copied(),
+            PreferredLeaders::Everywhere(voters, pins) => placement(&voters[partition], pins).get(partition).copied(),
+            PreferredLeaders::Placed(leaders) => leaders.get(partition).copied(),
         }
     }
 }
 
 /// Returns the voter on node `wanted`, if that is another node that has every entry and agrees to lead.
-async fn preferred(
+async fn ready_voter_on(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     raft_metrics: &RaftMetrics<TypeConfig>,
     wanted: u64,
 ) -> Option<Member> {
-    if wanted == node.me() {
+    if wanted == node.id() {
         return None;
     }
-    let (_, member) = ready(group, raft_metrics).into_iter().find(|(lacks, m)| m.node == wanted && *lacks == 0)?;
+    let (_, member) = transfer_candidates(group, raft_metrics)
+        .into_iter()
+        .find(|(lag, member)| member.node == wanted && *lag == 0)?;
     may_lead(node, group, &member).await.then_some(member)
 }
 

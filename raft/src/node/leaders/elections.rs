@@ -19,30 +19,31 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     let mut unfit_since = None;
     let mut heartbeats = HeartbeatSchedule::default();
-    while let Some(late) = node.stop.run_until_cancelled(node.ticker.tick(timing.heartbeat)).await {
-        heartbeats.tick(timing, late);
-        let reluctant = node.avoids_leadership();
+    while let Some(lateness) = node.stop.run_until_cancelled(node.ticker.tick(timing.heartbeat)).await {
+        heartbeats.tick(timing, lateness);
+        let avoids_leadership = node.avoids_leadership();
         let is_unfit = *node.candidacy.borrow() == Candidacy::Unfit;
         unfit_since = is_unfit.then(|| unfit_since.unwrap_or_else(Instant::now));
         let unfit_for = unfit_since.map(|since| since.elapsed()).unwrap_or_default();
         let write_latency = node.write_latency();
         for group in &node.groups {
             let Ok(replica) = group.replica() else { continue };
-            if late >= timing.heartbeat {
-                replica.contact.excuse(late);
+            if lateness >= timing.heartbeat {
+                replica.contact.discount_own_stall(lateness);
             }
             let we_lead = group.leadership.borrow().we_lead;
             if we_lead {
-                replica.contact.note_leading();
+                replica.contact.record_leading();
             }
-            replica.stand(reluctant, we_lead);
+            replica.update_election_permission(avoids_leadership, we_lead);
             group.follow_contact(&replica);
-            let alone = group.alone();
-            let pauses = alone.is_some_and(|alone| steps_aside(timing, alone, unfit_for, write_latency));
+            let since_quorum = group.time_without_quorum();
+            let pauses =
+                since_quorum.is_some_and(|since_quorum| steps_aside(timing, since_quorum, unfit_for, write_latency));
             // With fewer than three voters, the others cannot work without this one.
             let is_replaceable = || group.membership().is_some_and(|members| members.voter_ids().count() > 2);
-            replica.silent.store(pauses && is_replaceable(), Ordering::Relaxed);
-            if alone.is_some_and(|alone| heartbeats.is_due(timing, alone)) {
+            replica.appends_paused.store(pauses && is_replaceable(), Ordering::Relaxed);
+            if since_quorum.is_some_and(|since_quorum| heartbeats.is_due(timing, since_quorum)) {
                 replica.send_heartbeats();
             }
         }

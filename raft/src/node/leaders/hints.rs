@@ -9,7 +9,7 @@ use std::sync::Arc;
 use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
-use crate::group::placement::View;
+use crate::group::placement::GroupView;
 use crate::net::Lane;
 use crate::node::host::NodeInner;
 use crate::types::node_of;
@@ -26,32 +26,32 @@ pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String
         let partition = view.partition;
         let group = node.groups.get(partition as usize);
         let group = group.ok_or_else(|| format!("there is no partition {partition} here"))?;
-        group.note_hint(View::try_from(view).map_err(|error| error.to_string())?);
+        group.record_hint(GroupView::try_from(view).map_err(|error| error.to_string())?);
     }
     Ok(())
 }
 
 /// Sends this node's hints and expires those of others, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    let mut sent = Vec::new();
+    let mut sent_versions = Vec::new();
     let mut ticks_since_sent = 0;
     while node.stop.run_until_cancelled(node.ticker.tick(node.config.timing.heartbeat)).await.is_some() {
-        let led: Vec<(&GroupInner, View)> =
+        let led_groups: Vec<(&GroupInner, GroupView)> =
             node.groups.iter().filter_map(|group| Some((&**group, own_hint(group)?))).collect();
-        let state: Vec<_> =
-            led.iter().map(|(group, view)| (group.partition, view.term, *view.membership.log_id())).collect();
+        let versions: Vec<_> =
+            led_groups.iter().map(|(group, view)| (group.partition, view.term, *view.membership.log_id())).collect();
         ticks_since_sent += 1;
-        if state != sent || ticks_since_sent >= REPEAT_HEARTBEATS {
-            sent = state;
+        if versions != sent_versions || ticks_since_sent >= REPEAT_HEARTBEATS {
+            sent_versions = versions;
             ticks_since_sent = 0;
-            send(&node, led);
+            send(&node, led_groups);
             node.groups.iter().for_each(|group| group.follow_hint());
         }
     }
 }
 
 /// Returns the hint about a group that this node leads with a majority.
-fn own_hint(group: &GroupInner) -> Option<View> {
+fn own_hint(group: &GroupInner) -> Option<GroupView> {
     let (term, we_lead) = {
         let leadership = group.leadership.borrow();
         (leadership.term, leadership.we_lead)
@@ -61,25 +61,25 @@ fn own_hint(group: &GroupInner) -> Option<View> {
     }
     let replica = group.replica().ok()?;
     let membership = replica.raft.server_metrics().borrow_watched().committed_membership_config.clone();
-    let view = View { term, leader: node_of(replica.id), membership };
+    let view = GroupView { term, leader: node_of(replica.id), membership };
     view.membership.get_node(&replica.id).is_some().then_some(view)
 }
 
-fn send(node: &NodeInner, led: Vec<(&GroupInner, View)>) {
+fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, GroupView)>) {
     let Some(members) = node.groups[0].membership() else { return };
-    let votes = |view: &View, node: u64| view.membership.voter_ids().any(|voter| node_of(voter) == node);
-    if led.iter().all(|(_, view)| members.nodes().all(|(_, member)| votes(view, member.node))) {
+    let is_voter = |view: &GroupView, node: u64| view.membership.voter_ids().any(|voter| node_of(voter) == node);
+    if led_groups.iter().all(|(_, view)| members.nodes().all(|(_, member)| is_voter(view, member.node))) {
         return;
     }
-    let hints = wire::Hints { groups: led.iter().map(|(group, view)| view.to_wire(group.partition)).collect() };
+    let hints = wire::Hints { groups: led_groups.iter().map(|(group, view)| view.to_wire(group.partition)).collect() };
     let body = Body::AdminRequest(Action::Hints(hints).into());
-    for (_, member) in members.nodes().filter(|(_, member)| member.node != node.me()) {
+    for (_, member) in members.nodes().filter(|(_, member)| member.node != node.id()) {
         let link = node.links.get(member.node, &node.current_address(member).peer_endpoint, Lane::Control);
         // The hints are repeated, so neither a failure nor the reply matters.
         let _ = link.open().and_then(|link| link.ask(Frame { body: Some(body.clone()), ..Frame::default() }));
     }
     // They also tell this node the members while its replica restarts.
-    for (group, view) in led {
-        group.note_hint(view);
+    for (group, view) in led_groups {
+        group.record_hint(view);
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
     let choices = |(voters, pin): (&Vec<u64>, &u64)| if voters.contains(pin) { vec![*pin] } else { voters.clone() };
     let choices: Vec<Vec<u64>> = voters.iter().zip(pins).map(choices).collect();
     let mut leaders: Vec<u64> = choices.iter().enumerate().map(|(p, nodes)| nodes[p % nodes.len()]).collect();
-    while let Some(moves) = improvement(&choices, &leaders) {
+    while let Some(moves) = find_balancing_moves(&choices, &leaders) {
         for (partition, to) in moves {
             leaders[partition] = to;
         }
@@ -34,27 +34,28 @@ pub(crate) fn leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
 
 /// Finds a chain of moves that takes one partition from a node and gives one to a node that leads at least two fewer.
 /// The nodes in between keep their number. If there is no such chain, no assignment is more even.
-fn improvement(choices: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(usize, u64)>> {
-    let mut led: BTreeMap<u64, Vec<usize>> = choices.iter().flatten().map(|node| (*node, Vec::new())).collect();
+fn find_balancing_moves(choices: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(usize, u64)>> {
+    let mut partitions_by_leader: BTreeMap<u64, Vec<usize>> =
+        choices.iter().flatten().map(|node| (*node, Vec::new())).collect();
     for (partition, leader) in leaders.iter().enumerate() {
-        led.entry(*leader).or_default().push(partition);
+        partitions_by_leader.entry(*leader).or_default().push(partition);
     }
-    for (busy, partitions) in &led {
+    for (busy_node, partitions) in &partitions_by_leader {
         // The partition that each reached node would get.
-        let mut gets: BTreeMap<u64, Option<usize>> = BTreeMap::from([(*busy, None)]);
-        let mut queue = VecDeque::from([*busy]);
+        let mut received_partition: BTreeMap<u64, Option<usize>> = BTreeMap::from([(*busy_node, None)]);
+        let mut queue = VecDeque::from([*busy_node]);
         while let Some(mut node) = queue.pop_front() {
-            if led[&node].len() + 2 <= partitions.len() {
+            if partitions_by_leader[&node].len() + 2 <= partitions.len() {
                 let mut moves = Vec::new();
-                while let Some(partition) = gets[&node] {
+                while let Some(partition) = received_partition[&node] {
                     moves.push((partition, node));
                     node = leaders[partition];
                 }
                 return Some(moves);
             }
-            for partition in &led[&node] {
+            for partition in &partitions_by_leader[&node] {
                 for next in &choices[*partition] {
-                    if let Entry::Vacant(unreached) = gets.entry(*next) {
+                    if let Entry::Vacant(unreached) = received_partition.entry(*next) {
                         unreached.insert(Some(*partition));
                         queue.push_back(*next);
                     }

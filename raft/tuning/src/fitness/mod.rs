@@ -5,8 +5,8 @@
 //! sends the results to all of them as a [`Report`]. Every node applies the same rule to these reports (`verdict`), and
 //! so knows whether it must stand aside without asking a coordinator.
 //!
-//! The caller sends the probes, and calls [`Monitor::end_round`] every [`Timing::round_trip_max`]. Time is counted in
-//! rounds, so a node that was suspended does not blame the others for its absence.
+//! The caller sends the probes, and calls [`FitnessMonitor::end_round`] every [`Timing::round_trip_max`]. Time is
+//! counted in rounds, so a node that was suspended does not blame the others for its absence.
 //!
 //! A disk or a link must exceed its limit for 1.5 s, or repeatedly for more than a third of the time. A round trip may
 //! take up to 3 s longer if a node is busy, or if all nodes are far apart. If all nodes are equally slow, none is
@@ -68,13 +68,13 @@ pub enum Port {
 
 /// One node's view of the fitness of all nodes.
 #[derive(Debug)]
-pub struct Monitor {
-    me: u64,
+pub struct FitnessMonitor {
+    own_id: u64,
     round_ms: u64,
     round: u64,
     skips_probes: bool,
     report: Report,
-    disk: Suspicion,
+    disk_suspicion: Suspicion,
     peers: BTreeMap<u64, Peer>,
     findings: BTreeMap<u64, Finding>,
     /// The first round in which this node may lead again.
@@ -87,7 +87,7 @@ struct Peer {
     answered_rounds: [u64; 2],
     /// The latest round trip to its peer port.
     round_trip_ms: u64,
-    link: Suspicion,
+    link_suspicion: Suspicion,
     report: Option<Report>,
     /// The round in which the peer's latest message arrived.
     contact_round: u64,
@@ -100,16 +100,16 @@ struct Finding {
     rounds: u64,
 }
 
-impl Monitor {
+impl FitnessMonitor {
     /// `process_id` must differ from that of the node's previous start.
-    pub fn new(me: u64, process_id: u64, timing: &Timing) -> Monitor {
-        Monitor {
-            me,
+    pub fn new(own_id: u64, process_id: u64, timing: &Timing) -> FitnessMonitor {
+        FitnessMonitor {
+            own_id,
             round_ms: millis(timing.round_trip_max()).max(1),
             round: 0,
             skips_probes: false,
             report: Report { process_id, ..Report::default() },
-            disk: Suspicion::default(),
+            disk_suspicion: Suspicion::default(),
             peers: BTreeMap::new(),
             findings: BTreeMap::new(),
             recovered_round: 0,
@@ -153,7 +153,7 @@ impl Monitor {
     /// Judges the round that ends now, and returns the number of the next one.
     pub fn end_round(&mut self, local: &LocalState) -> u64 {
         self.peers.retain(|node, _| local.members.contains(node));
-        for node in local.members.iter().filter(|node| **node != self.me) {
+        for node in local.members.iter().filter(|node| **node != self.own_id) {
             self.peers.entry(*node).or_insert_with(|| Peer::new(self.round));
         }
         self.report.has_wrong_clock = local.has_wrong_clock;
@@ -170,17 +170,19 @@ impl Monitor {
 
     /// Returns whether every port has answered a probe of this round, and this node is neither busy nor suspicious.
     fn is_uneventful(&self) -> bool {
-        let is_prompt = |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link == Suspicion::default();
+        let is_prompt =
+            |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link_suspicion == Suspicion::default();
         let is_busy = self.report.task_delay_ms.saturating_mul(TASK_SWITCHES) >= self.round_ms;
-        self.round > 0 && !is_busy && self.disk == Suspicion::default() && self.peers.values().all(is_prompt)
+        self.round > 0 && !is_busy && self.disk_suspicion == Suspicion::default() && self.peers.values().all(is_prompt)
     }
 
     fn measure_links(&mut self, task_delay: Duration) {
         self.report.task_delay_ms = millis(task_delay);
         self.report.round_trip_ms = self.peers.values().map(|peer| peer.round_trip_ms).min().unwrap_or(0);
-        // On a long link, TCP often holds a message for another round trip or two. If all links are long, that is normal.
+        // On a long link, TCP often holds a message for another round trip or two. If all links are long, that is
+        // normal.
         let best_link_ms =
-            self.peer_reports().map(|(_, it)| it.round_trip_ms).fold(self.report.round_trip_ms, u64::min);
+            self.peer_reports().map(|(_, report)| report.round_trip_ms).fold(self.report.round_trip_ms, u64::min);
         for peer in self.peers.values_mut() {
             let their_delay_ms = peer.recent_report(self.round).map_or(0, |report| report.task_delay_ms);
             let busy_ms = their_delay_ms.max(self.report.task_delay_ms).saturating_mul(TASK_SWITCHES);
@@ -189,9 +191,9 @@ impl Monitor {
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
             // No lease depends on the client port, so it may take twice as long.
             let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
-            peer.link.observe(is_late && !self.skips_probes);
+            peer.link_suspicion.observe(is_late && !self.skips_probes);
         }
-        self.report.links = self.peers.iter().map(|(node, peer)| (*node, peer.link.0)).collect();
+        self.report.links = self.peers.iter().map(|(node, peer)| (*node, peer.link_suspicion.0)).collect();
     }
 
     fn measure_disk(&mut self, write_latency: Duration) {
@@ -200,16 +202,16 @@ impl Monitor {
         let median_ms = others_ms.get(others_ms.len() / 2).copied().unwrap_or(0);
         let limit_ms = median_ms.saturating_mul(DISK_RATIO).max(self.round_ms * 2);
         self.report.write_latency_ms = millis(write_latency);
-        self.disk.observe(self.report.write_latency_ms > limit_ms);
-        self.report.has_slow_disk = self.disk.is_fault();
+        self.disk_suspicion.observe(self.report.write_latency_ms > limit_ms);
+        self.report.has_slow_disk = self.disk_suspicion.is_fault();
     }
 
     fn update_findings(&mut self, local: &LocalState) {
         let in_contact = self.peers.values().filter(|peer| peer.has_contact(self.round)).count() + 1;
         let causes = if in_contact * 2 <= self.peers.len() + 1 && !local.can_serve_in_minority {
-            BTreeMap::from([(self.me, Cause::CutOff)])
+            BTreeMap::from([(self.own_id, Cause::CutOff)])
         } else {
-            verdict::unfit_nodes(&local.members, &self.peer_reports().chain([(self.me, &self.report)]).collect())
+            verdict::unfit_nodes(&local.members, &self.peer_reports().chain([(self.own_id, &self.report)]).collect())
         };
         let previous = std::mem::take(&mut self.findings);
         for (node, cause) in causes {
@@ -231,7 +233,7 @@ impl Monitor {
     }
 
     pub fn candidacy(&self) -> Candidacy {
-        match self.cause(self.me) {
+        match self.cause(self.own_id) {
             // If the other nodes are down, a node that seems cut off must be able to lead as soon as one returns.
             Some(cause) if cause != Cause::CutOff => Candidacy::Unfit,
             _ if self.round < self.recovered_round || Cause::reported(&self.report).is_some() => Candidacy::Reluctant,
@@ -241,7 +243,7 @@ impl Monitor {
 
     /// Returns whether this node's probes of another one keep failing or being late.
     pub fn has_bad_link(&self, node: u64) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.link.is_fault())
+        self.peers.get(&node).is_some_and(|peer| peer.link_suspicion.is_fault())
     }
 
     /// Returns whether a node's client port has stopped answering, although its peer port has not.
@@ -256,7 +258,7 @@ impl Peer {
         Peer {
             answered_rounds: [round; 2],
             round_trip_ms: 0,
-            link: Suspicion::default(),
+            link_suspicion: Suspicion::default(),
             report: None,
             contact_round: round,
         }

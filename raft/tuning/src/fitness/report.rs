@@ -30,7 +30,9 @@ pub struct Report {
 pub(super) struct Suspicion(pub u32);
 
 impl Suspicion {
+    /// From this level, a link counts when the rule chooses which node to blame.
     pub const DOUBT: Suspicion = Suspicion(4);
+    /// From this level, the link or disk counts as faulty.
     const FAULT: Suspicion = Suspicion(12);
     /// A fault jumps to this value, so that it ends only after more than ten good rounds in a row.
     const MAX: Suspicion = Suspicion(22);

@@ -7,7 +7,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Monitors that exchange probes. Node n is at index n - 1.
 struct Cluster {
-    monitors: Vec<Monitor>,
+    monitors: Vec<FitnessMonitor>,
     states: Vec<LocalState>,
     probes: Vec<Probe>,
     now: u64,
@@ -30,7 +30,7 @@ struct Probe {
 impl Cluster {
     fn new(nodes: u64) -> Cluster {
         let state = LocalState { members: (1..=nodes).collect(), ..LocalState::default() };
-        let monitors = (1..=nodes).map(|node| Monitor::new(node, 1, &Timing::default())).collect();
+        let monitors = (1..=nodes).map(|node| FitnessMonitor::new(node, 1, &Timing::default())).collect();
         let mut cluster = Cluster {
             monitors,
             states: vec![state; nodes as usize],
@@ -78,7 +78,7 @@ impl Cluster {
         }
     }
 
-    fn node(&mut self, node: u64) -> &mut Monitor {
+    fn node(&mut self, node: u64) -> &mut FitnessMonitor {
         &mut self.monitors[node as usize - 1]
     }
 
@@ -195,7 +195,7 @@ fn a_node_that_is_cut_off_blames_only_itself_and_a_restart_clears_it() {
     assert_eq!(cluster.node(1).cause(1), Some(Cause::CutOff));
     assert_eq!(cluster.node(2).cause(1), Some(Cause::Network));
     assert_eq!(std::mem::take(&mut cluster.blamed), [1]);
-    *cluster.node(1) = Monitor::new(1, 2, &Timing::default());
+    *cluster.node(1) = FitnessMonitor::new(1, 2, &Timing::default());
     cluster.run(1, healthy);
     cluster.blamed.clear();
     cluster.run(20, healthy);

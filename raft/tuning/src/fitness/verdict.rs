@@ -9,6 +9,8 @@
 //! 1-3                         node 3, which has the higher id
 //! all                         none, because no healthy majority would remain
 //! ```
+//!
+//! A node that **stands aside** is unfit: it gives up its leaderships until it has recovered.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,8 +2,8 @@
 //!
 //! openraft tracks such a time too, but its value can be too recent. It counts the reply to one append for every
 //! in-flight append that ends at the same entry, including heartbeats and empty appends that never arrived. With that
-//! value, an isolated leader that receives an old reply can believe in its lease while another node leads. The simulation
-//! shows this with the injected bug `lease-by-openraft`.
+//! value, an isolated leader that receives an old reply can believe in its lease while another node leads. The
+//! simulation shows this with the injected bug `lease-by-openraft`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,24 +16,34 @@ use super::{LeaseClock, leads};
 /// The newest term in which this replica was acknowledged, and the acknowledged send time of each follower in it.
 /// All times are values of [`LeaseClock::uptime`].
 #[derive(Debug, Default)]
-pub struct Acks(Mutex<(u64, BTreeMap<u64, Duration>)>);
+pub struct Acks(Mutex<TermAcks>);
+
+#[derive(Debug, Default)]
+struct TermAcks {
+    term: u64,
+    sent_by_follower: BTreeMap<u64, Duration>,
+}
 
 impl Acks {
     /// Records that `replica` acknowledged this leader in `term`, in reply to a request sent at `sent`.
-    pub fn note(&self, replica: u64, term: u64, sent: Duration) {
+    pub fn record(&self, replica: u64, term: u64, sent: Duration) {
         let mut acks = self.0.lock();
-        if term > acks.0 {
-            *acks = (term, BTreeMap::new());
+        if term > acks.term {
+            *acks = TermAcks { term, sent_by_follower: BTreeMap::new() };
         }
-        if term == acks.0 {
-            let newest = acks.1.entry(replica).or_insert(sent);
+        if term == acks.term {
+            let newest = acks.sent_by_follower.entry(replica).or_insert(sent);
             *newest = sent.max(*newest);
         }
     }
 
     /// Returns the latest time at which a majority acknowledged this replica as the leader of its term. Returns `None`
     /// if it is not the leader or was never acknowledged.
-    pub(super) fn quorum_of(&self, raft_metrics: &RaftMetrics<impl LeaseClock>, now: Duration) -> Option<Duration> {
+    pub(super) fn last_quorum_time(
+        &self,
+        raft_metrics: &RaftMetrics<impl LeaseClock>,
+        now: Duration,
+    ) -> Option<Duration> {
         if !leads(raft_metrics) {
             return None;
         }
@@ -43,14 +53,21 @@ impl Acks {
         config.iter().map(|voters| self.quorum_at(raft_metrics.id, voters, term, now)).min()?
     }
 
-    /// Returns the latest time at which a majority of `voters` acknowledged `me` in `term`. `me` counts as `now`.
-    fn quorum_at(&self, me: u64, voters: &BTreeSet<u64>, term: u64, now: Duration) -> Option<Duration> {
+    /// Returns the latest time at which a majority of `voters` acknowledged `leader` in `term`. `leader` counts as
+    /// `now`.
+    fn quorum_at(&self, leader: u64, voters: &BTreeSet<u64>, term: u64, now: Duration) -> Option<Duration> {
         let acks = self.0.lock();
-        let of_term = acks.0 == term;
-        let acked = |voter: &u64| if *voter == me { Some(now) } else { acks.1.get(voter).copied().filter(|_| of_term) };
-        let mut at: Vec<Option<Duration>> = voters.iter().map(acked).collect();
-        at.sort_unstable();
-        at.get(at.len().checked_sub(at.len() / 2 + 1)?).copied().flatten()
+        let is_same_term = acks.term == term;
+        let acked = |voter: &u64| {
+            if *voter == leader {
+                Some(now)
+            } else {
+                acks.sent_by_follower.get(voter).copied().filter(|_| is_same_term)
+            }
+        };
+        let mut ack_times: Vec<Option<Duration>> = voters.iter().map(acked).collect();
+        ack_times.sort_unstable();
+        ack_times.get(ack_times.len().checked_sub(ack_times.len() / 2 + 1)?).copied().flatten()
     }
 }
 
@@ -61,19 +78,20 @@ mod tests {
     /// Fails if a reply from another term counts, or if the newest reply is used as the time of the majority.
     #[test]
     fn a_majority_is_as_old_as_its_oldest_answer() {
-        let (acks, voters) = (Acks::default(), BTreeSet::from([1, 2, 3, 4, 5]));
+        let acks = Acks::default();
+        let voters = BTreeSet::from([1, 2, 3, 4, 5]);
         let now = Duration::from_secs(60);
         let ago = |seconds: u64| Duration::from_secs(60 - seconds);
         assert_eq!(acks.quorum_at(1, &voters, 7, now), None);
         assert_eq!(acks.quorum_at(1, &BTreeSet::from([1]), 7, now), Some(now));
-        acks.note(2, 7, ago(3));
-        acks.note(2, 7, ago(9));
+        acks.record(2, 7, ago(3));
+        acks.record(2, 7, ago(9));
         assert_eq!(acks.quorum_at(1, &voters, 7, now), None);
-        acks.note(3, 7, ago(5));
+        acks.record(3, 7, ago(5));
         assert_eq!(acks.quorum_at(1, &voters, 7, now), Some(ago(5)));
-        acks.note(4, 6, now);
+        acks.record(4, 6, now);
         assert_eq!(acks.quorum_at(1, &voters, 7, now), Some(ago(5)), "an answer to an earlier term");
-        acks.note(4, 8, now);
+        acks.record(4, 8, now);
         assert_eq!(acks.quorum_at(1, &voters, 7, now), None, "the term is over");
     }
 }

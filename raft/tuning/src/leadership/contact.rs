@@ -7,12 +7,12 @@ use parking_lot::Mutex;
 use crate::timing::Timing;
 
 /// The longest gap between a leader's messages is remembered for one to two times this long.
-const REMEMBERED: Duration = Duration::from_secs(10);
+const GAP_WINDOW: Duration = Duration::from_secs(10);
 
 /// A replica's last contact with the leader of the newest term that it has seen.
 #[derive(Debug)]
 pub struct Contact<I = Instant> {
-    heard: Mutex<Option<Heard<I>>>,
+    last_message: Mutex<Option<LastMessage<I>>>,
     timing: Timing,
     started: I,
     /// When this replica last led, or else started.
@@ -21,22 +21,24 @@ pub struct Contact<I = Instant> {
 }
 
 #[derive(Clone, Debug)]
-struct Heard<I> {
+struct LastMessage<I> {
     term: u64,
     node: u64,
     at: I,
     /// Whether the leader's connection has closed since then.
     disconnected: bool,
-    /// The start of the current window, the longest gap between messages in it, and the longest gap in the window
-    /// before.
-    pauses: (I, Duration, Duration),
+    /// Gaps between messages are measured in windows of [`GAP_WINDOW`]. This is the start of the current one.
+    window_start: I,
+    longest_gap: Duration,
+    /// The longest gap in the window before.
+    previous_longest_gap: Duration,
 }
 
 impl<I: openraft_rt::Instant> Contact<I> {
     /// Creates the state of a replica that starts now. One that ran before with other voters `may_have_granted_lease`.
     pub fn new(timing: Timing, may_have_granted_lease: bool) -> Self {
         Contact {
-            heard: Mutex::default(),
+            last_message: Mutex::default(),
             timing,
             started: I::now(),
             last_led: I::now().into(),
@@ -45,68 +47,75 @@ impl<I: openraft_rt::Instant> Contact<I> {
     }
 
     /// Records a message from the leader of `term`, which runs on `node`.
-    pub fn note(&self, term: u64, node: u64) {
-        self.note_at(term, node, I::now());
+    pub fn record_message(&self, term: u64, node: u64) {
+        self.record_message_at(term, node, I::now());
     }
 
-    fn note_at(&self, term: u64, node: u64, now: I) {
-        let mut heard = self.heard.lock();
-        match &mut *heard {
-            Some(heard) if heard.term > term => {}
-            Some(heard) if heard.term == term => {
-                let (begun, longest, _) = heard.pauses;
-                if now.saturating_duration_since(begun) > REMEMBERED {
-                    heard.pauses = (now, Duration::ZERO, longest);
+    fn record_message_at(&self, term: u64, node: u64, now: I) {
+        let mut last_message = self.last_message.lock();
+        match &mut *last_message {
+            Some(last_message) if last_message.term > term => {}
+            Some(last_message) if last_message.term == term => {
+                if now.saturating_duration_since(last_message.window_start) > GAP_WINDOW {
+                    last_message.window_start = now;
+                    last_message.previous_longest_gap = std::mem::take(&mut last_message.longest_gap);
                 }
-                heard.pauses.1 = heard.pauses.1.max(now.saturating_duration_since(heard.at));
-                (heard.at, heard.disconnected) = (now, false);
+                last_message.longest_gap = last_message.longest_gap.max(now.saturating_duration_since(last_message.at));
+                last_message.at = now;
+                last_message.disconnected = false;
             }
             _ => {
-                *heard = Some(Heard {
+                *last_message = Some(LastMessage {
                     term,
                     node,
                     at: now,
                     disconnected: false,
-                    pauses: (now, Duration::ZERO, Duration::ZERO),
+                    window_start: now,
+                    longest_gap: Duration::ZERO,
+                    previous_longest_gap: Duration::ZERO,
                 });
             }
         }
     }
 
-    /// Records that this replica leads now. Otherwise a reluctant one would win its group back after a slow transfer,
-    /// because no leader has contacted it for long.
-    pub fn note_leading(&self) {
+    /// Records that this replica leads now. A replica whose node avoids leadership counts its wait from then. No leader
+    /// has contacted it for a long time, so it would otherwise win its group back during a slow transfer.
+    pub fn record_leading(&self) {
         *self.last_led.lock() = I::now();
     }
 
     /// Records that a connection from `node` closed. This happens at once when its process dies.
-    pub fn part(&self, node: u64) {
-        if let Some(heard) = self.heard.lock().as_mut().filter(|heard| heard.node == node) {
-            heard.disconnected = true;
+    pub fn record_disconnect(&self, node: u64) {
+        if let Some(last_message) = self.last_message.lock().as_mut().filter(|last_message| last_message.node == node) {
+            last_message.disconnected = true;
         }
     }
 
     /// Discounts a stall of this node that lasted `stall` and has just ended, so that it does not count as the leader's
     /// silence.
-    pub fn excuse(&self, stall: Duration) {
-        if let Some(heard) = &mut *self.heard.lock() {
-            heard.at = (heard.at + stall).min(I::now());
+    pub fn discount_own_stall(&self, stall: Duration) {
+        if let Some(last_message) = &mut *self.last_message.lock() {
+            last_message.at = (last_message.at + stall).min(I::now());
         }
     }
 
     /// Returns whether any leader has made contact since this replica started.
-    pub fn is_made(&self) -> bool {
-        self.heard.lock().is_some()
+    pub fn has_had_contact(&self) -> bool {
+        self.last_message.lock().is_some()
     }
 
     /// Returns the newest term in which a leader has made contact, and that leader's node.
     pub fn leader(&self) -> Option<(u64, u64)> {
-        self.heard.lock().as_ref().map(|heard| (heard.term, heard.node))
+        self.last_message.lock().as_ref().map(|last_message| (last_message.term, last_message.node))
     }
 
     /// Returns how long the leader of `term` has been silent, or `None` if it sent nothing since this replica started.
     pub fn silence(&self, term: u64) -> Option<Duration> {
-        self.heard.lock().as_ref().filter(|heard| heard.term == term).map(|heard| heard.at.elapsed())
+        self.last_message
+            .lock()
+            .as_ref()
+            .filter(|last_message| last_message.term == term)
+            .map(|last_message| last_message.at.elapsed())
     }
 
     /// Returns whether any lease that this replica granted before its restart has expired.
@@ -127,19 +136,23 @@ impl<I: openraft_rt::Instant> Contact<I> {
     /// Returns whether the newest leader has been silent long enough to count as dead. A replica whose node avoids
     /// leadership waits longer, so that it leads only if no other replica can.
     pub fn may_start_election(&self, is_reluctant: bool) -> bool {
-        let longer = if is_reluctant { self.timing.election_max * 2 } else { Duration::ZERO };
-        let is_over = self.heard.lock().as_ref().is_none_or(|heard| heard.is_over(&self.timing, longer, I::now()));
-        is_over && self.last_led.lock().elapsed() >= longer && self.may_be_elected()
+        let extra_wait = if is_reluctant { self.timing.election_max * 2 } else { Duration::ZERO };
+        let has_timed_out = self
+            .last_message
+            .lock()
+            .as_ref()
+            .is_none_or(|last_message| last_message.has_timed_out(&self.timing, extra_wait, I::now()));
+        has_timed_out && self.last_led.lock().elapsed() >= extra_wait && self.may_be_elected()
     }
 }
 
-impl<I: openraft_rt::Instant> Heard<I> {
+impl<I: openraft_rt::Instant> LastMessage<I> {
     /// Allows a gap twice as long as the longest recent one, unless the leader's connection has closed.
-    fn is_over(&self, timing: &Timing, longer: Duration, now: I) -> bool {
+    fn has_timed_out(&self, timing: &Timing, extra_wait: Duration, now: I) -> bool {
         // openraft also waits for its own timeout, which is at least this plus one heartbeat.
-        let least = timing.election_min - timing.heartbeat;
-        let pause = if self.disconnected { Duration::ZERO } else { self.pauses.1.max(self.pauses.2) };
-        now.saturating_duration_since(self.at) >= (pause * 2).clamp(least, timing.patience_max()) + longer
+        let timeout_min = timing.election_min - timing.heartbeat;
+        let pause = if self.disconnected { Duration::ZERO } else { self.longest_gap.max(self.previous_longest_gap) };
+        now.saturating_duration_since(self.at) >= (pause * 2).clamp(timeout_min, timing.patience_max()) + extra_wait
     }
 }
 
@@ -163,7 +176,7 @@ mod tests {
         contact.started -= timing.lease();
         assert!(contact.may_vote(3, false) && contact.may_start_election(false));
         assert!(!contact.may_start_election(true), "a reluctant replica");
-        contact.note(3, 7);
+        contact.record_message(3, 7);
         assert!(!contact.may_vote(3, false), "it has granted a new lease");
     }
 
@@ -173,7 +186,7 @@ mod tests {
         let contact: Contact = Contact::new(timing.clone(), false);
         *contact.last_led.lock() -= timing.election_max * 2;
         assert!(contact.may_start_election(true));
-        contact.note_leading();
+        contact.record_leading();
         assert!(!contact.may_start_election(true) && contact.may_start_election(false));
     }
 
@@ -182,18 +195,20 @@ mod tests {
     fn only_the_leader_of_the_term_counts() {
         let contact = new_contact();
         assert_eq!(contact.silence(1), None);
-        contact.note(2, 7);
-        contact.note(1, 8);
+        contact.record_message(2, 7);
+        contact.record_message(1, 8);
         assert!(contact.silence(2).is_some() && contact.silence(1).is_none() && contact.silence(3).is_none());
     }
 
     /// Returns the silence, in milliseconds, after which a leader with messages at `heard_at` counts as dead.
     fn patience(heard_at: &[u32], change: impl Fn(&Contact)) -> u32 {
-        let (contact, timing, begin) = (new_contact(), Timing::default(), Instant::now());
-        heard_at.iter().for_each(|at| contact.note_at(3, 7, begin + *at * MS));
+        let contact = new_contact();
+        let timing = Timing::default();
+        let begin = Instant::now();
+        heard_at.iter().for_each(|at| contact.record_message_at(3, 7, begin + *at * MS));
         change(&contact);
-        let heard = contact.heard.lock().clone().unwrap();
-        (0..10_000).find(|ms| heard.is_over(&timing, Duration::ZERO, heard.at + *ms * MS)).unwrap()
+        let last_message = contact.last_message.lock().clone().unwrap();
+        (0..10_000).find(|ms| last_message.has_timed_out(&timing, Duration::ZERO, last_message.at + *ms * MS)).unwrap()
     }
 
     /// Fails if a busy leader counts as dead, or a dead one gets the extra time of a busy one.
@@ -204,9 +219,9 @@ mod tests {
         assert_eq!(patience(&steady, |_| ()), 600);
         assert_eq!(patience(&busy, |_| ()), 1_400);
         assert_eq!(patience(&[0, 5_000], |_| ()), 2_700, "not for ever");
-        assert_eq!(patience(&busy, |contact| contact.part(7)), 600, "its process has ended");
-        assert_eq!(patience(&busy, |contact| contact.part(8)), 1_400, "another one's has");
-        assert_eq!(patience(&busy, |contact| contact.note(4, 8)), 600, "another one leads");
+        assert_eq!(patience(&busy, |contact| contact.record_disconnect(7)), 600, "its process has ended");
+        assert_eq!(patience(&busy, |contact| contact.record_disconnect(8)), 1_400, "another one's has");
+        assert_eq!(patience(&busy, |contact| contact.record_message(4, 8)), 600, "another one leads");
         let long_ago: Vec<u32> = [0, 700].into_iter().chain((8..250).map(|beat| beat * 100)).collect();
         assert_eq!(patience(&long_ago, |_| ()), 600);
     }
@@ -215,9 +230,9 @@ mod tests {
     #[test]
     fn a_local_stall_does_not_count_as_silence_of_the_leader() {
         let contact = new_contact();
-        contact.note_at(3, 7, Instant::now().checked_sub(2_000 * MS).unwrap());
+        contact.record_message_at(3, 7, Instant::now().checked_sub(2_000 * MS).unwrap());
         assert!(contact.may_start_election(false));
-        contact.excuse(1_900 * MS);
+        contact.discount_own_stall(1_900 * MS);
         assert!(!contact.may_start_election(false));
     }
 }

@@ -20,18 +20,19 @@ pub struct HeartbeatSchedule {
 }
 
 impl HeartbeatSchedule {
-    /// Counts a tick that ran `late`. A node that has stalled may do so again, and then needs its whole lease.
-    pub fn tick(&mut self, timing: &Timing, late: Duration) {
-        self.punctual_ticks = if late < timing.heartbeat / 2 { self.punctual_ticks + 1 } else { 0 };
+    /// Counts a tick that ran late by `lateness`. A node that has stalled may do so again, and then needs its whole
+    /// lease.
+    pub fn tick(&mut self, timing: &Timing, lateness: Duration) {
+        self.punctual_ticks = if lateness < timing.heartbeat / 2 { self.punctual_ticks + 1 } else { 0 };
     }
 
-    /// Returns whether a leader sends a heartbeat at this tick. `alone` is the age of the newest request that a
+    /// Returns whether a leader sends a heartbeat at this tick. `since_quorum` is the age of the newest request that a
     /// majority has acknowledged.
-    pub fn is_due(&self, timing: &Timing, alone: Duration) -> bool {
+    pub fn is_due(&self, timing: &Timing, since_quorum: Duration) -> bool {
         let is_optional_tick = self.punctual_ticks >= PUNCTUAL_TICKS_MIN && self.punctual_ticks.is_multiple_of(2);
-        let is_previous_answered = alone < timing.heartbeat * 5 / 4;
+        let is_previous_answered = since_quorum < timing.heartbeat * 5 / 4;
         // The lease must last for two intervals, and for a round trip of up to another one.
-        let is_lease_long = timing.trust() >= timing.heartbeat * 3;
+        let is_lease_long = timing.leader_lease() >= timing.heartbeat * 3;
         !(is_optional_tick && is_previous_answered && is_lease_long)
     }
 }
@@ -52,18 +53,19 @@ pub async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accep
 
 /// Returns whether a leader should pause its appends, because followers that still receive them elect no other.
 ///
-/// It does so after it has had no majority for `alone`, which is longer than a busy majority needs. It also does so if
-/// its node is unfit, and a transfer has not succeeded. Pauses and sending alternate, in case no other replica can win.
+/// It does so after it has had no majority for `since_quorum`, which is longer than a busy majority needs. It also does
+/// so if its node is unfit, and a transfer has not succeeded. Pauses and sending alternate, in case no other replica
+/// can win.
 ///
 /// openraft's `quorum_loss_probe_interval` pauses as soon as a majority is slow, which ends leadership under load.
-pub fn steps_aside(timing: &Timing, alone: Duration, unfit_for: Duration, write_latency: Duration) -> bool {
-    let sending = timing.election_max * 2;
+pub fn steps_aside(timing: &Timing, since_quorum: Duration, unfit_for: Duration, write_latency: Duration) -> bool {
+    let sending_period = timing.election_max * 2;
     let pause = timing.patience_max() + timing.election_max;
     // If all disks are slow, a follower's reply waits for up to two of its writes.
-    let majority_overdue = alone.checked_sub(sending + write_latency * 2);
+    let majority_overdue = since_quorum.checked_sub(sending_period + write_latency * 2);
     let transfer_overdue = unfit_for.checked_sub(timing.election_max);
     let overdue = majority_overdue.max(transfer_overdue);
-    overdue.is_some_and(|overdue| overdue.as_nanos() % (pause + sending).as_nanos() < pause.as_nanos())
+    overdue.is_some_and(|overdue| overdue.as_nanos() % (pause + sending_period).as_nanos() < pause.as_nanos())
 }
 
 #[cfg(test)]
@@ -73,10 +75,10 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     /// Runs 40 punctual ticks, and returns at how many of them a heartbeat is due.
-    fn heartbeats(schedule: &mut HeartbeatSchedule, timing: &Timing, alone: Duration) -> usize {
+    fn heartbeats(schedule: &mut HeartbeatSchedule, timing: &Timing, since_quorum: Duration) -> usize {
         let due = (0..40).filter(|_| {
             schedule.tick(timing, MS);
-            schedule.is_due(timing, alone)
+            schedule.is_due(timing, since_quorum)
         });
         due.count()
     }
@@ -95,14 +97,14 @@ mod tests {
     }
 
     fn pauses(milliseconds: [u64; 3]) -> bool {
-        let [alone, unfit_for, write_latency] = milliseconds.map(Duration::from_millis);
-        steps_aside(&Timing::default(), alone, unfit_for, write_latency)
+        let [since_quorum, unfit_for, write_latency] = milliseconds.map(Duration::from_millis);
+        steps_aside(&Timing::default(), since_quorum, unfit_for, write_latency)
     }
 
     /// Fails if a busy leader pauses, if a pause is shorter than a follower's patience, or if it never ends.
     #[test]
     fn a_leader_without_a_majority_steps_aside_in_turns() {
-        let seen = [0, 500, 1_700, 1_900, 5_300, 5_500, 7_100, 7_300].map(|alone| pauses([alone, 0, 0]));
+        let seen = [0, 500, 1_700, 1_900, 5_300, 5_500, 7_100, 7_300].map(|since_quorum| pauses([since_quorum, 0, 0]));
         assert_eq!(seen, [false, false, false, true, true, false, false, true]);
     }
 

@@ -18,7 +18,7 @@ pub struct Lease<C: LeaseClock, M: RaftStateMachine<C>> {
     /// The newest term in which the replica started a leadership transfer.
     pub handing_over: Arc<AtomicU64>,
     /// How long an acknowledgement stays valid.
-    pub trust: Duration,
+    pub duration: Duration,
 }
 
 impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
@@ -26,16 +26,16 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
     pub fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
         let raft_metrics = metrics.borrow_watched();
-        let stays = stays(&raft_metrics, self.handing_over.load(Ordering::SeqCst));
+        let keeps_leadership = keeps_leadership(&raft_metrics, self.handing_over.load(Ordering::SeqCst));
         let now = C::uptime();
-        let acked = self.acks.quorum_of(&raft_metrics, now);
-        stays && acked.is_some_and(|at| now.saturating_sub(at) < self.trust)
+        let quorum_time = self.acks.last_quorum_time(&raft_metrics, now);
+        keeps_leadership && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.duration)
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     pub fn since_quorum(&self) -> Option<Duration> {
         let now = C::uptime();
-        let at = self.acks.quorum_of(&self.raft.metrics().borrow_watched(), now)?;
+        let at = self.acks.last_quorum_time(&self.raft.metrics().borrow_watched(), now)?;
         Some(now.saturating_sub(at))
     }
 
@@ -47,8 +47,8 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
     pub async fn confirm(&self) -> Result<u64, RaftError<C, LinearizableReadError<C>>> {
         let began = C::uptime();
         let term = || self.raft.metrics().borrow_watched().vote.leader_id.term;
-        // A replica can be replaced and elected again while a read waits for entries to be applied. The acknowledgements
-        // of its new term prove nothing about a read index of the old one.
+        // A replica can be replaced and elected again while a read waits for entries to be applied. The
+        // acknowledgements of its new term prove nothing about a read index of the old one.
         if self.is_valid()
             && let Ok(read) = self.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
             // Check again that no other replica led when the core read the commit index.
@@ -59,8 +59,8 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
         }
         loop {
             let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-            let acked = self.acks.quorum_of(&self.raft.metrics().borrow_watched(), C::uptime());
-            if acked >= Some(began) && read.log_id().leader_id.term == term() {
+            let quorum_time = self.acks.last_quorum_time(&self.raft.metrics().borrow_watched(), C::uptime());
+            if quorum_time >= Some(began) && read.log_id().leader_id.term == term() {
                 return Ok(read.log_id().index);
             }
         }
@@ -69,7 +69,7 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
 
 /// Returns whether a leader cannot be transferring its leadership. Followers elect a transfer target regardless of the
 /// lease, and the leader may not learn of it.
-fn stays(raft_metrics: &RaftMetrics<impl LeaseClock>, handing_over: u64) -> bool {
+fn keeps_leadership(raft_metrics: &RaftMetrics<impl LeaseClock>, handing_over: u64) -> bool {
     // openraft starts a transfer by itself when a leader has committed its own removal.
     let is_member = raft_metrics.membership_config.membership().get_node(&raft_metrics.id).is_some();
     is_member && handing_over < raft_metrics.vote.leader_id.term
@@ -100,7 +100,7 @@ mod tests {
             let mut raft_metrics = RaftMetrics::<TypeConfig>::new_initial(1);
             raft_metrics.vote = Vote::new_committed(7, 1);
             raft_metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
-            assert_eq!(stays(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
+            assert_eq!(keeps_leadership(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
         }
     }
 }

@@ -7,20 +7,20 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 pub use raft::fitness::Cause;
-use raft::fitness::{LocalState, Monitor};
+use raft::fitness::{FitnessMonitor, LocalState};
 use tokio::sync::watch;
 
 /// This node's view of the fitness of all nodes. Clones share it.
 #[derive(Clone)]
 pub struct Fitness {
     own_id: u64,
-    monitor: Arc<Mutex<Monitor>>,
+    monitor: Arc<Mutex<FitnessMonitor>>,
     own_cause: watch::Sender<Option<Cause>>,
 }
 
 impl Fitness {
     pub(crate) fn new(own_id: u64, timing: &raft::Timing) -> Fitness {
-        let monitor = Monitor::new(own_id, rand::random(), timing);
+        let monitor = FitnessMonitor::new(own_id, rand::random(), timing);
         Fitness { own_id, monitor: Arc::new(monitor.into()), own_cause: watch::Sender::default() }
     }
 
@@ -54,7 +54,7 @@ impl Fitness {
         self.monitor().has_bad_link(node)
     }
 
-    pub(crate) fn monitor(&self) -> MutexGuard<'_, Monitor> {
+    pub(crate) fn monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
         self.monitor.lock()
     }
 

@@ -130,7 +130,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, 
             election_min: config.election_min,
             election_max: config.election_max,
         },
-        checkpoints: raft::Checkpoints {
+        checkpoints: raft::CheckpointConfig {
             log_bytes: config.checkpoint_log_bytes,
             age: config.checkpoint_age,
             log_bytes_max: config.log_max_bytes,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use raft::{Accepted, Transport};
+use raft::{AcceptedConnection, Transport};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ pub(crate) struct PeerTransport {
 }
 
 impl PeerTransport {
-    async fn admit(&self, stream: TcpStream) -> io::Result<Accepted> {
+    async fn admit(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
         let slot = self.port.admit().await;
         let deadline = Instant::now() + self.port.limits.first_byte_timeout.min(FIRST_BYTE_TIMEOUT_MAX);
         let handshake = tokio::time::timeout_at(deadline, self.tls.accept(stream));
@@ -34,7 +34,7 @@ impl PeerTransport {
             .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByte))??;
         let trust = if accepted.node.is_some() { CallerTrust::Essential } else { CallerTrust::Key };
         let stream = GuardedStream::expecting(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
-        Ok(Accepted { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })
+        Ok(AcceptedConnection { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })
     }
 }
 
@@ -43,7 +43,7 @@ impl Transport for PeerTransport {
         self.tls.connect(node, address)
     }
 
-    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>> {
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
         Box::pin(self.admit(stream))
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use domain::Domains;
 use parking_lot::RwLock;
-use raft::{Batch, Committed, CompactionFilter, Halt};
+use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
 use scheduler::machine::{Applied, Machine};
 use scheduler::overlay::Overlay;
 use scheduler::record::retention::{self, Marks};
@@ -63,7 +63,7 @@ impl raft::StateMachine for PartitionMachine {
     fn apply(
         &mut self,
         store: &raft::Store,
-        entries: &[Committed],
+        entries: &[CommittedEntry],
         batch: &mut Batch,
     ) -> Result<Vec<EntryReplies>, Halt> {
         self.feed.begin_apply();

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 
-use crate::group::led;
+use crate::group::require_leader;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
@@ -23,7 +23,7 @@ use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
 const TRY_EVERY: Duration = Duration::from_secs(1);
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
@@ -31,7 +31,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if node.cluster_id.get() != 0 || node.groups[0].replica().is_err() {
             continue;
         }
-        let found = match led(&node.groups[0]) {
+        let found = match require_leader(&node.groups[0]) {
             Ok((_, raft_metrics)) => find_or_choose(&node, &raft_metrics).await,
             Err(_) => ask_leader(&node).await,
         };
@@ -44,14 +44,14 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 
 async fn ask_leader(node: &Arc<NodeInner>) -> Option<u64> {
     let reply = describe(node, &node.groups[0].leader()?.into()).await?;
-    reply.cluster_id.filter(|id| *id != 0 && reply.result == i32::from(Kind::Ok))
+    reply.cluster_id.filter(|id| *id != 0 && reply.has_result(Kind::Ok))
 }
 
 async fn find_or_choose(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
     // A removal that is not committed may be undone.
     let all = raft_metrics.committed_membership_config.nodes().chain(raft_metrics.membership_config.nodes());
     let others: BTreeMap<u64, &Member> =
-        all.map(|(_, member)| (member.node, member)).filter(|(id, _)| *id != node.me()).collect();
+        all.map(|(_, member)| (member.node, member)).filter(|(id, _)| *id != node.id()).collect();
     let replies = futures::future::join_all(others.values().map(|member| describe(node, member))).await;
     // A member without partition 0 may be an initial member that is about to choose the id.
     let ids = replies.into_iter().map(|reply| reply.filter(|reply| reply.group.is_some())?.cluster_id);
@@ -63,11 +63,11 @@ async fn find_or_choose(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeCo
         return None;
     }
     node.cluster_id.is_choosing.store(true, Ordering::SeqCst);
-    node.stop.run_until_cancelled(membership::confirm(&node.groups[0])).await?.ok()?;
-    let (_, now) = led(&node.groups[0]).ok()?;
+    node.stop.run_until_cancelled(membership::confirm_leadership(&node.groups[0])).await?.ok()?;
+    let (_, now) = require_leader(&node.groups[0]).ok()?;
     (now.current_term == raft_metrics.current_term).then(super::random)
 }
 
 async fn describe(node: &Arc<NodeInner>, member: &Member) -> Option<AdminReply> {
-    node.stop.run_until_cancelled(node.send_admin(member, 0, Action::Describe(true), ANSWER_WITHIN)).await?.ok()
+    node.stop.run_until_cancelled(node.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT)).await?.ok()
 }

@@ -12,35 +12,40 @@ use crate::net::Caller;
 use crate::node::host::NodeInner;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum CallerDecision {
     Admit,
     Reject,
     Stop,
 }
 
-/// Decides on a caller whose id is not `own`. `is_known` tells whether it is or was a node of this cluster.
-fn verdict_on(own: u64, is_founder: bool, caller: Caller, is_known: impl FnOnce() -> bool) -> Verdict {
-    if is_founder && caller.counts_us && !is_known() {
-        Verdict::Stop
-    } else if own != 0 && caller.cluster_id != 0 {
-        Verdict::Reject
+/// Decides on a caller whose id is not `own_cluster_id`. `is_known` tells whether it is or was a node of this cluster.
+fn decide_on_caller(
+    own_cluster_id: u64,
+    is_founder: bool,
+    caller: Caller,
+    is_known: impl FnOnce() -> bool,
+) -> CallerDecision {
+    if is_founder && caller.counts_us_as_member && !is_known() {
+        CallerDecision::Stop
+    } else if own_cluster_id != 0 && caller.cluster_id != 0 {
+        CallerDecision::Reject
     } else {
-        Verdict::Admit
+        CallerDecision::Admit
     }
 }
 
 impl NodeInner {
     /// Accepts a caller's messages, or returns the reason for closing its connection. It runs for every message.
     pub(crate) fn check_cluster(&self, caller: Caller) -> Result<(), String> {
-        let own = self.cluster_id.get();
-        if (own != 0 && own == caller.cluster_id) || self.is_unattached() {
+        let own_cluster_id = self.cluster_id.get();
+        if (own_cluster_id != 0 && own_cluster_id == caller.cluster_id) || self.is_unattached() {
             return Ok(());
         }
-        match verdict_on(own, self.is_founder(), caller, || self.knows(caller.node)) {
-            Verdict::Admit => Ok(()),
-            Verdict::Reject => Err(self.another_cluster()),
-            Verdict::Stop => {
-                self.give_up(caller.node);
+        match decide_on_caller(own_cluster_id, self.is_founder(), caller, || self.knows(caller.node)) {
+            CallerDecision::Admit => Ok(()),
+            CallerDecision::Reject => Err(self.another_cluster()),
+            CallerDecision::Stop => {
+                self.stop_for_conflict(caller.node);
                 Err("this node has lost its data, and is stopping".into())
             }
         }
@@ -56,10 +61,10 @@ impl NodeInner {
             }
             return self.cluster_id.set(cluster_id, false).map_err(|error| error.to_string());
         }
-        let own = self.cluster_id.get();
-        let is_ours = match (own, cluster_id) {
+        let own_cluster_id = self.cluster_id.get();
+        let is_ours = match (own_cluster_id, cluster_id) {
             (0, _) | (_, 0) => !self.is_founder(),
-            _ => own == cluster_id,
+            _ => own_cluster_id == cluster_id,
         };
         if is_ours { Ok(()) } else { Err(self.another_cluster()) }
     }
@@ -71,8 +76,8 @@ impl NodeInner {
     }
 
     fn knows(&self, node: u64) -> bool {
-        let is_founder = self.founders.read().iter().any(|it| it.node == node);
-        is_founder || self.cluster_id.member(node).is_some() || self.identity.has_heard_node(node)
+        let is_founder = self.founders.read().iter().any(|founder| founder.node == node);
+        is_founder || self.cluster_id.member(node).is_some() || self.identity.knows_node(node)
     }
 
     fn is_founder(&self) -> bool {
@@ -85,10 +90,11 @@ impl NodeInner {
     }
 
     fn conflict(&self, peer: u64) -> Error {
-        Error::Conflict { dir: self.config.dir.clone(), node: self.me(), peer }
+        Error::Conflict { dir: self.config.dir.clone(), node: self.id(), peer }
     }
 
-    fn give_up(&self, peer: u64) {
+    /// Stops this node, and writes the file that prevents its restart.
+    fn stop_for_conflict(&self, peer: u64) {
         // Holding the channel's lock keeps concurrent calls from writing the file twice.
         self.fatal.send_if_modified(|fatal| {
             if fatal.is_some() {
@@ -106,12 +112,12 @@ impl NodeInner {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Admit, Reject, Stop};
+    use super::CallerDecision::{Admit, Reject, Stop};
     use super::*;
 
     #[test]
     fn only_a_founder_that_an_unknown_node_counts_as_a_member_stops() {
-        for (what, own, is_founder, cluster_id, counts_us, is_known, verdict) in [
+        for (what, own_cluster_id, is_founder, cluster_id, counts_us_as_member, is_known, verdict) in [
             ("a second cluster meets the first", 7, true, 8, true, false, Stop),
             ("the first has no id yet", 7, true, 0, true, false, Stop),
             ("the call comes before the bootstrap", 0, true, 8, true, false, Stop),
@@ -124,8 +130,8 @@ mod tests {
             ("the caller has not copied the id yet", 7, false, 0, true, false, Admit),
             ("this node has not copied the id yet", 0, false, 8, true, false, Admit),
         ] {
-            let caller = Caller { node: 2, cluster_id, counts_us };
-            assert_eq!(verdict_on(own, is_founder, caller, || is_known), verdict, "{what}");
+            let caller = Caller { node: 2, cluster_id, counts_us_as_member };
+            assert_eq!(decide_on_caller(own_cluster_id, is_founder, caller, || is_known), verdict, "{what}");
         }
     }
 }

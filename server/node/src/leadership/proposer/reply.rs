@@ -100,9 +100,9 @@ impl ReplyTo {
 pub(super) fn send_replies(
     partition: u32,
     batch: Vec<QueuedCommands<ReplyTo>>,
-    outcome: Result<raft::Proposed<EntryReplies>, raft::ProposeError>,
+    outcome: Result<raft::AppliedProposal<EntryReplies>, raft::ProposeError>,
 ) {
-    let raft::Proposed { index, reply: EntryReplies { time, replies } } = match outcome {
+    let raft::AppliedProposal { index, reply: EntryReplies { time, replies } } = match outcome {
         Ok(proposed) => proposed,
         Err(error) => {
             let error = propose_error(partition, error);

@@ -118,7 +118,7 @@ async fn commands_in_bulk_get_their_own_replies() {
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
     let answers = EntryReplies { time: Timestamp::MIN, replies: replies.to_vec() };
-    reply::send_replies(7, next(&proposer).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
+    reply::send_replies(7, next(&proposer).expect("a batch"), Ok(raft::AppliedProposal { index: 1, reply: answers }));
     assert_eq!(first.answer().await.expect("applied").reply, replies[0]);
     assert_eq!(bulk.replies().await.expect("applied"), replies[1..3]);
     assert_eq!(last.answer().await.expect("applied").reply, replies[3]);

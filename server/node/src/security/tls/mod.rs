@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use client::coalescing::CoalescingStream;
 use futures::future::BoxFuture;
-use raft::{Accepted, Connection, Plain, Transport};
+use raft::{AcceptedConnection, Connection, PlainTcp, Transport};
 use tls::HandshakeError;
 use tls::certificate::{node_name, node_of};
 use tokio::io::BufReader;
@@ -92,12 +92,12 @@ impl Tls {
         Ok((Box::new(stream), ClientTransport::Secure(lacks_certificate.then_some(MissingCertificate))))
     }
 
-    async fn accept_peer(&self, stream: TcpStream) -> io::Result<Accepted> {
+    async fn accept_peer(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
         let Some(certificates) = self.certificates_for_handshake(&stream).await? else {
             if !self.allows_plain {
                 return Err(refusal("the caller does not use TLS, and tls.mode is \"on\""));
             }
-            return Ok(Accepted {
+            return Ok(AcceptedConnection {
                 stream: Box::new(stream),
                 node: None,
                 guard: Some(Box::new(self.plain_peers.count())),
@@ -110,11 +110,11 @@ impl Tls {
                 cause.map(|cause| refusal(&tls::explain(cause, &configs.ca_origin))).unwrap_or(error)
             })?;
         let node = proven_node(stream.get_ref().1)?;
-        Ok(Accepted { stream: Box::new(stream), node: Some(node), guard: None })
+        Ok(AcceptedConnection { stream: Box::new(stream), node: Some(node), guard: None })
     }
 
     async fn connect_node(&self, node: u64, address: &str) -> io::Result<Box<dyn Connection>> {
-        let stream = Plain.connect(node, address).await?;
+        let stream = PlainTcp.connect(node, address).await?;
         let Some(certificates) = &self.certificates else { return Ok(stream) };
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         match certificates.configs().connector.connect(&node_name(node), stream).await {
@@ -124,7 +124,7 @@ impl Tls {
                 Ok(Box::new(stream))
             }
             // Fall back only if the other node has no TLS, never because of a wrong certificate.
-            Err(HandshakeError::NoTls(_)) if self.allows_plain => Plain.connect(node, address).await,
+            Err(HandshakeError::NoTls(_)) if self.allows_plain => PlainTcp.connect(node, address).await,
             Err(error) => Err(error.into()),
         }
     }
@@ -193,7 +193,7 @@ impl Transport for Tls {
         Box::pin(self.connect_node(node, address))
     }
 
-    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>> {
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
         Box::pin(self.accept_peer(stream))
     }
 }

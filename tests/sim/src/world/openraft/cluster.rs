@@ -9,7 +9,7 @@ use openraft::EntryPayload;
 use openraft::storage::ApplyResponder;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
-use raft_tuning::fitness::Monitor;
+use raft_tuning::fitness::FitnessMonitor;
 use raft_tuning::leadership::{Acks, HeartbeatSchedule};
 use raft_tuning::timing::Timing;
 use scheduler::memory::MemoryStore;
@@ -81,7 +81,7 @@ pub struct Host {
     pub leadership: Leadership,
     pub leadership_since: Micros,
     pub heartbeats: HeartbeatSchedule,
-    pub monitor: Monitor,
+    pub monitor: FitnessMonitor,
     pub unfit_since: Option<Micros>,
     /// The start of the running write to the log.
     pub writing_since: Option<Micros>,
@@ -147,7 +147,7 @@ impl Host {
             handing_over: Arc::default(),
             leadership: Leadership::default(),
             leadership_since: 0,
-            monitor: Monitor::new(node as u64, 0, timing),
+            monitor: FitnessMonitor::new(node as u64, 0, timing),
             heartbeats: HeartbeatSchedule::default(),
             unfit_since: None,
             writing_since: None,
@@ -214,7 +214,7 @@ impl World {
         let (proposals, inbox) = mpsc::unbounded_channel();
         host.port = Port::new(life, mark.clone());
         host.proposals = proposals;
-        host.monitor = Monitor::new(number as u64, life.into(), &setting.timing);
+        host.monitor = FitnessMonitor::new(number as u64, life.into(), &setting.timing);
         host.checkpoints = [(mark.index(), now)].into();
         if mark.index() > host.disk.lock().live().last().map_or(0, |id| id.index) {
             self.coverage.rows_ahead_of_log += 1;
@@ -262,7 +262,7 @@ impl World {
         // A machine that still runs closes the connections of its dead process.
         for other in (0..NODES).filter(|other| !power_lost && !self.net.is_cut(number, *other)) {
             if let Some(contact) = &cluster.hosts[other].contact {
-                contact.part(number as u64);
+                contact.record_disconnect(number as u64);
             }
         }
         self.break_lines_of(number);
@@ -453,7 +453,9 @@ impl World {
             }
         };
         if let Body::Append(request) = &frame.body {
-            runtime::within(number, || served.contact.note(request.vote.leader_id.term, node_of(frame.from) as u64));
+            runtime::within(number, || {
+                served.contact.record_message(request.vote.leader_id.term, node_of(frame.from) as u64);
+            });
         }
         let key = (frame.from, frame.session);
         if lane != Lane::Log {

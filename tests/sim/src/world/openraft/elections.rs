@@ -22,11 +22,11 @@ impl World {
         if let (Some(raft), Some(contact)) = (&host.raft, &host.contact) {
             runtime::within(number, || {
                 if late >= timing.heartbeat {
-                    contact.excuse(late);
+                    contact.discount_own_stall(late);
                     self.coverage.stalls_excused += 1;
                 }
                 if host.leadership.we_lead {
-                    contact.note_leading();
+                    contact.record_leading();
                 }
                 allow_elections(raft, !host.leadership.we_lead && contact.may_start_election(host.avoids_leadership()));
             });

@@ -32,7 +32,7 @@ impl Cluster {
             let figures = metrics.borrow_watched();
             if let Some(acked) = &figures.last_quorum_acked {
                 for voter in figures.membership_config.voter_ids() {
-                    host.acks.note(voter, figures.vote.leader_id.term, acked.into_inner().uptime());
+                    host.acks.record(voter, figures.vote.leader_id.term, acked.into_inner().uptime());
                 }
             }
         }
@@ -40,7 +40,7 @@ impl Cluster {
             raft,
             acks: host.acks.clone(),
             handing_over: host.handing_over.clone(),
-            trust: self.setting.timing.trust(),
+            duration: self.setting.timing.leader_lease(),
         })
     }
 }

@@ -21,7 +21,7 @@ use super::machine::{Snapshot, SnapshotData};
 use super::port::{Effect, Met, OnReply, Port};
 use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
-use raft_tuning::commits::{Beat, batch_commits};
+use raft_tuning::commits::{CommitBeat, batch_commits};
 use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
 
 /// The maximum number of appends in flight in one session.
@@ -106,7 +106,7 @@ impl Client {
         Box::new(move |body| {
             let Body::Appended(answer) = body else { return };
             if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                acks.note(target, term, sent);
+                acks.record(target, term, sent);
                 if let Some(accepted) = heartbeat_accepted.filter(|_| !answer.is_conflict()) {
                     accepted.notify_one();
                 }
@@ -188,7 +188,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             let (lane, to) = (self.appends, node_of(self.target));
             let number = self.port.session();
             let mut session: Option<Session> = None;
-            let answers = batch_commits(input, Beat::default())
+            let answers = batch_commits(input, CommitBeat::default())
                 .map(move |request| {
                     let (prev, vote) = (request.prev_log_id, request.vote);
                     let last = request.entries.last().map(|entry| entry.log_id).or(prev);

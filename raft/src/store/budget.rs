@@ -9,12 +9,12 @@ use crate::error::StoreError;
 
 /// The budgets of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct StoreBudget {
     pub(super) memtable_bytes: usize,
     pub(super) files: i32,
 }
 
-impl Share {
+impl StoreBudget {
     /// Sets the options of a store that is about to be opened.
     pub(super) fn configure(self, options: &mut Options) {
         options.set_write_buffer_size(self.memtable_bytes);
@@ -38,7 +38,8 @@ impl Share {
 #[expect(unsafe_code, reason = "the binding can change only the options of a column family")]
 pub(super) fn set_db_option(db: &DB, name: &CStr, value: i32) -> Result<(), StoreError> {
     let value = CString::new(value.to_string()).expect("a number has no zero byte");
-    let (keys, values) = ([name.as_ptr()], [value.as_ptr()]);
+    let keys = [name.as_ptr()];
+    let values = [value.as_ptr()];
     let mut error: *mut c_char = std::ptr::null_mut();
     // SAFETY: the database and both zero-terminated strings outlive the call. RocksDB leaves `error` null, or sets it
     // to a zero-terminated string that it allocated, which is freed once, after the copy.
@@ -55,17 +56,17 @@ pub(super) fn set_db_option(db: &DB, name: &CStr, value: i32) -> Result<(), Stor
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Batch, ReadRows, Shared, Store, StoreConfig};
+    use super::super::{Batch, ReadRows, Store, StoreConfig, StoreResources};
     use super::*;
 
     /// Fails if a store keeps more tables open than a share that it got while it was open.
     #[test]
     fn a_smaller_share_closes_tables() {
         let dir = tempfile::tempdir().unwrap();
-        let shared = Shared::new(&StoreConfig::default(), 1).unwrap();
-        let store = Store::open(dir.path(), &shared, None).unwrap();
+        let store_resources = StoreResources::new(&StoreConfig::default(), 1).unwrap();
+        let store = Store::open(dir.path(), &store_resources, None).unwrap();
         store.db().set_options(&[("disable_auto_compactions", "true")]).unwrap();
-        store.resize(Share { memtable_bytes: 64 << 10, files: 32 }).unwrap();
+        store.resize(StoreBudget { memtable_bytes: 64 << 10, files: 32 }).unwrap();
         let keys: Vec<String> = (0..50).map(|number| format!("row-{number}")).collect();
         for key in &keys {
             let mut batch = Batch::default();

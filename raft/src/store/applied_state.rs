@@ -1,4 +1,4 @@
-//! The mark of a store: its last applied entry and the membership at that entry, stored under reserved keys.
+//! The applied state of a store: its last applied entry and the membership at that entry, stored under reserved keys.
 
 use prost::Message;
 
@@ -16,14 +16,19 @@ const MEMBERSHIP: &[u8] = &[0, 2];
 pub(super) const SCRUBBED: &[u8] = &[0, 3];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct AppliedState {
     pub(crate) applied: Option<LogId>,
     /// The membership as of `applied`.
     pub(crate) membership: StoredMembership,
 }
 
-impl Mark {
-    fn read(get: impl Fn(&[u8]) -> Result<Option<bytes::Bytes>, StoreError>) -> Result<Mark, StoreError> {
+impl AppliedState {
+    /// Returns the index of the last applied entry, or 0 if there is none.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied.map_or(0, |id| id.index)
+    }
+
+    fn read(get: impl Fn(&[u8]) -> Result<Option<bytes::Bytes>, StoreError>) -> Result<AppliedState, StoreError> {
         let damaged = |what: &str| StoreError(format!("the {what} mark is damaged"));
         let applied = match get(APPLIED)? {
             None => None,
@@ -42,19 +47,19 @@ impl Mark {
                 .and_then(|m| m.try_into().ok())
                 .ok_or_else(|| damaged("membership"))?,
         };
-        Ok(Mark { applied, membership })
+        Ok(AppliedState { applied, membership })
     }
 }
 
 impl Store {
-    pub(crate) fn mark(&self) -> Result<Mark, StoreError> {
-        Mark::read(|key| self.get(key))
+    pub(crate) fn applied_state(&self) -> Result<AppliedState, StoreError> {
+        AppliedState::read(|key| self.get(key))
     }
 }
 
 impl Snapshot {
-    pub(crate) fn mark(&self) -> Result<Mark, StoreError> {
-        Mark::read(|key| self.get(key))
+    pub(crate) fn applied_state(&self) -> Result<AppliedState, StoreError> {
+        AppliedState::read(|key| self.get(key))
     }
 }
 
