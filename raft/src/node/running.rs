@@ -130,7 +130,8 @@ impl NodeInner {
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
-            .http2_keepalive_interval(Some(timeouts::PING_INTERVAL))
+            // The caller replaces a dead connection by itself. These pings only free what it leaves behind.
+            .http2_keepalive_interval(Some(timeouts::SILENCE_MAX))
             .http2_keepalive_timeout(Some(timeouts::PING_TIMEOUT))
             // After a stall, all streams that peers reset in the meantime arrive at once. By default, 20 of them close
             // the connection.

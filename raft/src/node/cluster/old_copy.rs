@@ -37,7 +37,7 @@ impl CounterTask {
 
     pub(crate) async fn run(mut self) {
         let node = self.node.clone();
-        while node.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+        while node.stop.run_until_cancelled(node.ticker.tick(INTERVAL)).await.is_some() {
             let is_outdated = node.counters.latest.lock().is_outdated;
             let storing = tokio::task::spawn_blocking(move || {
                 if let Err(error) = self.store() {
