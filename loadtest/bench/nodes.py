@@ -85,12 +85,16 @@ class Cluster:
 
 
 @contextmanager
-def cluster(program: Path, data: Path, log: Path, partitions: int = PARTITIONS) -> Iterator[Cluster]:
-    """Starts an empty cluster, and deletes it afterwards."""
+def cluster(
+    program: Path, data: Path, log: Path, partitions: int = PARTITIONS, *, divides_cores: bool = True
+) -> Iterator[Cluster]:
+    """Starts an empty cluster, and deletes it afterwards. Under full load, its nodes should divide the cores."""
     addresses = free_addresses(3 * NODES)
     clients, peers, admins = addresses[0::3], addresses[1::3], addresses[2::3]
     members = ", ".join(f'"{index + 1}={clients[index]}/{peers[index]}"' for index in range(NODES))
-    variables = environment() | {"TOKIO_WORKER_THREADS": str(max(len(os.sched_getaffinity(0)) // NODES, 1))}
+    variables = environment()
+    if divides_cores:
+        variables["TOKIO_WORKER_THREADS"] = str(max(len(os.sched_getaffinity(0)) // NODES, 1))
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=data)))
         output = stack.enter_context(log.open("w"))

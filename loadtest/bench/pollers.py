@@ -152,7 +152,8 @@ async def one_key(cluster: nodes.Cluster) -> Report:
 def measure(row: rows.Row, programs: Path, data: Path, log: Path) -> Report:
     """Measures `rows.KEY`, or a row of `rows.LIGHT_LOADS`."""
     load = rows.LIGHT_LOADS.get(row)
-    with nodes.cluster(programs / "bosingakd", data, log, load.partitions if load else nodes.PARTITIONS) as cluster:
+    partitions = load.partitions if load else nodes.PARTITIONS
+    with nodes.cluster(programs / "bosingakd", data, log, partitions, divides_cores=load is None) as cluster:
         measurement = light_load(cluster, load) if load else one_key(cluster)
         try:
             report = asyncio.run(asyncio.wait_for(measurement, RUN_SECONDS_MAX))
