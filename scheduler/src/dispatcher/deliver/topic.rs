@@ -38,8 +38,8 @@ struct VisitProgress {
     reads: u32,
     /// Whether the last pass held rows back for the grace period.
     waits_for_grace: bool,
-    /// Rows to skip, each with the index of its lane.
-    too_late: Vec<(usize, Row)>,
+    /// The commands that dead-letter rows whose first delivery would be too late.
+    too_late: Vec<(Generation, SkipLate)>,
     /// Suspects to snooze. They do not count as taken, because they use no slot.
     suspects: Vec<Generation>,
     /// Executors whose shards must move.
@@ -60,8 +60,8 @@ impl Dispatcher {
         let progress = topics.get_mut(&id).and_then(|topic| self.visit_topic(id, topic, visit, actions));
         self.topics = topics;
         let Some(progress) = progress else { return Ok(0) };
-        for (lane_index, row) in progress.too_late {
-            self.skip_late_row(id, lane_index, &row);
+        for (generation, command) in progress.too_late {
+            self.propose_single(Kind::SkipLate(command), Some(generation), None);
         }
         for generation in progress.suspects {
             self.snooze_suspect(visit.now, generation);
@@ -218,7 +218,7 @@ impl Dispatcher {
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait, waited)
         });
         if is_first_attempt && row.is_too_late(overdue) {
-            progress.too_late.push((lane_index, row));
+            progress.too_late.push((row.position.generation, self.hold_late_row(topic, lane_index, &row)));
             return Some(());
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
@@ -339,18 +339,13 @@ impl Dispatcher {
         }
     }
 
-    /// Dead-letters a row whose first delivery would be too late.
-    fn skip_late_row(&mut self, id: TopicId, lane_index: usize, row: &Row) {
-        let Some(topic) = self.topics.get_mut(&id) else {
-            return;
-        };
+    /// Holds a row that is too late, so that no further read queues it again. Returns the command that skips it.
+    fn hold_late_row(&mut self, topic: &mut TopicState, lane_index: usize, row: &Row) -> SkipLate {
         let held = Lease::new(row.location(topic.lanes[lane_index].id), row.id.clone(), "".into());
         topic.lanes[lane_index].hold(row.position);
         self.leases.insert(held);
         let namespace = topic.info.namespace.to_string();
-        let generation = row.position.generation;
-        let command = SkipLate { namespace, id: row.id.to_string(), generation: generation.number() };
-        self.propose_single(Kind::SkipLate(command), Some(generation), None);
+        SkipLate { namespace, id: row.id.to_string(), generation: row.position.generation.number() }
     }
 }
 
