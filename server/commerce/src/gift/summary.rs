@@ -42,14 +42,23 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
             }
             let query = CountGiftsQuery { namespace: namespace.to_owned(), after: page.after, from_ms, to_ms };
             let part = self.node.query_partition(partition, &query, call).await?;
-            let after = part.next_page_token;
-            summary.due += part.due;
-            summary.waiting += part.waiting;
-            summary.sent += part.sent;
-            summary.unknown += part.unknown;
-            summary.failed += part.failed;
-            summary.cancelled += part.cancelled;
-            summary.pending_payment += part.pending_payment;
+            let v1::SummarizeGiftsResponse {
+                due,
+                waiting,
+                sent,
+                unknown,
+                failed,
+                cancelled,
+                pending_payment,
+                next_page_token: after,
+            } = part;
+            summary.due += due;
+            summary.waiting += waiting;
+            summary.sent += sent;
+            summary.unknown += unknown;
+            summary.failed += failed;
+            summary.cancelled += cancelled;
+            summary.pending_payment += pending_payment;
             page = PageStart { partition: page.partition + u32::from(after.is_empty()), after };
         }
         Ok(summary)
