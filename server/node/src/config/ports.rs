@@ -23,8 +23,13 @@ pub struct PortLimits {
 
 impl PortLimits {
     pub(super) fn check(values: &OptionValues) -> Result<PortLimits, Error> {
-        let budget = values.size("limits.body_budget")?;
         let budget_min = 2 * values.size("limits.message_bytes_max")?;
+        // A batch is copied several times on its way to the store. Two of the largest at once can exhaust 1 GiB.
+        let has_little_memory = super::memory_limit().is_some_and(|bytes| bytes <= 1 << 30);
+        let mut budget = values.size("limits.body_budget")?;
+        if has_little_memory && values.is_default("limits.body_budget") {
+            budget = budget / 4 * 3;
+        }
         // The default grows, so that a configuration that only raises the message size stays valid.
         if budget < budget_min && !values.is_default("limits.body_budget") {
             let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(budget_min));
