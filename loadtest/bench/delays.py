@@ -1,7 +1,7 @@
 """Runs a command with a slower disk and a slower network, which are the same for programs in any language.
 
-strace delays each sync; a preloaded library would miss those of Go. The command gets a network namespace, in which
-this program delays each TCP packet in a tun device, because not every kernel has netem.
+The command gets a network namespace, in which this program delays each TCP packet in a tun device, because not every
+kernel has netem. It also delays each sync.
 """
 
 import fcntl
@@ -14,6 +14,8 @@ import time
 from collections import deque
 from contextlib import suppress
 from pathlib import Path
+
+import syncs
 
 SYNC_MS = 2
 ROUND_TRIP_MS = 1
@@ -28,8 +30,7 @@ IFF_NO_PI = 0x1000
 def delayed(command: list[str]) -> list[str]:
     """Returns the command line that runs `command` with both delays."""
     unshare = ["unshare", "--net", *(["--map-root-user"] if os.geteuid() else [])]
-    strace = ["strace", "--follow-forks", "--seccomp-bpf", "--output=/dev/null", "--trace=fsync,fdatasync"]
-    return [*unshare, sys.executable, __file__, *strace, f"--inject=fsync,fdatasync:delay_exit={SYNC_MS}ms", *command]
+    return [*unshare, sys.executable, "-B", __file__, *command]
 
 
 def divert_loopback() -> int:
@@ -54,28 +55,35 @@ def divert_loopback() -> int:
     return device
 
 
-def relay(device: int, pid: int) -> None:
-    """Returns each packet to the device after half a round trip, until the process exits."""
+def relay(device: int, sync_listener: int, pid: int) -> None:
+    """Returns each packet to the device after half a round trip, and resumes each sync, until the process exits."""
     exited = os.pidfd_open(pid)
     in_transit: deque[tuple[float, bytes]] = deque()
+    held_syncs: deque[tuple[float, int]] = deque()
     while True:
-        timeout = max(in_transit[0][0] - time.monotonic(), 0) if in_transit else None
-        readable, _, _ = select.select([device, exited], [], [], timeout)
+        deadlines = [queue[0][0] for queue in (in_transit, held_syncs) if queue]
+        timeout = max(min(deadlines) - time.monotonic(), 0) if deadlines else None
+        readable, _, _ = select.select([device, sync_listener, exited], [], [], timeout)
         if exited in readable:
             return
         if device in readable:
             in_transit.append((time.monotonic() + ROUND_TRIP_MS / 2_000, os.read(device, PACKET_BYTES_MAX)))
         while in_transit and in_transit[0][0] <= time.monotonic():
             os.write(device, in_transit.popleft()[1])
+        if sync_listener in readable and (sync_id := syncs.receive(sync_listener)) is not None:
+            held_syncs.append((time.monotonic() + SYNC_MS / 1_000, sync_id))
+        while held_syncs and held_syncs[0][0] <= time.monotonic():
+            syncs.resume(sync_listener, held_syncs.popleft()[1])
 
 
 def main() -> int:
     device = divert_loopback()
+    sync_listener = syncs.hold_all()
     with subprocess.Popen(sys.argv[1:]) as process:
         # Otherwise packets would also wait for a free core.
         with suppress(PermissionError):
             os.nice(-10)
-        relay(device, process.pid)
+        relay(device, sync_listener, process.pid)
     return process.returncode
 
 

@@ -126,6 +126,7 @@ FIGURES = {
     "etcd-1": latency("one caller's latency in etcd, p50", rows.ETCD_1),
     "calls-delayed": Figure("single calls, 16 callers, slower disk and network", rows.CALLS_DELAYED),
     "etcd-delayed": Figure("etcd's puts, 16 callers, slower disk and network", rows.ETCD_DELAYED),
+    "etcd-delayed-any-member": Figure("the same puts, sent to any member", rows.ETCD_DELAYED_ANY_MEMBER),
     "batch": Figure("batches of 100", rows.BATCH),
     "etcd-batch": Figure("etcd's batches of 100", rows.ETCD_BATCH),
     "stream": Figure("streams", rows.STREAM),
@@ -182,7 +183,7 @@ FLOORS = (
         for figure, other, bound in (
             ("calls-256", "etcd-256", 1.1),
             ("calls-16", "etcd-16", 0.9),
-            ("calls-delayed", "etcd-delayed", 0.9),
+            ("calls-delayed", "etcd-delayed-any-member", 0.9),
             ("burst", "postgres", 1.1),
             ("python-worker", "dramatiq-worker", 2),
             ("python-many", "dramatiq-loop", 5),

@@ -64,6 +64,7 @@ ETCD_16 = Row("etcd-16", "etcd --concurrency 16 --seconds 5")
 ETCD_1 = Row("etcd-1", "etcd --concurrency 1 --seconds 3")
 CALLS_DELAYED = Row("calls-delayed", CALLS_16.command, has_baseline=True, is_delayed=True)
 ETCD_DELAYED = Row("etcd-delayed", ETCD_16.command, is_delayed=True)
+ETCD_DELAYED_ANY_MEMBER = Row("etcd-delayed-any-member", f"{ETCD_16.command} --unrouted", is_delayed=True)
 BATCH = Row("batch", f"schedule-batch {PARTITIONS} --seconds 4", has_baseline=True)
 ETCD_BATCH = Row("etcd-batch", "etcd-batch --seconds 4")
 STREAM = Row("stream", f"schedule-stream {PARTITIONS} --seconds 4", has_baseline=True)
@@ -98,7 +99,7 @@ MIDNIGHT = Row(
 # The rows of each round, by group. Rows that are compared are neighbours, so that they find the same machine.
 COMPARED = {
     "calls": (CALLS_256, ETCD_256, CALLS_16, ETCD_16, CALLS_1, ETCD_1),
-    "delayed": (CALLS_DELAYED, ETCD_DELAYED),
+    "delayed": (CALLS_DELAYED, ETCD_DELAYED, ETCD_DELAYED_ANY_MEMBER),
     "batches": (BATCH, ETCD_BATCH, STREAM),
     "bursts": (BURST, POSTGRES, BURST_POLLED, KEY),
     "light": tuple(LIGHT_LOADS),
