@@ -48,6 +48,7 @@ final class OutboxTable {
     /** The size of the bodies that are in memory together. They also fit into one batch call. */
     static final int READ_BYTES_MAX = 1_000_000;
 
+    /** The column {@code request_id} of a sibling has this prefix, and the id of the child that added it. */
     private static final String ADDED_BY = "added-by:";
     private static final int ID_CHARS_MAX = 128;
     private static final int ERROR_CHARS_MAX = 500;

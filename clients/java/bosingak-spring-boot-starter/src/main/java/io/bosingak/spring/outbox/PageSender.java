@@ -56,6 +56,7 @@ final class PageSender {
 
     private static final Logger LOG = LoggerFactory.getLogger(PageSender.class);
 
+    /** The most single calls, such as reschedules, that the relay sends at once. */
     private static final int CALLS_MAX = 32;
     // A page that needs more rounds has a long run of one tag, for which concurrent reads are faster than single
     // writes.

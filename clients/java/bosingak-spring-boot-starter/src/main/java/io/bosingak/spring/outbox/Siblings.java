@@ -29,6 +29,10 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Such a row names the child that added it, so that a later attempt finds it and waits for no other row. A child
  * never keeps its thread for a row that waits for another job, because that job may need the thread.
+ * It looks for such a job every 2 s.
+ *
+ * <p>A first delivery that adds no sibling makes no query. A redelivery searches each target before and after its
+ * handler. After a change of leader, existing children count as redelivered.
  */
 final class Siblings implements HandlerInterceptor {
     /** The ways in which a wait for siblings can end. */
