@@ -417,5 +417,4 @@ fn per_second(rate: Option<f64>) -> String {
 }
 
 #[cfg(test)]
-#[path = "draw_tests.rs"]
 mod tests;

@@ -506,5 +506,4 @@ fn is_same_endpoint(left: &str, right: &str) -> bool {
 }
 
 #[cfg(test)]
-#[path = "round_tests.rs"]
 mod tests;

@@ -56,7 +56,7 @@ scripts!(
 
 #[test]
 fn every_script_has_a_test() {
-    let here = include_str!("script.rs");
+    let here = include_str!("mod.rs");
     for file in std::fs::read_dir(folder()).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
         if let Some(stem) = name.strip_suffix(".script") {

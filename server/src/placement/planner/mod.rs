@@ -245,5 +245,4 @@ impl FlowNetwork {
 }
 
 #[cfg(test)]
-#[path = "planner_tests.rs"]
 mod tests;
