@@ -27,7 +27,11 @@ impl Dispatcher {
             self.withhold(&command.id, row);
         }
         command.undelivered_generation = withheld.map_or(0, |_| generation.number());
-        self.propose_single(Kind::Abort(command), withheld.map(|_| generation), Some((from, 0)));
+        self.proposals.propose_single(
+            Kind::Abort(command),
+            withheld.and_then(|_| self.leases.get(generation)),
+            Some((from, 0)),
+        );
         Ok(())
     }
 
@@ -37,7 +41,7 @@ impl Dispatcher {
         let since = if is_restored { row.position.generation.index() } else { row.fired.index };
         since >= self.term.first_index
             && self.leases.get(row.position.generation).is_none()
-            && self.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
+            && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
     pub(super) fn withhold(&mut self, id: &str, row: RowLocation) {

@@ -170,8 +170,8 @@ impl Dispatcher {
     /// Returns how many of a topic's triggers each executor works on. It costs one pass over all leases.
     pub fn holders(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
         let mut holders = BTreeMap::new();
-        let Some(id) = self.topic_ids.get(&(namespace.into(), topic.into())) else { return holders };
-        let working = self.leases.select(|held| held.is_working() && held.lane.topic() == *id);
+        let Some(topic) = self.topics.named(&namespace.into(), &topic.into()) else { return holders };
+        let working = self.leases.select(|held| held.is_working() && held.lane.topic() == topic.info.id);
         for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
             *holders.entry(held.executor.clone()).or_default() += 1;
         }
@@ -193,7 +193,7 @@ impl Dispatcher {
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
     pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &Kind, reply: &Reply) {
         let Some(report) = report_of(command) else { return };
-        let topic = topic.or_else(|| self.unleased_outcomes.remove(&Generation::from_number(report.generation))?);
+        let topic = topic.or_else(|| self.proposals.take_unleased_topic(Generation::from_number(report.generation)));
         let (Some(topic), Reply::Decided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply) else {
             return;
         };
@@ -209,22 +209,9 @@ impl Dispatcher {
         let example_id = report.id.clone();
         ErrorCount { error, count: 1, first_ms: ms, last_ms: ms, example_id }.add_to(&mut minute.errors, ERRORS_MAX);
     }
-
-    /// Prepares to count an outcome whose lease is gone. Its topic is known only when its row ends.
-    pub(super) fn expect_unleased(&mut self, command: &Kind) {
-        if let Some(report) = report_of(command) {
-            self.unleased_outcomes.entry(Generation::from_number(report.generation)).or_default();
-        }
-    }
-
-    pub(super) fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {
-        if let Some(topic) = self.unleased_outcomes.get_mut(&generation) {
-            *topic = Some(lane.topic());
-        }
-    }
 }
 
-fn report_of(command: &Kind) -> Option<&DeliveryRef> {
+pub(super) fn report_of(command: &Kind) -> Option<&DeliveryRef> {
     match command {
         Kind::Complete(complete) => complete.report.as_ref(),
         Kind::Retry(retry) => retry.report.as_ref(),

@@ -2,8 +2,9 @@
 //! communicating, and as few shards as possible move when an executor joins or leaves.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
-use super::types::SessionId;
+use super::types::{Action, SessionId};
 use crate::time::Uptime;
 
 /// Number of shards per topic.
@@ -22,7 +23,7 @@ pub(super) struct ShardAssignment {
     /// For each shard, the index of its owner in `members`. Empty while there are no members.
     owner: Vec<u32>,
     /// Incremented on every change.
-    pub version: u64,
+    version: u64,
 }
 
 /// An executor that can own shards of the topic.
@@ -32,7 +33,7 @@ pub(super) struct Member {
     /// Number of shards that it owns.
     pub owned: u32,
     /// The value of `owned` that was last sent to the executor.
-    pub announced_count: Option<u32>,
+    announced_count: Option<u32>,
     /// Since when rows have been waiting for it while it has no credit.
     pub overloaded_since: Option<Uptime>,
     seed: u64,
@@ -68,6 +69,16 @@ impl ShardAssignment {
         let others = (0..self.members.len()).filter(|&index| index != owner);
         let mut others: Vec<_> = others.map(|index| (Reverse(self.members[index].weight(shard)), index)).collect();
         Some(others.select_nth_unstable(turn).1.1)
+    }
+
+    /// Notifies the executors whose number of shards has changed.
+    pub fn announce_changes(&mut self, topic: &Arc<str>, actions: &mut Vec<Action>) {
+        for member in &mut self.members {
+            let Member { session, owned, .. } = *member;
+            if member.announced_count.replace(owned) != Some(owned) {
+                actions.push(Action::Assigned { session, topic: topic.clone(), owned, version: self.version });
+            }
+        }
     }
 
     /// Moves a shard to another member, until an executor joins or leaves.

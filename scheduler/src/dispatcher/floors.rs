@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use super::lanes::LaneState;
 use super::proposals::{Proposal, Proposals};
 use super::types::RowSource;
-use super::{Dispatcher, Topics, lane_in};
+use super::{Dispatcher, Topics};
 use crate::command::{Clear, Kind, RaiseFloor};
 use crate::lane::{LaneId, Position, TopicId};
 use crate::reply::Reply;
@@ -173,7 +173,7 @@ impl FloorRaiser {
         };
         let may_clear = level >= LEVEL_0_2;
         for id in lanes {
-            let Some(lane) = lane_in(topics, id) else {
+            let Some(lane) = topics.lane_mut(id) else {
                 continue;
             };
             if lane.is_removing
@@ -201,7 +201,7 @@ impl FloorRaiser {
         floor_rows: u64,
         topics: &mut Topics,
     ) {
-        let Some(lane) = lane_in(topics, id) else {
+        let Some(lane) = topics.lane_mut(id) else {
             return;
         };
         lane.is_removing = false;

@@ -38,7 +38,8 @@ impl Dispatcher {
     fn check_leases(&self) {
         let mut held_rows = 0;
         let mut holders = Vec::with_capacity(self.leases.len());
-        for (id, topic) in &self.topics {
+        for topic in self.topics.values() {
+            let id = topic.info.id;
             let mut working_count = 0;
             let mut first_attempts = 0;
             for lane in &topic.lanes {
@@ -230,8 +231,8 @@ mod tests {
         check_after(|dispatcher, _| {
             let hello = Hello { executor: "other".into(), topics: vec!["t".into()], ..Hello::default() };
             dispatcher.open(Now::default(), hello, &ThreeRows).unwrap();
-            let owner = dispatcher.topics[&TopicId(0)].shards.owner(0).unwrap();
-            let lane = dispatcher.lane_mut(LaneId::new(TopicId(0), Class::High)).unwrap();
+            let owner = dispatcher.topics.get(&TopicId(0)).unwrap().shards.owner(0).unwrap();
+            let lane = dispatcher.topics.lane_mut(LaneId::new(TopicId(0), Class::High)).unwrap();
             lane.move_ready_rows(owner, |row| (row.position.generation.number() == 3).then_some(1 - owner));
         });
     }

@@ -49,7 +49,7 @@ mod rebalance;
 mod sessions;
 mod shares;
 mod status;
-mod take_back;
+mod topics;
 mod types;
 mod withdraw;
 
@@ -71,7 +71,7 @@ pub use types::{
 };
 pub use withdraw::Withdrawal;
 
-use crate::lane::{Class, Generation, LaneId, TopicId};
+use crate::lane::{Class, LaneId, TopicId};
 use crate::record::LeaseDurationHistory;
 use crate::reply::Effect;
 use crate::store::StoreError;
@@ -84,15 +84,10 @@ use proposals::Proposals;
 use rate_limits::{RateLimiter, TokenBucket, even_rate_milli};
 use sessions::Sessions;
 use shares::{LimitShare, ShareTracker};
+use topics::Topics;
 
 /// The lease of a topic whose settings have none.
 const LEASE_DEFAULT: Delay = Delay::from_secs(30);
-
-type Topics = BTreeMap<TopicId, TopicState>;
-
-fn lane_in(topics: &mut Topics, id: LaneId) -> Option<&mut LaneState> {
-    topics.get_mut(&id.topic())?.lane_mut(id)
-}
 
 /// The dispatcher of one partition and term. See the [module documentation](self).
 #[derive(Debug)]
@@ -104,8 +99,6 @@ pub struct Dispatcher {
     key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: Topics,
-    /// Topic numbers by namespace and name.
-    topic_ids: BTreeMap<(Arc<str>, Arc<str>), TopicId>,
     namespaces: Vec<NamespaceTurns>,
     delivery: DeliveryState,
     sessions: Sessions,
@@ -123,8 +116,6 @@ pub struct Dispatcher {
     /// The size of the ready rows of all lanes.
     ready_bytes: usize,
     lateness: late::LatenessRecorder,
-    /// Triggers with an undecided outcome and no lease, each with its topic once its row has left its lane.
-    unleased_outcomes: BTreeMap<Generation, Option<TopicId>>,
 }
 
 #[derive(Debug)]
@@ -227,8 +218,7 @@ impl Dispatcher {
             config,
             watermark: term.watermark,
             term,
-            topics: BTreeMap::new(),
-            topic_ids: BTreeMap::new(),
+            topics: Topics::default(),
             namespaces: Vec::new(),
             delivery: DeliveryState::default(),
             sessions: Sessions::default(),
@@ -241,7 +231,6 @@ impl Dispatcher {
             lanes_with_successes: BTreeSet::new(),
             level: 0,
             ready_bytes: 0,
-            unleased_outcomes: BTreeMap::new(),
         }
     }
 
@@ -280,17 +269,13 @@ impl Dispatcher {
 
     fn add_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
-        let first_key = (topic.namespace.clone(), Arc::from(""));
-        let sibling =
-            self.topic_ids.range(first_key..).next().filter(|((namespace, _), _)| *namespace == topic.namespace);
-        let namespace = match sibling.and_then(|(_, id)| self.topics.get(id)) {
+        let namespace = match self.topics.first_in_namespace(&topic.namespace) {
             Some(existing) => existing.namespace,
             None => {
                 self.namespaces.push(NamespaceTurns::default());
                 self.namespaces.len() - 1
             }
         };
-        self.topic_ids.insert((topic.namespace.clone(), topic.name.clone()), id);
         for session in self.sessions.values_mut() {
             if session.namespace == topic.namespace && session.topic_names.contains(&topic.name) {
                 session.topics.push(id);
@@ -320,7 +305,7 @@ impl Dispatcher {
             minutes: Vec::new(),
             became_due: true,
         };
-        self.topics.insert(id, state);
+        self.topics.insert(state);
         self.reassign_shards(id);
     }
 
@@ -333,13 +318,9 @@ impl Dispatcher {
 
     /// Forgets an empty topic whose number was reused.
     fn forget_topic(&mut self, id: TopicId) {
-        let Some(topic) = self.topics.remove(&id) else {
+        let Some(topic) = self.topics.remove(id) else {
             return;
         };
-        let name = (topic.info.namespace.clone(), topic.info.name.clone());
-        if self.topic_ids.get(&name) == Some(&id) {
-            self.topic_ids.remove(&name);
-        }
         self.namespaces[topic.namespace].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
             session.topics.retain(|other| *other != id);
@@ -354,7 +335,7 @@ impl Dispatcher {
     /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
     /// ignored.
     pub fn set_lane(&mut self, lane: LaneId, marks: Marks) {
-        if let Some(lane) = self.lane_mut(lane) {
+        if let Some(lane) = self.topics.lane_mut(lane) {
             lane.set_marks(marks);
         }
     }
@@ -366,7 +347,7 @@ impl Dispatcher {
         assert!(watermark >= self.watermark, "watermark {watermark} after {}", self.watermark);
         self.watermark = watermark;
         for lane in lanes {
-            self.mark_newly_due(lane);
+            self.topics.mark_newly_due(lane);
         }
     }
 
@@ -379,17 +360,17 @@ impl Dispatcher {
         for effect in effects {
             match *effect {
                 Effect::Inserted { lane, position } if position.due <= self.watermark => {
-                    self.mark_newly_due(lane);
-                    if let Some(lane) = self.lane_mut(lane) {
+                    self.topics.mark_newly_due(lane);
+                    if let Some(lane) = self.topics.lane_mut(lane) {
                         lane.move_cursor_back(position);
                     }
                 }
                 Effect::Ended { lane: id, position } => {
-                    self.record_row_removal(id, position.generation);
+                    self.proposals.record_row_removal(id, position.generation);
                     if self.leases.at(id, position).is_some() {
                         self.remove_lease(now, position.generation);
                     }
-                    if let Some(lane) = lane_in(&mut self.topics, id) {
+                    if let Some(lane) = self.topics.lane_mut(id) {
                         self.ready_bytes -= lane.remove_ready(position);
                         lane.record_end(position);
                         lane.waiting_count = None;
@@ -397,27 +378,11 @@ impl Dispatcher {
                     self.floors.record_ended_rows(id);
                 }
                 Effect::Aborted { lane, position } => self.revoke(lane, position),
-                Effect::Removed { lane, position } => self.record_row_removal(lane, position.generation),
+                Effect::Removed { lane, position } => self.proposals.record_row_removal(lane, position.generation),
                 Effect::Inserted { .. }
                 | Effect::LaneChanged { .. }
                 | Effect::NamespaceChanged(_)
                 | Effect::Changed { .. } => {}
-            }
-        }
-    }
-
-    fn mark_newly_due(&mut self, id: LaneId) {
-        let Some(topic) = self.topics.get_mut(&id.topic()) else {
-            return;
-        };
-        topic.became_due = true;
-        let has_no_executor = topic.shards.members().is_empty();
-        if let Some(lane) = topic.lane_mut(id) {
-            lane.unread = true;
-            lane.unreleased = true;
-            lane.waiting_count = None;
-            if has_no_executor {
-                lane.cause = Some(WaitCause::NoExecutor);
             }
         }
     }
@@ -429,11 +394,15 @@ impl Dispatcher {
     /// cannot be read, the actions appended so far are still valid, and no row is lost.
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
         self.expire_leases(now);
-        self.announce_assignments(actions);
+        for id in std::mem::take(&mut self.unannounced_topics) {
+            if let Some(topic) = self.topics.get_mut(&id) {
+                topic.shards.announce_changes(&topic.info.name, actions);
+            }
+        }
         let has_more = self.update_limits(now.up, source).and_then(|()| self.deliver(now, source, actions));
         self.sessions.flush_deliveries(actions);
         self.propose_runs(now.up);
-        self.repeat_failed_proposals(now.up);
+        self.proposals.repeat_failed(now.up, &self.topics);
         let Dispatcher { topics, sessions, leases, proposals, shares, floors, .. } = self;
         let shares_result = shares.propose_changes(
             now.up,
@@ -472,36 +441,5 @@ impl Dispatcher {
             self.next_share_change(),
         ];
         wake_times.into_iter().flatten().min()
-    }
-
-    /// Notifies executors whose number of shards has changed.
-    fn announce_assignments(&mut self, actions: &mut Vec<Action>) {
-        for id in std::mem::take(&mut self.unannounced_topics) {
-            let Some(topic) = self.topics.get_mut(&id) else {
-                continue;
-            };
-            let version = topic.shards.version;
-            for member in topic.shards.members_mut() {
-                if member.announced_count != Some(member.owned) {
-                    member.announced_count = Some(member.owned);
-                    let session = member.session;
-                    let owned = member.owned;
-                    let topic = topic.info.name.clone();
-                    actions.push(Action::Assigned { session, topic, owned, version });
-                }
-            }
-        }
-    }
-
-    fn lane(&self, id: LaneId) -> Option<&LaneState> {
-        self.topics.get(&id.topic())?.lanes.get(priority::lane_index_of(id.class())?)
-    }
-
-    fn lane_mut(&mut self, id: LaneId) -> Option<&mut LaneState> {
-        lane_in(&mut self.topics, id)
-    }
-
-    fn namespace_of(&self, lane: LaneId) -> Option<&Arc<str>> {
-        self.topics.get(&lane.topic()).map(|topic| &topic.info.namespace)
     }
 }

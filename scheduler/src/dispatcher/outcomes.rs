@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use super::Dispatcher;
 use super::lanes::{DeliveryEffect, LaneState};
-use super::late::AttemptInfo;
 use super::leases::{Lease, LeasePhase};
 use super::proposals::{PendingSuccess, Proposal};
 use super::types::{Decision, Origin, Outcome, ProposalTicket, RetryHints, RowSource, Verdict, WorkResult};
@@ -47,7 +46,7 @@ impl Dispatcher {
     /// [`report`](Self::report).
     pub fn may_defer(&self, from: Origin, outcomes: &[Outcome], source: &dyn RowSource) -> Result<bool, StoreError> {
         let [Outcome { lease, result: WorkResult::Success { .. }, .. }] = outcomes else { return Ok(false) };
-        let Some(held) = self.working_lease(lease) else { return Ok(false) };
+        let Some(held) = self.leases.working(lease, &self.topics) else { return Ok(false) };
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
         let is_executor_full = matches!(from, Origin::Session(session) if self.sessions.free_credit(session) == 0);
         let has_backlog = topic.lanes.iter().any(LaneState::has_backlog);
@@ -66,7 +65,7 @@ impl Dispatcher {
         let Outcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
-            let is_current = self.working_lease(&lease).is_some();
+            let is_current = self.leases.working(&lease, &self.topics).is_some();
             if is_current {
                 let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::InDoubt };
                 self.take_back(now, generation, effect);
@@ -77,7 +76,7 @@ impl Dispatcher {
         let known_lease = self
             .leases
             .get(generation)
-            .filter(|held| held.id == lease.id && self.namespace_of(held.lane) == Some(&lease.namespace));
+            .filter(|held| held.id == lease.id && self.topics.namespace_of(held.lane) == Some(&lease.namespace));
         if matches!(result, WorkResult::Nothing { .. })
             && known_lease.is_none_or(|known_lease| known_lease.token != lease.token)
         {
@@ -87,7 +86,7 @@ impl Dispatcher {
         // A leader between the lease's term and this one may have dispatched the work to another executor, which may
         // have done it. So dispatch it again, and let that handler check.
         if matches!(result, WorkResult::Nothing { .. }) && lease.token.term + 1 < self.term.term {
-            if self.working_lease(&lease).is_some() {
+            if self.leases.working(&lease, &self.topics).is_some() {
                 self.take_back(now, generation, DeliveryEffect::InDoubt);
             }
             return self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
@@ -120,7 +119,7 @@ impl Dispatcher {
                     self.count_attempt(now, lane, lease.token, started);
                     self.proposals.count_new_outcome();
                     self.lanes_with_successes.insert(lane);
-                    if let Some(lane) = self.lane_mut(lane) {
+                    if let Some(lane) = self.topics.lane_mut(lane) {
                         lane.successes.push(PendingSuccess { success, fired, id, is_late, to: from, sequence });
                     }
                     return;
@@ -139,25 +138,12 @@ impl Dispatcher {
             attempt,
             executor: executor.to_string(),
         });
-        let command = Self::command_for(result, report, held.is_some());
-        self.propose_single(command, held, Some((from, sequence)));
-    }
-
-    fn command_for(result: WorkResult, report: Option<DeliveryRef>, is_from_holder: bool) -> Kind {
-        // Only the current holder can know that no other executor has done the work.
-        let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_holder, ..hints };
-        match result {
-            WorkResult::Success { business, output } => Kind::Complete(Complete { report, business, output }),
-            WorkResult::Nothing { business } => Kind::Complete(Complete { report, business, output: Bytes::new() }),
-            WorkResult::Retry { error, after, hints } => {
-                retry_command(report, error, after, false, verified_hints(hints))
-            }
-            WorkResult::Snooze { reason, after, hints } => {
-                retry_command(report, reason, after, true, verified_hints(hints))
-            }
-            WorkResult::Release { .. } => unreachable!("a release needs no command"),
-            WorkResult::Fail { error } => Kind::Fail(Fail { report, error: truncate_error(error) }),
-        }
+        let command = command_for(result, report, held.is_some());
+        self.proposals.propose_single(
+            command,
+            held.and_then(|generation| self.leases.get(generation)),
+            Some((from, sequence)),
+        );
     }
 
     /// Processes the result of a proposal. Call it after passing the effects of its entry. Unknown tickets are ignored.
@@ -283,7 +269,7 @@ impl Dispatcher {
     /// Handles a run that was rejected as a whole, which should never happen. Its rows that have not ended are
     /// delivered again.
     fn fail_run(&mut self, now: Now, id: LaneId, successes: Vec<PendingSuccess>, reply: &Reply) {
-        if let Some(lane) = self.lane_mut(id) {
+        if let Some(lane) = self.topics.lane_mut(id) {
             lane.runs -= 1;
         }
         let refusal = match reply {
@@ -304,14 +290,14 @@ impl Dispatcher {
         match proposal {
             Proposal::Run { lane: id, successes } => {
                 self.lanes_with_successes.insert(id);
-                if let Some(lane) = self.lane_mut(id) {
+                if let Some(lane) = self.topics.lane_mut(id) {
                     lane.runs -= 1;
                     lane.next_run_at = after;
                     lane.successes.extend(successes);
                 }
             }
             Proposal::Removal { lane, .. } => {
-                if let Some(lane) = self.lane_mut(lane) {
+                if let Some(lane) = self.topics.lane_mut(lane) {
                     lane.is_removing = false;
                 }
             }
@@ -326,7 +312,7 @@ impl Dispatcher {
     pub(super) fn propose_runs(&mut self, now: Uptime) {
         let max = self.config.run_rows_max.max(1);
         for id in std::mem::take(&mut self.lanes_with_successes) {
-            while let Some(lane) = self.lane_mut(id) {
+            while let Some(lane) = self.topics.lane_mut(id) {
                 let count = count_fitting(&lane.successes, max);
                 let may_propose = lane.runs == 0 || count == max || count < lane.successes.len();
                 if lane.successes.is_empty() {
@@ -350,42 +336,11 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn repeat_failed_proposals(&mut self, now: Uptime) {
-        while let Some(proposal) = self.proposals.pop_due_repeat(now) {
-            match proposal {
-                Proposal::Release { lane, to, count } => self.proposals.propose_release(lane, to, count),
-                Proposal::Share { topic } => {
-                    if let Some(topic) = self.topics.get(&topic) {
-                        topic.propose_share(&mut self.proposals);
-                    }
-                }
-                Proposal::Single { ref command, .. } => {
-                    let command = (**command).clone();
-                    self.proposals.propose(command, proposal);
-                }
-                // These are rebuilt, not repeated.
-                Proposal::Run { .. } | Proposal::Removal { .. } => {}
-            }
-        }
-    }
-
     /// Returns when to repeat the next failed proposal.
     pub(super) fn next_repeat(&self) -> Option<Uptime> {
-        let runs = self.lanes_with_successes.iter().filter_map(|&id| self.lane(id));
+        let runs = self.lanes_with_successes.iter().filter_map(|&id| self.topics.lane(id));
         let runs = runs.filter(|lane| lane.runs == 0).map(|lane| lane.next_run_at);
         runs.chain(self.proposals.next_repeat()).min()
-    }
-
-    pub(super) fn propose_single(&mut self, command: Kind, held: Option<Generation>, to: Option<(Origin, u64)>) {
-        self.proposals.count_new_outcome();
-        let held = held.and_then(|generation| Some((generation, self.leases.get(generation)?)));
-        let attempt_info = held.map(|(_, held)| AttemptInfo::of(held));
-        let held = held.map(|(generation, held)| (generation, held.token));
-        if held.is_none() {
-            self.expect_unleased(&command);
-        }
-        self.proposals
-            .propose(command.clone(), Proposal::Single { command: Box::new(command), held, attempt_info, to });
     }
 }
 
@@ -397,6 +352,21 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
         bytes <= RUN_BYTES_MAX
     };
     successes.iter().take(rows_max).take_while(fits).count()
+}
+
+fn command_for(result: WorkResult, report: Option<DeliveryRef>, is_from_holder: bool) -> Kind {
+    // Only the current holder can know that no other executor has done the work.
+    let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_holder, ..hints };
+    match result {
+        WorkResult::Success { business, output } => Kind::Complete(Complete { report, business, output }),
+        WorkResult::Nothing { business } => Kind::Complete(Complete { report, business, output: Bytes::new() }),
+        WorkResult::Retry { error, after, hints } => retry_command(report, error, after, false, verified_hints(hints)),
+        WorkResult::Snooze { reason, after, hints } => {
+            retry_command(report, reason, after, true, verified_hints(hints))
+        }
+        WorkResult::Release { .. } => unreachable!("a release needs no command"),
+        WorkResult::Fail { error } => Kind::Fail(Fail { report, error: truncate_error(error) }),
+    }
 }
 
 fn retry_command(report: Option<DeliveryRef>, error: String, after: Delay, snooze: bool, hints: RetryHints) -> Kind {

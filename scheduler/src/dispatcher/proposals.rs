@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::Topics;
+use super::activity::report_of;
 use super::floors::Removal;
 use super::late::AttemptInfo;
+use super::leases::Lease;
 use super::types::{Action, HeldLease, Origin, ProposalTicket, SessionId};
 use crate::command::run_codec::Success;
 use crate::command::{Kind, Release, Token};
@@ -54,6 +57,8 @@ pub(super) struct Proposals {
     /// Proposals that failed, each with the time to try again.
     failed: VecDeque<(Uptime, Proposal)>,
     undecided_outcomes: usize,
+    /// Triggers with an undecided outcome and no lease, each with its topic once its row has left its lane.
+    unleased_outcomes: BTreeMap<Generation, Option<TopicId>>,
 }
 
 impl Proposals {
@@ -62,6 +67,32 @@ impl Proposals {
         let ticket = ProposalTicket(self.last_ticket);
         self.in_flight.insert(ticket, proposal);
         self.actions.push(Action::Propose { ticket, command });
+    }
+
+    /// Proposes an outcome that is not merged with others. `to` is the caller that waits for the verdict, with its
+    /// sequence number.
+    pub fn propose_single(&mut self, command: Kind, lease: Option<&Lease>, to: Option<(Origin, u64)>) {
+        self.count_new_outcome();
+        let attempt_info = lease.map(AttemptInfo::of);
+        let held = lease.map(|lease| (lease.position.generation, lease.token));
+        if lease.is_none()
+            && let Some(report) = report_of(&command)
+        {
+            // Outcomes are counted by topic. Without a lease, the topic is known only when the row leaves its lane.
+            self.unleased_outcomes.entry(Generation::from_number(report.generation)).or_default();
+        }
+        self.propose(command.clone(), Proposal::Single { command: Box::new(command), held, attempt_info, to });
+    }
+
+    pub fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {
+        if let Some(topic) = self.unleased_outcomes.get_mut(&generation) {
+            *topic = Some(lane.topic());
+        }
+    }
+
+    /// Forgets an outcome that was proposed without a lease, and returns its topic if that is known.
+    pub fn take_unleased_topic(&mut self, generation: Generation) -> Option<TopicId> {
+        self.unleased_outcomes.remove(&generation)?
     }
 
     /// Proposes to let a lane fire up to a position. The command is idempotent.
@@ -91,7 +122,26 @@ impl Proposals {
         Some(self.failed.front()?.0)
     }
 
-    pub fn pop_due_repeat(&mut self, now: Uptime) -> Option<Proposal> {
+    pub fn repeat_failed(&mut self, now: Uptime, topics: &Topics) {
+        while let Some(proposal) = self.pop_due_repeat(now) {
+            match proposal {
+                Proposal::Release { lane, to, count } => self.propose_release(lane, to, count),
+                Proposal::Share { topic } => {
+                    if let Some(topic) = topics.get(&topic) {
+                        topic.propose_share(self);
+                    }
+                }
+                Proposal::Single { ref command, .. } => {
+                    let command = (**command).clone();
+                    self.propose(command, proposal);
+                }
+                // These are rebuilt, not repeated.
+                Proposal::Run { .. } | Proposal::Removal { .. } => {}
+            }
+        }
+    }
+
+    fn pop_due_repeat(&mut self, now: Uptime) -> Option<Proposal> {
         self.next_repeat().filter(|&at| at <= now)?;
         Some(self.failed.pop_front()?.1)
     }

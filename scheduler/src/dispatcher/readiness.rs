@@ -36,8 +36,7 @@ impl Dispatcher {
         let mut readiness = Readiness::Empty;
         let mut changes_at = None;
         for name in topics {
-            let id = self.topic_ids.get(&(namespace.clone(), name.clone()));
-            let Some(topic) = id.and_then(|id| self.topics.get_mut(id)) else { continue };
+            let Some(topic) = self.topics.named_mut(namespace, name) else { continue };
             if let Some(limit_share) = &mut topic.limit_share {
                 limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
             }
@@ -54,8 +53,8 @@ impl Dispatcher {
 
     /// Returns whether retries of these topics may be waiting.
     pub fn has_waiting_retries(&self, namespace: &Arc<str>, topics: &[Arc<str>]) -> bool {
-        let ids = topics.iter().filter_map(|name| self.topic_ids.get(&(namespace.clone(), name.clone())));
-        let mut lanes = ids.filter_map(|id| self.topics.get(id)).flat_map(|topic| &topic.lanes);
+        let topics = topics.iter().filter_map(|name| self.topics.named(namespace, name));
+        let mut lanes = topics.flat_map(|topic| &topic.lanes);
         lanes.any(|lane| lane.id.class().is_retry() && lane.has_backlog())
     }
 
@@ -63,7 +62,7 @@ impl Dispatcher {
     /// shares stay, because a share records that workers poll. All stay if lost polls may return their work.
     pub fn omit_idle_topics(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
-            let topic = self.topic_ids.get(&(hello.namespace.clone(), name.clone())).and_then(|id| self.topics.get(id));
+            let topic = self.topics.named(&hello.namespace, name);
             !hello.lost_polls.is_empty()
                 || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.limit_share.is_some())
         });

@@ -277,6 +277,12 @@ pub struct HeldLease {
     pub progress: Option<Arc<WorkProgress>>,
 }
 
+impl HeldLease {
+    pub(super) fn is_from_before(&self, term: &Term) -> bool {
+        self.token.epoch == term.epoch && self.token.term < term.term
+    }
+}
+
 /// The progress that a handler reports. It is kept only in the lease, never in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkProgress {

@@ -44,7 +44,7 @@ impl Dispatcher {
         let report =
             Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
         let command = Complete { report, business, output: Bytes::new() };
-        self.propose_single(Kind::Complete(command), Some(generation), None);
+        self.proposals.propose_single(Kind::Complete(command), self.leases.get(generation), None);
         Ok(true)
     }
 }

@@ -7,9 +7,9 @@
 
 mod topic;
 
-use super::Dispatcher;
 use super::priority::{LANES_BY_PRIORITY, RetryDebts, YIELDING_LANES};
 use super::types::{Action, RowSource, WaitCause};
+use super::{Dispatcher, Sessions, Topics};
 use crate::lane::TopicId;
 use crate::store::StoreError;
 use crate::time::{Now, Uptime};
@@ -38,6 +38,18 @@ pub(super) struct NamespaceTurns {
     pub topics: Vec<TopicId>,
     turns: [RoundRobin; LANES_BY_PRIORITY.len()],
     debts: RetryDebts,
+}
+
+impl NamespaceTurns {
+    /// Returns whether a topic of the namespace has rows in this lane, and an executor with credit for them.
+    fn can_deliver(&self, lane: usize, topics: &Topics, sessions: &Sessions) -> bool {
+        self.topics.iter().filter_map(|id| topics.get(id)).any(|topic| {
+            topic.lanes[lane].has_backlog()
+                && !topic.info.settings.paused
+                && topic.slots_free() != Some(0)
+                && topic.shards.members().iter().any(|member| sessions.free_credit(member.session) > 0)
+        })
+    }
 }
 
 /// A round-robin cursor: whose turn it is, and how many rows of the quantum are used. It persists between polls.
@@ -88,7 +100,7 @@ impl Dispatcher {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
         }
         if self.proposals.undecided_outcomes() >= self.config.undecided_max {
-            self.record_cause(WaitCause::Undecided);
+            self.topics.record_cause(WaitCause::Undecided);
             return Ok(false);
         }
         self.delivery.poll_number += 1;
@@ -118,22 +130,13 @@ impl Dispatcher {
         let mut yielded = 0;
         // The lowest priority comes first, because what a higher one yields may again go to retries.
         for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
-            if self.namespaces[namespace_index].debts[priority].is_due() && self.can_deliver(namespace_index, lane) {
-                let rows_owed = (max - yielded).min(self.namespaces[namespace_index].debts[priority].settle() as usize);
+            let namespace = &mut self.namespaces[namespace_index];
+            if namespace.debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
+                let rows_owed = (max - yielded).min(namespace.debts[priority].settle() as usize);
                 yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
             }
         }
         Ok(yielded + self.deliver_priorities(now, namespace_index, 0, max - yielded, source, actions)?)
-    }
-
-    /// Returns whether a topic of the namespace has rows in this lane, and an executor with credit for them.
-    fn can_deliver(&self, namespace_index: usize, lane: usize) -> bool {
-        self.namespaces[namespace_index].topics.iter().filter_map(|id| self.topics.get(id)).any(|topic| {
-            topic.lanes[lane].has_backlog()
-                && !topic.info.settings.paused
-                && topic.slots_free() != Some(0)
-                && topic.shards.members().iter().any(|member| self.sessions.free_credit(member.session) > 0)
-        })
     }
 
     /// Dispatches a namespace's rows of the priority `highest` and below.
@@ -166,15 +169,6 @@ impl Dispatcher {
             }
         }
         Ok(max - rows_left)
-    }
-
-    /// Records on every lane why nothing was delivered.
-    fn record_cause(&mut self, cause: WaitCause) {
-        for topic in self.topics.values_mut() {
-            for lane_index in 0..topic.lanes.len() {
-                topic.record_wait(lane_index, cause);
-            }
-        }
     }
 }
 

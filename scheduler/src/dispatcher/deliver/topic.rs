@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use super::{Visit, earlier};
 use crate::command::{Kind, SkipLate};
 use crate::dispatcher::lanes::{DeliveryEffect, LaneState};
-use crate::dispatcher::leases::{Lease, LeasePhase, SuspectPlan};
+use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
 use crate::dispatcher::priority::debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, Row, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
@@ -61,7 +61,7 @@ impl Dispatcher {
         self.topics = topics;
         let Some(progress) = progress else { return Ok(0) };
         for (generation, command) in progress.too_late {
-            self.propose_single(Kind::SkipLate(command), Some(generation), None);
+            self.proposals.propose_single(Kind::SkipLate(command), self.leases.get(generation), None);
         }
         for generation in progress.suspects {
             self.snooze_suspect(visit.now, generation);
@@ -218,7 +218,7 @@ impl Dispatcher {
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait, waited)
         });
         if is_first_attempt && row.is_too_late(overdue) {
-            progress.too_late.push((row.position.generation, self.hold_late_row(topic, lane_index, &row)));
+            progress.too_late.push((row.position.generation, topic.hold_late_row(&mut self.leases, lane_index, &row)));
             return Some(());
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
@@ -338,13 +338,15 @@ impl Dispatcher {
             }
         }
     }
+}
 
+impl TopicState {
     /// Holds a row that is too late, so that no further read queues it again. Returns the command that skips it.
-    fn hold_late_row(&mut self, topic: &mut TopicState, lane_index: usize, row: &Row) -> SkipLate {
-        let held = Lease::new(row.location(topic.lanes[lane_index].id), row.id.clone(), "".into());
-        topic.lanes[lane_index].hold(row.position);
-        self.leases.insert(held);
-        let namespace = topic.info.namespace.to_string();
+    fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &Row) -> SkipLate {
+        let held = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
+        self.lanes[lane_index].hold(row.position);
+        leases.insert(held);
+        let namespace = self.info.namespace.to_string();
         SkipLate { namespace, id: row.id.to_string(), generation: row.position.generation.number() }
     }
 }

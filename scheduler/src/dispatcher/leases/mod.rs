@@ -9,6 +9,7 @@
 
 mod suspects;
 mod table;
+mod take_back;
 
 pub(super) use suspects::SuspectPlan;
 pub(super) use table::{Lease, LeasePhase, Leases};
@@ -16,7 +17,7 @@ pub(super) use table::{Lease, LeasePhase, Leases};
 use super::Dispatcher;
 use super::lanes::DeliveryEffect;
 use super::types::{ExtendResult, HeldLease};
-use crate::command::{DeliveryRef, Kind, Retry};
+use crate::command::{Kind, Retry};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::{Delay, Now, Uptime};
 
@@ -37,7 +38,7 @@ impl Dispatcher {
     pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> ExtendResult {
         let mut result = ExtendResult::default();
         for lease in leases {
-            match self.working_lease(&lease) {
+            match self.leases.working(&lease, &self.topics) {
                 Some(held) => {
                     let deadline = self.lease_deadline(now, held.lane, held.started, held.length);
                     self.leases.extend(lease.generation, deadline);
@@ -58,7 +59,7 @@ impl Dispatcher {
     /// [`extend`](Self::extend).
     pub fn not_started(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
-            if self.working_lease(lease).is_some()
+            if self.leases.working(lease, &self.topics).is_some()
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.started = now.up;
@@ -70,7 +71,7 @@ impl Dispatcher {
     /// [`not_started`](Self::not_started).
     pub fn claim(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
-            if self.working_lease(lease).is_some_and(|held| held.is_offer)
+            if self.leases.working(lease, &self.topics).is_some_and(|held| held.is_offer)
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.is_offer = false;
@@ -80,32 +81,18 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the delivery that a lease names, if it is still in flight.
-    pub(super) fn working_lease(&self, lease: &HeldLease) -> Option<&Lease> {
-        let held = self.leases.get(lease.generation)?;
-        let is_same = held.token == lease.token && held.id == lease.id;
-        let is_own = self.namespace_of(held.lane) == Some(&lease.namespace);
-        (held.is_working() && is_same && is_own).then_some(held)
-    }
-
     /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
     /// `length`, because an executor does not learn that its topic's lease was lowered.
     pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
-        now.up.after(lease.max(length)).min(self.run_until(lane, started)).after(self.config.lease_slack)
-    }
-
-    fn run_until(&self, lane: LaneId, started: Uptime) -> Uptime {
-        let max_run = self.topics.get(&lane.topic()).and_then(|topic| topic.max_run());
-        max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
+        now.up.after(lease.max(length)).min(self.topics.run_until(lane, started)).after(self.config.lease_slack)
     }
 
     /// Keeps a row that has fired from being dispatched.
     pub(super) fn hold_row(&mut self, id: LaneId, position: Position) {
-        if let Some(lane) = self.lane_mut(id) {
-            let freed = lane.remove_ready(position);
+        if let Some(lane) = self.topics.lane_mut(id) {
+            self.ready_bytes -= lane.remove_ready(position);
             lane.hold(position);
-            self.ready_bytes -= freed;
         }
     }
 
@@ -121,7 +108,7 @@ impl Dispatcher {
             // An executor whose stream has ended may have crashed, whatever the run time is.
             let is_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
             let overran =
-                held.is_some_and(|held| is_present(held) && self.run_until(held.lane, held.started) <= now.up);
+                held.is_some_and(|held| is_present(held) && self.topics.run_until(held.lane, held.started) <= now.up);
             self.fail_lost_attempt(now, generation, if overran { LeaseLoss::Overran } else { LeaseLoss::Expired });
             // An executor that lets leases expire and has no credit is probably gone, so its shards move until it
             // responds again. One that still has credit keeps its shards, because it would get them back at once.
@@ -140,7 +127,7 @@ impl Dispatcher {
         let Some(held) = self.leases.get(generation) else {
             return;
         };
-        let report = self.report_for(held);
+        let report = self.topics.report_for(held);
         let session = held.session;
         self.count_attempt(now, held.lane, held.token, held.started);
         self.leases.count_loss();
@@ -156,18 +143,7 @@ impl Dispatcher {
         // Work that overruns has not crashed its executor, so it need not run alone.
         let lease_expired = loss != LeaseLoss::Overran;
         let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
-        self.propose_single(Kind::Retry(retry), Some(generation), None);
-    }
-
-    fn report_for(&self, held: &Lease) -> DeliveryRef {
-        DeliveryRef {
-            namespace: self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default(),
-            id: held.id.to_string(),
-            generation: held.position.generation.number(),
-            token: Some(held.token),
-            attempt: held.attempt,
-            executor: held.executor.to_string(),
-        }
+        self.proposals.propose_single(Kind::Retry(retry), self.leases.get(generation), None);
     }
 
     /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
@@ -209,7 +185,7 @@ impl Dispatcher {
         let Some(held) = self.leases.remove(generation) else {
             return;
         };
-        if let Some(lane) = self.lane_mut(held.lane) {
+        if let Some(lane) = self.topics.lane_mut(held.lane) {
             lane.held.remove(&held.position);
         }
     }

@@ -56,7 +56,7 @@ impl Dispatcher {
             topic.snoozes_suspects_until = now.time.after(Delay::from_millis(until_beat_ms));
         }
         let snooze = Retry {
-            report: Some(self.report_for(held)),
+            report: Some(self.topics.report_for(held)),
             error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
             retry_after_ms: until_beat_ms,
             snooze: true,
@@ -64,6 +64,6 @@ impl Dispatcher {
         };
         self.revoke(held.lane, held.position);
         self.stop_working(now, generation);
-        self.propose_single(Kind::Retry(snooze), Some(generation), None);
+        self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);
     }
 }

@@ -7,7 +7,8 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
 use crate::command::Token;
-use crate::dispatcher::types::{RowLocation, SessionId, Term, WorkProgress};
+use crate::dispatcher::Topics;
+use crate::dispatcher::types::{HeldLease, RowLocation, SessionId, Term, WorkProgress};
 use crate::lane::{Generation, LaneId, Position};
 use crate::reply::Fired;
 use crate::time::{Delay, Uptime};
@@ -132,6 +133,19 @@ impl Leases {
 
     pub fn at(&self, lane: LaneId, position: Position) -> Option<&Lease> {
         self.held.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
+    }
+
+    /// Returns the delivery that a lease names, if it is still in flight.
+    pub(in crate::dispatcher) fn working(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
+        let held = self.get(lease.generation)?;
+        let is_same = held.token == lease.token && held.id == lease.id;
+        let is_own = topics.namespace_of(held.lane) == Some(&lease.namespace);
+        (held.is_working() && is_same && is_own).then_some(held)
+    }
+
+    /// Marks the leases of a session whose executor's name another process has taken.
+    pub fn mark_displaced(&mut self, session: SessionId) {
+        self.held.values_mut().filter(|held| held.session == session).for_each(|held| held.is_displaced = true);
     }
 
     pub fn len(&self) -> usize {

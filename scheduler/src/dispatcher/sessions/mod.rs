@@ -13,8 +13,8 @@ pub(super) use table::{Session, Sessions};
 
 use super::Dispatcher;
 use super::lanes::DeliveryEffect;
-use super::leases::{Lease, LeaseLoss, LeasePhase};
-use super::types::{HeldLease, Hello, RowLocation, RowSource, SessionId, WaitCause, Welcome};
+use super::leases::{Lease, LeaseLoss, LeasePhase, Leases};
+use super::types::{HeldLease, Hello, RowLocation, RowSource, SessionId, Term, WaitCause, Welcome};
 use crate::lane::{Generation, TopicId};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
@@ -47,7 +47,7 @@ impl Dispatcher {
         let mut topic_names = hello.topics;
         topic_names.sort_unstable();
         topic_names.dedup();
-        let topic = |name: &Arc<str>| self.topic_ids.get(&(hello.namespace.clone(), name.clone())).copied();
+        let topic = |name: &Arc<str>| Some(self.topics.named(&hello.namespace, name)?.info.id);
         let session = Session {
             topics: topic_names.iter().filter_map(topic).collect(),
             topic_names,
@@ -68,7 +68,7 @@ impl Dispatcher {
         let id = self.sessions.insert(session);
         let mut held = hello.held;
         held.retain(|lease| lease.namespace == namespace);
-        let located = match self.locate(&namespace, &held, source) {
+        let located = match self.leases.locate(&self.term, &namespace, &held, source) {
             Ok(located) => located,
             Err(error) => {
                 self.close(id);
@@ -112,7 +112,7 @@ impl Dispatcher {
             .leases
             .select(|held| held.is_working() && !held.is_poll && held.session != id && held.executor == *executor);
         for generation in lost {
-            let is_in_namespace = |held: &Lease| self.namespace_of(held.lane) == Some(namespace);
+            let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
             if instance != 0 && held.instance == instance && !listed.contains(&generation) {
                 self.take_back(now, generation, DeliveryEffect::InDoubt);
@@ -126,41 +126,16 @@ impl Dispatcher {
     fn displace(&mut self, session: SessionId, hello: &Hello) {
         let instance = self.sessions.get(session).map_or(0, |session| session.instance);
         // A process changes its instance when it has forgotten work, but it still lists its other leases.
-        let lists_own_lease =
-            || hello.held.iter().any(|lease| self.working_lease(lease).is_some_and(|held| held.session == session));
+        let lists_own_lease = || {
+            hello
+                .held
+                .iter()
+                .any(|lease| self.leases.working(lease, &self.topics).is_some_and(|held| held.session == session))
+        };
         if instance == 0 || hello.instance == 0 || instance == hello.instance || lists_own_lease() {
             return;
         }
-        for generation in self.leases.select(|held| held.session == session) {
-            if let Some(held) = self.leases.get_mut(generation) {
-                held.is_displaced = true;
-            }
-        }
-    }
-
-    /// Looks up the rows of leases from earlier terms. Returns `None` for other leases, and for those that this
-    /// dispatcher already holds.
-    fn locate(
-        &self,
-        namespace: &str,
-        held: &[HeldLease],
-        source: &dyn RowSource,
-    ) -> Result<Vec<Option<RowLocation>>, StoreError> {
-        let is_unknown =
-            |lease: &HeldLease| self.leases.get(lease.generation).is_none() && self.is_from_earlier_term(lease);
-        let (indexes, keys): (Vec<usize>, Vec<_>) = held
-            .iter()
-            .enumerate()
-            .filter(|(_, lease)| is_unknown(lease))
-            .map(|(index, lease)| (index, (&*lease.id, lease.generation)))
-            .unzip();
-        let mut located = vec![None; held.len()];
-        if !keys.is_empty() {
-            for (index, row) in indexes.into_iter().zip(source.locate(namespace, &keys)?) {
-                located[index] = row;
-            }
-        }
-        Ok(located)
+        self.leases.mark_displaced(session);
     }
 
     /// Adopts a lease if it is the latest one of a row that waits for this attempt.
@@ -177,7 +152,7 @@ impl Dispatcher {
             // If two executors claim the same row, the latest token wins.
             Some(held) => {
                 let is_newest =
-                    held.token == lease.token || held.token < lease.token && self.is_from_earlier_term(lease);
+                    held.token == lease.token || held.token < lease.token && lease.is_from_before(&self.term);
                 let is_same_attempt = held.id == lease.id && held.attempt == lease.attempt;
                 // A lease that is listed twice is held once.
                 if !held.is_working() || held.session == session || !is_same_attempt || !is_newest {
@@ -198,7 +173,7 @@ impl Dispatcher {
             },
         };
         let RowLocation { lane, position, .. } = row;
-        if self.namespace_of(lane) != Some(&lease.namespace) {
+        if self.topics.namespace_of(lane) != Some(&lease.namespace) {
             return false;
         }
         // A new leader does not know when the work started, so its maximum run time counts from the adoption.
@@ -208,17 +183,18 @@ impl Dispatcher {
             topic.map_or(Delay::ZERO, |topic| topic.lease_duration().max(topic.lease_history.longest(position.due)));
         let (started, length) = known_lease.map_or((now.up, longest), |held| (held.started, held.length));
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
-        let is_offer = self.working_lease(lease).map_or(lists_offers, |held| held.is_offer);
-        let claim_by = self.working_lease(lease).map_or(Uptime::MAX, |held| held.claim_by);
-        let progress = lease.progress.clone().or_else(|| self.working_lease(lease)?.progress.clone());
+        let working = self.leases.working(lease, &self.topics);
+        let is_offer = working.map_or(lists_offers, |held| held.is_offer);
+        let claim_by = working.map_or(Uptime::MAX, |held| held.claim_by);
+        let progress = lease.progress.clone().or_else(|| working?.progress.clone());
         self.remove_lease(now, lease.generation);
         let deadline = self.lease_deadline(now, lane, started, length);
-        if self.lane(lane).is_none() {
+        if self.topics.lane(lane).is_none() {
             return false;
         }
         self.hold_row(lane, position);
         let instance = self.sessions.get(session).map_or(0, |session| session.instance);
-        let is_inherited = self.is_from_earlier_term(lease);
+        let is_inherited = lease.is_from_before(&self.term);
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
         };
@@ -245,10 +221,6 @@ impl Dispatcher {
             session.in_flight += 1;
         }
         true
-    }
-
-    fn is_from_earlier_term(&self, lease: &HeldLease) -> bool {
-        lease.token.epoch == self.term.epoch && lease.token.term < self.term.term
     }
 
     /// Grants credit for more deliveries, up to the executor's limit of deliveries in flight.
@@ -341,5 +313,32 @@ impl Dispatcher {
             lane.cause = Some(WaitCause::NoExecutor);
         }
         self.unannounced_topics.insert(id);
+    }
+}
+
+impl Leases {
+    /// Looks up the rows of leases from earlier terms. Returns `None` for other leases, and for those that this
+    /// dispatcher already holds.
+    fn locate(
+        &self,
+        term: &Term,
+        namespace: &str,
+        held: &[HeldLease],
+        source: &dyn RowSource,
+    ) -> Result<Vec<Option<RowLocation>>, StoreError> {
+        let is_unknown = |lease: &HeldLease| self.get(lease.generation).is_none() && lease.is_from_before(term);
+        let (indexes, keys): (Vec<usize>, Vec<_>) = held
+            .iter()
+            .enumerate()
+            .filter(|(_, lease)| is_unknown(lease))
+            .map(|(index, lease)| (index, (&*lease.id, lease.generation)))
+            .unzip();
+        let mut located = vec![None; held.len()];
+        if !keys.is_empty() {
+            for (index, row) in indexes.into_iter().zip(source.locate(namespace, &keys)?) {
+                located[index] = row;
+            }
+        }
+        Ok(located)
     }
 }

@@ -11,7 +11,6 @@ mod demand;
 mod unknown_leases;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::deliver::earlier;
 use super::leases::Leases;
@@ -283,8 +282,7 @@ impl Dispatcher {
 
     /// Accepts an assignment of the coordinator. A report follows even if the assignment is outdated or repeated.
     pub fn assign_share(&mut self, assignment: Assignment) {
-        let name = (Arc::from(assignment.namespace.as_str()), Arc::from(assignment.topic.as_str()));
-        let topic = self.topic_ids.get(&name).and_then(|id| self.topics.get_mut(id));
+        let topic = self.topics.named_mut(&assignment.namespace.as_str().into(), &assignment.topic.as_str().into());
         let Some(limit_share) = topic.and_then(|topic| topic.limit_share.as_deref_mut()) else { return };
         let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment)
             && limit_share.assignment.as_ref().is_none_or(|known| assignment.id > known.id);

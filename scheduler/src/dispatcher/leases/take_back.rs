@@ -3,10 +3,8 @@
 //! Its next delivery is not the first. It is free of doubt only if the holder of the lease has guaranteed that: a
 //! connection that seems to have lost a delivery may still have carried it.
 
-use super::Dispatcher;
-use super::lanes::DeliveryEffect;
-use super::leases::Lease;
-use super::types::{SessionId, WaitCause};
+use super::{DeliveryEffect, Dispatcher, Lease};
+use crate::dispatcher::types::{SessionId, WaitCause};
 use crate::lane::Generation;
 use crate::time::{Now, Timestamp};
 
@@ -20,7 +18,13 @@ impl Dispatcher {
     }
 
     /// Takes back the deliveries of polls whose responses never reached this executor.
-    pub(super) fn take_back_lost_polls(&mut self, now: Now, namespace: &str, executor: &str, polls: &[u64]) {
+    pub(in crate::dispatcher) fn take_back_lost_polls(
+        &mut self,
+        now: Now,
+        namespace: &str,
+        executor: &str,
+        polls: &[u64],
+    ) {
         if polls.is_empty() {
             return;
         }
@@ -38,7 +42,7 @@ impl Dispatcher {
                 && held.instance != 0
                 && polls.contains(&held.instance)
                 && *held.executor == *executor
-                && self.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
+                && self.topics.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
         });
         for generation in lost_leases {
             self.take_back(now, generation, DeliveryEffect::InDoubt);
@@ -46,15 +50,14 @@ impl Dispatcher {
     }
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
-    pub(super) fn take_back(&mut self, now: Now, generation: Generation, effect: DeliveryEffect) {
+    pub(in crate::dispatcher) fn take_back(&mut self, now: Now, generation: Generation, effect: DeliveryEffect) {
         let Some(&Lease { lane: id, position, started, .. }) = self.leases.get(generation) else { return };
         self.remove_lease(now, generation);
-        if let Some(lane) = self.lane_mut(id) {
-            let freed_bytes = lane.ready_bytes;
+        if let Some(lane) = self.topics.lane_mut(id) {
+            self.ready_bytes -= lane.ready_bytes;
             let delivered_ms = now.time.as_millis().saturating_sub(now.up.since(started).as_millis());
             lane.rewind(position, effect, Timestamp::from_millis(delivered_ms));
             lane.cause = Some(WaitCause::NoCredit);
-            self.ready_bytes -= freed_bytes;
         }
     }
 }
