@@ -9,7 +9,7 @@ use scheduler::lane::{LaneId, Position};
 use scheduler::time::Timestamp;
 
 use super::pollers::TopicName;
-use super::{ActivityRequest, DeliveryState, DispatchLoop};
+use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
 use crate::leadership::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
 use crate::wire::progress;
@@ -68,6 +68,22 @@ impl DispatchLoop {
             is_proposing,
             renewals: self.renewals,
             next_wake: wake.map(|at| now.time.after(at.since(now.up))),
+        }
+    }
+
+    /// Answers the requests for reports on shares. One for changes waits until there are some.
+    pub(super) fn report_shares(&mut self) {
+        let dispatcher = &mut self.driver.dispatcher;
+        for (all, reply) in std::mem::take(&mut self.share_requests) {
+            if reply.is_closed() {
+                continue;
+            }
+            let reports = dispatcher.share_reports(all);
+            if all || !reports.is_empty() {
+                let _ = reply.send(ShareReports { reports, wake: dispatcher.next_share_change() });
+            } else {
+                self.share_requests.push((all, reply));
+            }
         }
     }
 

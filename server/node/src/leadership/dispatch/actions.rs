@@ -1,0 +1,113 @@
+//! Performs the dispatcher's actions: sends messages to executors, and proposes commands.
+
+use leader::driver::Proposal;
+use scheduler::command::{Kind, Retry};
+use scheduler::dispatcher::{Action, Decision, Delivery, ExtendResult, Origin, Withdrawal};
+use scheduler::reply::{Refusal, Reply};
+use scheduler::time::Timestamp;
+
+use super::{DecidedProposal, DispatchLoop, PendingProposals, SessionMessage, TakenWork};
+use crate::error::Error;
+
+impl DispatchLoop {
+    pub(super) fn perform(&mut self, action: Action, decisions: &mut PendingProposals, taken: Option<&mut TakenWork>) {
+        match action {
+            // None of the payloads could be decrypted.
+            Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
+            Action::Deliver { session, deliveries } => {
+                let now = self.context.clock.now();
+                if self.canary_session == Some(session) {
+                    crate::metrics::record_canary_deliveries(now, &deliveries);
+                } else {
+                    crate::metrics::record_deliveries(now, &deliveries);
+                    if deliveries.iter().any(has_urgent_report) {
+                        self.context.proposer.rounds().suspend_deferrals(now);
+                    }
+                    self.lateness.add(now, &deliveries);
+                    crate::metrics::record_target_results(
+                        self.context.partition,
+                        self.targets.count_met_and_missed(&deliveries, now),
+                    );
+                }
+                if let Some(taken) = taken.filter(|taken| taken.session == session) {
+                    return taken.deliveries.extend(deliveries);
+                }
+                self.pollers.forget_deliveries(&deliveries);
+                self.send(session, SessionMessage::Deliveries(deliveries));
+            }
+            // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
+            // node. These commands are unsafe there: the next dispatcher may have delivered a trigger that this one
+            // withheld, or may use the share that this one gives away.
+            Action::Propose { command, .. }
+                if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
+                    && !self.is_in_term() => {}
+            Action::Propose { ticket, command } => {
+                if let Kind::Retry(Retry { report: Some(report), .. }) = &command {
+                    self.pollers.record_retry(&report.namespace, &report.executor);
+                }
+                let proposal = Proposal::of(ticket, &command);
+                let proposed = if std::mem::take(&mut self.may_defer) && matches!(command, Kind::CompleteRun(_)) {
+                    self.context.proposer.propose_deferred(command)
+                } else {
+                    self.context.proposer.propose_internal(command)
+                };
+                decisions.push(Box::pin(async move {
+                    DecidedProposal { proposal, decision: await_decision(proposed).await }
+                }));
+            }
+            Action::Results { to: Origin::Session(session), results } => {
+                if self.canary_session == Some(session) {
+                    crate::metrics::record_canary_completions(&results);
+                } else {
+                    crate::metrics::record_outcomes(&results);
+                }
+                self.send(session, SessionMessage::Results(results));
+            }
+            Action::Results { to: Origin::Call(number), results } => self.add_call_results(number, results),
+            Action::Revoke { session, lease } => {
+                self.send(session, SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }));
+            }
+            Action::Assigned { session, topic, owned, version } => {
+                self.send(session, SessionMessage::Assigned { topic, owned, version });
+            }
+        }
+    }
+}
+
+/// Returns whether other jobs may wait for the report on this delivery.
+fn has_urgent_report(delivery: &Delivery) -> bool {
+    let settings = &delivery.topic.settings;
+    delivery.row.has_links || delivery.is_offer || settings.concurrency_total > 0 || settings.concurrency_max > 0
+}
+
+async fn await_decision(proposed: Result<crate::leadership::proposer::PendingReply, Error>) -> Decision {
+    let answer = match proposed {
+        Ok(pending) => pending.answer().await,
+        Err(error) => Err(error),
+    };
+    match answer {
+        Ok(answer) => Decision::Applied { index: answer.index, time: answer.time, reply: answer.reply },
+        // The command will never fit in a log entry, so the executor that reported it gets a rejection.
+        Err(Error::Invalid(_)) => {
+            let refusal = Refusal::Invalid { field: "result", expected: "a result that fits in a log entry" };
+            Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
+        }
+        // The retries end with the term, because the dispatcher stops then.
+        Err(_) => Decision::Again,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::leadership::proposer::propose_error;
+
+    /// Fails if a command that is too large for an entry is retried: it would be retried forever.
+    #[tokio::test]
+    async fn an_oversized_command_is_rejected_once() {
+        let refused = |error| await_decision(Err(propose_error(0, error)));
+        let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
+        assert!(matches!(too_large, Decision::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
+        assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::Again);
+    }
+}

@@ -1,0 +1,203 @@
+//! Passes the events of streams and calls to the dispatcher, and answers the calls that wait for verdicts.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use leader::rows::StoreRows;
+use scheduler::dispatcher::{HeldLease, Hello, Origin, Outcome, OutcomeResult, Welcome};
+use scheduler::store::StoreError;
+use scheduler::time::Now;
+use tokio::sync::oneshot;
+
+use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, RaftRows, SessionMessage, canary};
+
+/// A call without a stream that waits for its verdicts.
+pub(super) struct PendingCall {
+    /// False for an abort, which the metrics of outcomes do not count.
+    is_report: bool,
+    missing_results: usize,
+    results: Vec<OutcomeResult>,
+    reply: oneshot::Sender<Vec<OutcomeResult>>,
+}
+
+impl DispatchLoop {
+    pub(super) fn handle_event(&mut self, event: DispatchEvent) -> Result<(), StoreError> {
+        let now = self.now();
+        match event {
+            // The caller has given up and may be retrying, so do not read the rows of its leases.
+            DispatchEvent::Open { reply, .. } if reply.is_closed() => {}
+            DispatchEvent::Open { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
+            DispatchEvent::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            DispatchEvent::Resize { session, in_flight_max, withdrawn, credit } => {
+                self.driver.dispatcher.resize(session, in_flight_max, withdrawn);
+                self.driver.dispatcher.credit(now, session, credit);
+            }
+            DispatchEvent::Drain(session) => self.driver.dispatcher.drain(session),
+            DispatchEvent::Close(session) => self.close(session),
+            DispatchEvent::TakeWork(hello, reply) => self.work_requests.push((hello, reply)),
+            DispatchEvent::Abandon(session) => self.driver.dispatcher.abandon(now, session),
+            DispatchEvent::Extend { session, leases, not_started } => {
+                self.record_handler_state(now, &leases, not_started);
+                let extended = self.driver.dispatcher.extend(now, leases);
+                self.send(session, SessionMessage::Extended(extended));
+            }
+            DispatchEvent::ExtendByCall { executor, namespace, leases, not_started, reply } => {
+                self.record_handler_state(now, &leases, not_started);
+                let rows = self.store()?.snapshot();
+                let answer =
+                    self.driver.extend_by_call(now, executor, namespace, leases, not_started, &RaftRows(&rows))?;
+                self.renewals += u64::from(!answer.extended.is_empty());
+                let _ = reply.send(answer);
+            }
+            DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
+            DispatchEvent::AwaitReadiness(waiter, workers) => self.add_waiter(waiter, workers),
+            DispatchEvent::Report(session, executor, outcomes) => {
+                if *executor == *domain::triggers::INTERNAL {
+                    self.withdraw_payments(&outcomes)?;
+                }
+                self.plan_deferral(now, Origin::Session(session), &outcomes, true)?;
+                self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+            }
+            DispatchEvent::ReportByCall { executor, outcomes, can_wait, reply } => {
+                self.report_by_call(now, executor, outcomes, can_wait, reply)?
+            }
+            DispatchEvent::Abort { command, generation, reply } => {
+                let origin = self.register_call(PendingCall {
+                    is_report: false,
+                    missing_results: 1,
+                    results: Vec::new(),
+                    reply,
+                });
+                let rows = self.store()?.snapshot();
+                self.driver.dispatcher.abort(origin, command, generation, &StoreRows(&RaftRows(&rows)))?;
+            }
+            DispatchEvent::Activity(request) => self.answer_activity(request),
+            DispatchEvent::Status(reply) => self.status_requests.push(reply),
+            DispatchEvent::ShareReports { all, reply } => self.share_requests.push((all, reply)),
+            DispatchEvent::ShareAssignments(assignments) => {
+                assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
+            }
+            DispatchEvent::DeliveryStates { rows, reply } => {
+                let held = rows.into_iter().map(|(lane, position)| self.delivery_state(lane, position));
+                let _ = reply.send(held.collect());
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens the session of a stream, and ends an older session that it replaces.
+    fn open_session(
+        &mut self,
+        now: Now,
+        hello: Hello,
+        outbound: Outbox,
+        reply: oneshot::Sender<Welcome>,
+    ) -> Result<(), StoreError> {
+        let is_canary = *hello.executor == *canary::EXECUTOR;
+        let rows = self.store()?.snapshot();
+        let welcome = self.driver.dispatcher.open(now, hello, &StoreRows(&RaftRows(&rows)))?;
+        if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
+            let reason = "a newer stream of this executor took over".to_string();
+            old.send(SessionMessage::GoAway { reason, leader: None });
+        }
+        let session = welcome.session;
+        self.sessions.insert(session, outbound);
+        if is_canary {
+            self.canary_session = Some(session);
+        }
+        if reply.send(welcome).is_err() {
+            self.close(session);
+        }
+        Ok(())
+    }
+
+    /// Records whether the handlers of these leases have started.
+    fn record_handler_state(&mut self, now: Now, leases: &[HeldLease], not_started: bool) {
+        if not_started {
+            self.driver.dispatcher.not_started(now, leases);
+        } else {
+            self.driver.dispatcher.claim(now, leases);
+        }
+    }
+
+    /// Takes the outcomes of an executor without a stream. `reply` receives the verdicts when all are known.
+    fn report_by_call(
+        &mut self,
+        now: Now,
+        executor: Arc<str>,
+        outcomes: Vec<Outcome>,
+        can_wait: bool,
+        reply: oneshot::Sender<Vec<OutcomeResult>>,
+    ) -> Result<(), StoreError> {
+        if self.driver.dispatcher.has_unknown_leases() {
+            let rows = self.store()?.snapshot();
+            self.driver.adopt_reported(now, &executor, &outcomes, &RaftRows(&rows))?;
+        }
+        let origin = self.register_call(PendingCall {
+            is_report: true,
+            missing_results: outcomes.len(),
+            results: Vec::new(),
+            reply,
+        });
+        self.plan_deferral(now, origin, &outcomes, can_wait)?;
+        self.driver.dispatcher.report(now, origin, &executor, outcomes);
+        Ok(())
+    }
+
+    /// Decides whether the outcomes that are about to be reported wait for the node's next entry.
+    fn plan_deferral(
+        &mut self,
+        now: Now,
+        from: Origin,
+        outcomes: &[Outcome],
+        can_wait: bool,
+    ) -> Result<(), StoreError> {
+        let DispatchContext { proposer, feed, clock, .. } = &self.context;
+        // A lane has one run in flight, so these outcomes could queue behind a deferred one.
+        if self.driver.dispatcher.has_undecided() {
+            proposer.rounds().end_deferral();
+        }
+        let has_waiting_caller = !feed.trigger_watchers().is_empty();
+        self.may_defer = can_wait
+            && !has_waiting_caller
+            && !clock.node_clock().is_virtual()
+            && proposer.rounds().allows_deferral(now.time)
+            && self.driver.dispatcher.may_defer(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
+        Ok(())
+    }
+
+    /// Handles the internal triggers that end the hold of an order: withdraws the order's payment, if no executor has
+    /// received it.
+    fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
+        let snapshot = self.store()?.snapshot();
+        let rows = RaftRows(&snapshot);
+        for Outcome { lease, .. } in outcomes {
+            if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
+                self.driver.dispatcher.withdraw(withdrawal, &StoreRows(&rows))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn register_call(&mut self, call: PendingCall) -> Origin {
+        self.calls_made += 1;
+        self.calls.retain(|_, call| !call.reply.is_closed());
+        self.calls.insert(self.calls_made, call);
+        Origin::Call(self.calls_made)
+    }
+
+    /// Collects verdicts for a call, and responds when it has all of them.
+    pub(super) fn add_call_results(&mut self, number: u64, results: Vec<OutcomeResult>) {
+        if self.calls.get(&number).is_none_or(|call| call.is_report) {
+            crate::metrics::record_outcomes(&results);
+        }
+        let Some(mut call) = self.calls.remove(&number) else { return };
+        call.missing_results = call.missing_results.saturating_sub(results.len());
+        call.results.extend(results);
+        if call.missing_results == 0 {
+            let _ = call.reply.send(call.results);
+        } else {
+            self.calls.insert(number, call);
+        }
+    }
+}

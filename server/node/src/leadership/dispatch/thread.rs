@@ -1,0 +1,46 @@
+//! Starts and stops the dispatcher's thread.
+
+use tokio::sync::oneshot;
+
+use super::{DispatchContext, DispatchLoop, DispatcherHandle};
+
+/// The capacity of the event channel. When it is full, the executors' streams wait.
+const EVENTS_MAX: usize = 1_024;
+
+/// A running dispatcher. Dropping it stops it.
+pub struct DispatcherThread {
+    handle: DispatcherHandle,
+    stop: oneshot::Sender<Option<String>>,
+    /// Closed when the thread has ended.
+    ended: oneshot::Receiver<()>,
+}
+
+impl DispatcherThread {
+    /// Starts the dispatcher's thread.
+    pub fn start(context: DispatchContext) -> std::io::Result<DispatcherThread> {
+        let (handle, inbox) = DispatcherHandle::new(EVENTS_MAX);
+        let (stop, stopped) = oneshot::channel();
+        let (alive, ended) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        let own_handle = handle.clone();
+        std::thread::Builder::new().name(format!("dispatch-{}", context.partition)).spawn(move || {
+            let _alive: oneshot::Sender<()> = alive;
+            runtime.block_on(DispatchLoop::new(context, own_handle).run(inbox, stopped));
+        })?;
+        Ok(DispatcherThread { handle, stop, ended })
+    }
+
+    pub fn handle(&self) -> DispatcherHandle {
+        self.handle.clone()
+    }
+
+    /// Waits until the dispatcher ends by itself.
+    pub async fn ended(&mut self) {
+        let _ = (&mut self.ended).await;
+    }
+
+    /// Stops the dispatcher. Its sessions receive the address of the new leader.
+    pub fn stop(self, leader: Option<String>) {
+        let _ = self.stop.send(leader);
+    }
+}
