@@ -52,6 +52,8 @@ pub enum Place<'a> {
 pub trait Request: prost::Message + Clone + Default + 'static {
     type Response: prost::Message + Default + 'static;
     const CALL: &'static Call;
+    /// The method name, as a constant that can be a pattern.
+    const METHOD: &'static str = Self::CALL.name;
     /// Returns the namespace field, if the request has one. Empty means "default".
     fn namespace(&mut self) -> Option<&mut String>;
     /// Returns the node that handles this request.

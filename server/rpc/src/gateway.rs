@@ -14,7 +14,9 @@ use node::security::api_keys::Role;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::call::v1::TopicRule;
-use proto::gift::v1::BatchBeginSendRequest;
+use proto::calls::Request;
+use proto::gift::v1::{BatchBeginSendRequest, BeginSendRequest, GetLinkRequest, ReportMailRequest};
+use proto::sale::v1::PutSaleRequest;
 
 use crate::audit::{self, AuditLog};
 use crate::auth::caller::Caller;
@@ -62,7 +64,7 @@ impl Gateway {
         if caller.is_customer() {
             message = self.customers.confine(caller, handler.call.name, message).await?;
         }
-        if handler.call.name == "PutSale" {
+        if handler.call.name == PutSaleRequest::METHOD {
             message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.calls, message, call)).await?;
         }
         let purchase = self.rates.count_purchase(caller, handler.call.name)?;
@@ -189,9 +191,9 @@ fn check_scope(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Resul
         return Ok(());
     }
     match handler.call.name {
-        "GetLink" => caller.check_any_topic(GIFT_LINK_TOPICS)?,
-        "BeginSend" | "ReportMail" => caller.check_any_topic(&[GIFT_SEND])?,
-        "BatchBeginSend" => {
+        GetLinkRequest::METHOD => caller.check_any_topic(GIFT_LINK_TOPICS)?,
+        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_any_topic(&[GIFT_SEND])?,
+        BatchBeginSendRequest::METHOD => {
             caller.check_any_topic(&[GIFT_SEND])?;
             // The handler rejects a message that cannot be decoded.
             let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();

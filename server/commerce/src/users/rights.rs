@@ -6,6 +6,7 @@ use node::error::Error;
 use proto::calls::Request;
 use proto::gift::v1 as gift;
 use proto::notification::v1 as notification;
+use proto::product::v1 as product;
 use proto::sale::v1 as sale;
 use proto::user::v1 as user;
 use proto::wallet::v1 as wallet;
@@ -21,16 +22,16 @@ impl UserHandler {
     pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
         let Caller::User(token) = caller else { return confine_anonymous(caller, method, message) };
         let (sale_id, order_id) = match method {
-            "GetOrder" => decode_request(message.clone())
+            sale::GetOrderRequest::METHOD => decode_request(message.clone())
                 .map(|request: sale::GetOrderRequest| (request.sale_id, request.order_id))?,
-            "PayOrder" => decode_request(message.clone())
+            sale::PayOrderRequest::METHOD => decode_request(message.clone())
                 .map(|request: sale::PayOrderRequest| (request.sale_id, request.order_id))?,
-            "CancelOrder" => {
+            sale::CancelOrderRequest::METHOD => {
                 let request: sale::CancelOrderRequest = decode_request(message.clone())?;
                 reject_service_only(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
             }
-            "QuoteCancel" => {
+            sale::QuoteCancelRequest::METHOD => {
                 let request: sale::QuoteCancelRequest = decode_request(message.clone())?;
                 reject_service_only(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
@@ -45,99 +46,84 @@ impl UserHandler {
 /// Authorizes a call that names its user. `Caller::bind_user_id` fills in the caller's id, and rejects that of another
 /// user.
 fn confine_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
-    match method {
-        "Reserve" => edit_request(message, |request: &mut gift::ReserveRequest| {
-            // Otherwise one payment could be presented for many gifts.
-            let names_other_order = request
-                .payment
-                .as_ref()
-                .is_some_and(|payment| !payment.order_id.is_empty() && payment.order_id != request.gift_id);
-            reject_service_only(names_other_order, "a payment.order_id other than the id of the gift")?;
-            caller.bind_user_id(&mut request.sender.get_or_insert_default().id)
-        }),
-        "GetGift" => {
-            edit_request(message, |request: &mut gift::GetGiftRequest| caller.bind_user_id(&mut request.sender_id))
-        }
-        "ListGifts" => {
-            edit_request(message, |request: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut request.sender_id))
-        }
-        "EditGift" => {
-            edit_request(message, |request: &mut gift::EditGiftRequest| caller.bind_user_id(&mut request.sender_id))
-        }
-        "CancelGift" => {
-            edit_request(message, |request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id))
-        }
-        "ListNotifications" => edit_request(message, |request: &mut notification::ListNotificationsRequest| {
-            caller.bind_user_id(&mut request.sender_id)
-        }),
-        "PlaceOrder" => edit_request(message, |request: &mut sale::PlaceOrderRequest| {
-            reject_service_only(!request.given_by.is_empty(), "given_by")?;
-            caller.bind_user_id(&mut request.user_id)
-        }),
-        "JoinLine" => edit_request(message, |request: &mut sale::JoinLineRequest| {
-            reject_service_only(request.priority, "priority")?;
-            caller.bind_user_id(&mut request.user_id)
-        }),
-        "ListOrders" => {
-            edit_request(message, |request: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "ListVouchers" => {
-            edit_request(message, |request: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "GetPlace" => {
-            edit_request(message, |request: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "EnterLine" => {
-            edit_request(message, |request: &mut sale::EnterLineRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "LeaveLine" => {
-            edit_request(message, |request: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "GetWallet" => {
-            edit_request(message, |request: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut request.user_id))
-        }
-        "ListMovements" => edit_request(message, |request: &mut wallet::ListMovementsRequest| {
-            caller.bind_user_id(&mut request.user_id)
-        }),
-        "LogOut" => edit_request(message, |request: &mut user::LogOutRequest| {
-            reject_service_only(!request.token.is_empty() && request.token != token, "the token of another session")?;
-            token.clone_into(&mut request.token);
-            Ok(())
-        }),
-        _ => confine_anonymous(caller, method, message),
-    }
+    let mut rules = RuleMatcher { method, message: &message, result: None };
+    rules.apply(|request: &mut gift::ReserveRequest| {
+        // Otherwise one payment could be presented for many gifts.
+        let names_other_order = request
+            .payment
+            .as_ref()
+            .is_some_and(|payment| !payment.order_id.is_empty() && payment.order_id != request.gift_id);
+        reject_service_only(names_other_order, "a payment.order_id other than the id of the gift")?;
+        caller.bind_user_id(&mut request.sender.get_or_insert_default().id)
+    });
+    rules.apply(|request: &mut gift::GetGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply(|request: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply(|request: &mut gift::EditGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply(|request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply(|request: &mut notification::ListNotificationsRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply(|request: &mut sale::PlaceOrderRequest| {
+        reject_service_only(!request.given_by.is_empty(), "given_by")?;
+        caller.bind_user_id(&mut request.user_id)
+    });
+    rules.apply(|request: &mut sale::JoinLineRequest| {
+        reject_service_only(request.priority, "priority")?;
+        caller.bind_user_id(&mut request.user_id)
+    });
+    rules.apply(|request: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut sale::EnterLineRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut wallet::ListMovementsRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply(|request: &mut user::LogOutRequest| {
+        reject_service_only(!request.token.is_empty() && request.token != token, "the token of another session")?;
+        token.clone_into(&mut request.token);
+        Ok(())
+    });
+    rules.result.unwrap_or_else(|| confine_anonymous(caller, method, message))
 }
 
 /// Authorizes the calls that need no sign-in. Signed-in users may make them too.
 fn confine_anonymous(caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
-    match method {
-        "GetProduct" | "ListProducts" | "ListSales" => Ok(message),
-        "GetSale" => {
-            edit_request(message, |request: &mut sale::GetSaleRequest| readers::claim(caller, &mut request.user_id))
-        }
-        "ListSeats" => {
-            edit_request(message, |request: &mut sale::ListSeatsRequest| readers::claim(caller, &mut request.user_id))
-        }
-        "ListShows" => {
-            edit_request(message, |request: &mut sale::ListShowsRequest| readers::claim(caller, &mut request.user_id))
-        }
-        "SignUp" => edit_request(message, |request: &mut user::SignUpRequest| {
-            // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
-            // does.
-            reject_service_only(input::text::normalize_line(&request.login).contains(':'), "a login with a colon")?;
-            reject_service_only(request.without_password, "without_password")
-        }),
-        "LogIn" => edit_request(message, |request: &mut user::LogInRequest| {
-            reject_service_only(request.without_password, "without_password")
-        }),
-        _ => Err(Error::Forbidden { why: format!("{method} needs an API key") }),
+    if matches!(
+        method,
+        product::GetProductRequest::METHOD | product::ListProductsRequest::METHOD | sale::ListSalesRequest::METHOD
+    ) {
+        return Ok(message);
     }
+    let mut rules = RuleMatcher { method, message: &message, result: None };
+    rules.apply(|request: &mut sale::GetSaleRequest| readers::claim(caller, &mut request.user_id));
+    rules.apply(|request: &mut sale::ListSeatsRequest| readers::claim(caller, &mut request.user_id));
+    rules.apply(|request: &mut sale::ListShowsRequest| readers::claim(caller, &mut request.user_id));
+    rules.apply(|request: &mut user::SignUpRequest| {
+        // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
+        // does.
+        reject_service_only(input::text::normalize_line(&request.login).contains(':'), "a login with a colon")?;
+        reject_service_only(request.without_password, "without_password")
+    });
+    rules.apply(|request: &mut user::LogInRequest| reject_service_only(request.without_password, "without_password"));
+    rules.result.unwrap_or_else(|| Err(Error::Forbidden { why: format!("{method} needs an API key") }))
 }
 
-fn edit_request<R: Request>(message: Bytes, rule: impl FnOnce(&mut R) -> Result<(), Error>) -> Result<Bytes, Error> {
-    let mut request = decode_request::<R>(message)?;
-    rule(&mut request)?;
-    Ok(request.encode_to_vec().into())
+/// Selects the rule for a call by the type of its request.
+struct RuleMatcher<'a> {
+    method: &'a str,
+    message: &'a Bytes,
+    /// The edited request or its rejection, once a rule has matched.
+    result: Option<Result<Bytes, Error>>,
+}
+
+impl RuleMatcher<'_> {
+    /// Runs `rule` if the request is an `R`.
+    fn apply<R: Request>(&mut self, rule: impl FnOnce(&mut R) -> Result<(), Error>) {
+        if self.method == R::METHOD {
+            self.result = Some(decode_request::<R>(self.message.clone()).and_then(|mut request| {
+                rule(&mut request)?;
+                Ok(request.encode_to_vec().into())
+            }));
+        }
+    }
 }
 
 /// Rejects a request that uses `what`, which only a caller with a service key may use.

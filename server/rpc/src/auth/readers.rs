@@ -3,9 +3,10 @@
 
 use bytes::Bytes;
 use node::error::Error;
+use proto::calls::Request;
 use proto::v1::{
-    GetTopicActivityResponse, GetVerdictResponse, ListBacklogResponse, SummarizeDeadLettersRequest,
-    SummarizeDeadLettersResponse,
+    GetTopicActivityRequest, GetTopicActivityResponse, GetVerdictRequest, GetVerdictResponse, ListBacklogRequest,
+    ListBacklogResponse, SummarizeDeadLettersRequest, SummarizeDeadLettersResponse,
 };
 
 use super::personal_data::hide_text;
@@ -14,7 +15,7 @@ use crate::calls::decode_request;
 
 /// Rejects a search by error, because its count would reveal the text.
 pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> {
-    if method == "SummarizeDeadLetters" {
+    if method == SummarizeDeadLettersRequest::METHOD {
         let request: SummarizeDeadLettersRequest = decode_request(request.clone())?;
         if !request.error_contains.is_empty() || !request.error_group.is_empty() {
             return Err(Error::Forbidden { why: "the role reader cannot select dead letters by their error".into() });
@@ -27,16 +28,16 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
 pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
     let hide = |error: &mut String| *error = hide_text(error);
     match method {
-        "ListBacklog" => edit_response(response, |message: &mut ListBacklogResponse| {
+        ListBacklogRequest::METHOD => edit_response(response, |message: &mut ListBacklogResponse| {
             message.topics.iter_mut().for_each(|topic| hide(&mut topic.last_error))
         }),
-        "GetTopicActivity" => edit_response(response, |message: &mut GetTopicActivityResponse| {
+        GetTopicActivityRequest::METHOD => edit_response(response, |message: &mut GetTopicActivityResponse| {
             message.errors.iter_mut().for_each(|group| hide(&mut group.error))
         }),
-        "SummarizeDeadLetters" => edit_response(response, |message: &mut SummarizeDeadLettersResponse| {
+        SummarizeDeadLettersRequest::METHOD => edit_response(response, |message: &mut SummarizeDeadLettersResponse| {
             message.groups.iter_mut().for_each(|group| hide(&mut group.error))
         }),
-        "GetVerdict" => edit_response(response, |message: &mut GetVerdictResponse| {
+        GetVerdictRequest::METHOD => edit_response(response, |message: &mut GetVerdictResponse| {
             for finding in message.problems.iter_mut().chain(&mut message.doubts) {
                 if let Some(start) = finding.text.strip_suffix(finding.error.as_str()) {
                     finding.text = format!("{start}{}", hide_text(&finding.error));

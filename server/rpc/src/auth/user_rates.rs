@@ -8,8 +8,10 @@ use node::config::Config;
 use node::error::Error;
 use node::wire::status::Reason;
 use prost::Message;
-use proto::gift::v1::ReserveResponse;
-use proto::sale::v1::{PayOrderResponse, PlaceOrderResponse};
+use proto::calls::Request;
+use proto::gift::v1::{ReserveRequest, ReserveResponse};
+use proto::sale::v1::{PayOrderRequest, PayOrderResponse, PlaceOrderRequest, PlaceOrderResponse};
+use proto::user::v1::LogOutRequest;
 
 use super::caller::Caller;
 use super::session_token::SessionToken;
@@ -54,7 +56,7 @@ impl UserRateLimits {
     /// limit.
     pub fn count_call(&self, token: &SessionToken, method: &str) -> Result<(), Error> {
         // The owner of a stolen token must be able to end its session.
-        let Some(limit) = self.calls.as_ref().filter(|_| !method.ends_with("/LogOut")) else { return Ok(()) };
+        let Some(limit) = self.calls.as_ref().filter(|_| method != LogOutRequest::CALL.path) else { return Ok(()) };
         limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
             node::metrics::record_user_limit("calls");
             Error::Overloaded { what: "this user's quota of calls (api.user_calls_per_second)", retry_after }
@@ -69,9 +71,9 @@ impl UserRateLimits {
     ) -> Result<Option<CountedPurchase<'a>>, Error> {
         let (Caller::User(token), Some(limit)) = (caller, &self.purchases) else { return Ok(None) };
         let kind = match method {
-            "Reserve" => PurchaseKind::Gift,
-            "PlaceOrder" => PurchaseKind::Order,
-            "PayOrder" => PurchaseKind::Payment,
+            ReserveRequest::METHOD => PurchaseKind::Gift,
+            PlaceOrderRequest::METHOD => PurchaseKind::Order,
+            PayOrderRequest::METHOD => PurchaseKind::Payment,
             _ => return Ok(None),
         };
         limit.take(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
