@@ -61,6 +61,13 @@ pub(super) enum SendError {
     Broken(String),
 }
 
+impl SendError {
+    /// Classifies the receiver's error in reply to `Begin`. Refusals carry only a text, also those of 0.4.0.
+    fn parse_refusal(reason: String) -> Self {
+        if reason == BUSY { SendError::NotBegun(reason) } else { SendError::Broken(reason) }
+    }
+}
+
 impl<T: Into<String>> From<T> for SendError {
     fn from(reason: T) -> Self {
         SendError::Broken(reason.into())
@@ -125,8 +132,7 @@ pub(super) async fn send(
             return Ok(vote.into());
         }
         Ok(Ok(_)) => return Err("unexpected reply type".into()),
-        Ok(Err(reason)) if reason == BUSY => return Err(SendError::NotBegun(reason)),
-        Ok(Err(reason)) => return Err(reason.into()),
+        Ok(Err(reason)) => return Err(SendError::parse_refusal(reason)),
         Err(_) => return Err(format!("no answer within {INSTALL_TIMEOUT:?}").into()),
     };
     transfer.accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
