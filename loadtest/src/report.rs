@@ -174,14 +174,51 @@ impl Report {
 
 /// Returns the table's label for a JSON field of [`Report::more`].
 fn label(field: &str) -> String {
-    match field {
-        "failover_s" => "failover time (s)".into(),
-        "lateness_ms_before_the_burst" => "lateness before the burst".into(),
-        "lateness_ms_of_the_burst" => "lateness of the burst".into(),
-        "sync_delay_ms" => "added sync delay (ms)".into(),
-        "sync_p50_ms" => "median disk sync (ms)".into(),
-        _ => field.replace('_', " "),
+    let label = match field {
+        "cancels_too_late" => "cancels after firing",
+        "factor" => "multiple of a normal day's load",
+        "failover_s" => "failover time (s)",
+        "fill_s" => "time to fill the cluster (s)",
+        "gifts_due_of_the_whole_midnight" => "gifts due at a full-size midnight",
+        "gifts_sent_within_the_seconds" => "gifts sent during the run",
+        "limit" => "likely bottleneck",
+        "limit_reserving" => "likely bottleneck while reserving",
+        "limit_sending" => "likely bottleneck while sending",
+        "most_active_or_offered" => "peak of active and offered places",
+        "news_of_sending_told_after_s" => "time until all senders were notified (s)",
+        "news_reserved" => "senders notified of the reservation",
+        "news_sent" => "senders notified of the sending",
+        "news_told_twice" => "duplicate notifications",
+        "processors_until_senders_are_told" => "cores used until all senders were notified",
+        "read_at_the_end" => "triggers read back at the end",
+        "reservations_per_s_meant" => "planned reservations per second",
+        "seconds" => "duration (s)",
+        "seconds_after_it" => "seconds after the last unit",
+        "settle_s" => "time until the nodes were idle (s)",
+        "sync_delay_ms" => "added sync delay (ms)",
+        "sync_p50_ms" => "median disk sync (ms)",
+        "whole_midnight_would_take_s" => "estimated time of a full-size midnight (s)",
+        "won_that_differ" => "ledger mismatch (KRW)",
+        _ => return label_from_words(field),
+    };
+    label.into()
+}
+
+/// Turns the words of a JSON field into a label, and spells out its units.
+fn label_from_words(field: &str) -> String {
+    let mut label = format!(" {} ", field.replace('_', " "));
+    for (words, plain) in [
+        (" per s ", " per second "),
+        (" s ", " seconds "),
+        (" us ", " microseconds "),
+        (" latency ms ", " latency "),
+        (" lateness ms ", " lateness "),
+        (" processors ", " cores used "),
+        (" won ", " KRW "),
+    ] {
+        label = label.replace(words, plain);
     }
+    label.trim().into()
 }
 
 /// Formats a value for the table.
@@ -257,6 +294,13 @@ mod tests {
         assert!(report.problems().is_empty());
         report.findings.push("the books differ".into());
         assert_eq!(report.problems(), ["the books differ"]);
+    }
+
+    #[test]
+    fn labels_spell_out_whole_words_only() {
+        assert_eq!(label("schedule_per_s_empty"), "schedule per second empty");
+        assert_eq!(label("lateness_ms_of_the_burst"), "lateness of the burst");
+        assert_eq!(label("orders_per_sale"), "orders per sale");
     }
 
     #[test]
