@@ -26,6 +26,9 @@ pub struct Window<T> {
     /// The items in backoff, by the time at which it ends.
     backing_off: BTreeSet<(Duration, u64)>,
     in_flight: usize,
+    /// The part of `in_flight` that has timed out. It counts until the next response, so that a silent stream is also
+    /// detected if the items' timeout is shorter than that of a stall.
+    expired_in_flight: usize,
     /// The time of the last response, or at which the first item in flight was sent, whichever is later.
     progress_at: Duration,
 }
@@ -68,6 +71,7 @@ impl<T> Window<T> {
             unsent: BTreeSet::new(),
             backing_off: BTreeSet::new(),
             in_flight: 0,
+            expired_in_flight: 0,
             progress_at: Duration::ZERO,
         }
     }
@@ -119,6 +123,7 @@ impl<T> Window<T> {
     /// Records the server's response to an item. `rejection` is its error, if it failed.
     pub fn answered(&mut self, now: Duration, sequence: u64, rejection: Option<&Error>, random: u32) -> Answered<T> {
         self.progress_at = now;
+        self.in_flight -= std::mem::take(&mut self.expired_in_flight);
         let Some(item) = self.items.get_mut(&sequence) else {
             return Answered::Unknown;
         };
@@ -157,6 +162,7 @@ impl<T> Window<T> {
             }
         }
         self.in_flight = 0;
+        self.expired_in_flight = 0;
     }
 
     /// Advances the time. Queues the items whose backoff has ended, and returns those that have timed out, with their
@@ -182,7 +188,10 @@ impl<T> Window<T> {
             let timed_out = Error::TimedOut { after: self.policy.total };
             let error = match item.state {
                 // The attempt in flight has an unknown outcome.
-                ItemState::InFlight => timed_out,
+                ItemState::InFlight => {
+                    self.expired_in_flight += 1;
+                    timed_out
+                }
                 ItemState::Unsent | ItemState::BackingOff(_) => {
                     item.attempts.verdict(item.last_error.unwrap_or(timed_out))
                 }
@@ -321,6 +330,18 @@ mod tests {
         window.answered(3_000 * MS, first, None, 0);
         assert!(!window.is_stalled(4_000 * MS));
         assert!(window.is_stalled(6_000 * MS));
+    }
+
+    #[test]
+    fn an_item_that_timed_out_in_flight_counts_only_until_the_next_response() {
+        let mut window = Window::new(Policy::default());
+        let sequence = window.offered(Duration::ZERO, 1);
+        sent(&mut window, 9_000 * MS);
+        assert_eq!(window.tick(10_000 * MS).len(), 1);
+        assert!(window.is_stalled(12_000 * MS));
+        assert!(matches!(window.answered(10_001 * MS, sequence, None, 0), Answered::Unknown));
+        assert!(!window.is_stalled(20_000 * MS));
+        assert_eq!(window.wake_at(), None);
     }
 
     proptest! {
