@@ -5,6 +5,7 @@ use std::io::Write;
 use client::{Error, FieldViolation, Reason};
 use proto::v1::Receipt;
 use serde_json::{Value, json};
+use tables::text::sanitize;
 use tonic::Code;
 
 use crate::common::format::Format;
@@ -158,7 +159,9 @@ impl Failure {
                 let hint = self.hint.as_deref().map(|hint| format!("\n  try: {hint}"));
                 let receipt = receipt.unwrap_or_default();
                 let hint = hint.unwrap_or_default();
-                writeln!(stderr, "error: {}{receipt}{hint}", self.message)
+                let text = format!("error: {}{receipt}{hint}", self.message);
+                // A message may quote a server or a file, and may have several lines.
+                text.split('\n').try_for_each(|line| writeln!(stderr, "{}", sanitize(line)))
             }
         };
     }
@@ -271,5 +274,17 @@ fn hint_for(error: &Error) -> Option<&'static str> {
         }
         // The server's message is enough.
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped_and_lines_are_kept() {
+        let mut stderr = Vec::new();
+        Failure::error("a\x1b[2J\nb").or_hint("c\rd").print(Format::Table, &mut stderr);
+        assert_eq!(String::from_utf8_lossy(&stderr), "error: a\\u{1b}[2J\nb\n  try: c\\rd\n");
     }
 }
