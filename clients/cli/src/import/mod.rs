@@ -122,7 +122,7 @@ async fn import<K: ImportTarget>(
     report::print(&mut context.out, K::NAME, &entries, result_file.as_deref().filter(|_| saved.is_ok()))?;
     context.out.flush()?;
     if let Some(warning) = K::warning(&entries) {
-        print_note(format, &warning);
+        warn(format, &warning);
     }
     saved?;
     sent.map_err(|error| Failure::from(error).with_subject("the import stopped, and can be repeated"))?;

@@ -71,7 +71,7 @@ impl ImportTarget for Triggers {
         let counts = counts.collect::<Vec<_>>().join(", ");
         (!counts.is_empty()).then(|| {
             format!(
-                "warning: rows whose trigger has ended are not scheduled again: {counts}\n  \
+                "rows whose trigger has ended are not scheduled again: {counts}\n  \
                  try: new ids, or `bosingak trigger schedule --if-exists restart`. --id-prefix gives every row a new \
                  id, so first remove the rows that were sent"
             )

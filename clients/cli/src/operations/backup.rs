@@ -14,7 +14,7 @@ use proto::admin::v1::{BackupChunk, BackupManifest, RecordBackupRequest};
 use sha2::{Digest, Sha256};
 
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::output::print_note;
+use crate::common::output::warn;
 use crate::common::table::sanitize;
 use crate::common::{Context, timestamp};
 
@@ -42,7 +42,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
         }
     }
     let Err(error) = recorded else { return Ok(0) };
-    print_note(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
+    warn(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
     Ok(PARTIAL)
 }
 

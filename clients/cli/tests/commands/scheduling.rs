@@ -35,6 +35,8 @@ fn scheduling_a_cancelled_id_warns_and_a_restart_does_not() {
     assert!(output.status.success() && text(&output.stdout).starts_with("cancelled is CANCELLED"), "{output:?}");
     let stderr = text(&output.stderr);
     assert!(stderr.starts_with("warning: nothing was scheduled") && stderr.contains("--if-exists restart"), "{stderr}");
+    let output = run(&[&schedule[..], &["-o", "json"]].concat());
+    assert!(text(&output.stderr).starts_with(r#"{"warning":"nothing was scheduled"#), "{output:?}");
     let output = run(&[&schedule[..], &["--if-exists", "restart"]].concat());
     assert!(text(&output.stdout).ends_with("(restarted)\n") && output.stderr.is_empty(), "{output:?}");
 }

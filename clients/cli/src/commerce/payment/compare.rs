@@ -63,8 +63,8 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
     let statement = load_statement(options).await?;
     statement.warnings.iter().for_each(|warning| warn(context.out.format, warning));
     if statement.may_be_truncated {
-        let warning = "warning: the list ends with a full page\n  try: append the next pages, or use --since";
-        print_note(context.out.format, warning);
+        let warning = "the list ends with a full page\n  try: append the next pages, or use --since";
+        warn(context.out.format, warning);
     }
     let client = context.client.clone();
     let ownership = OrderIdOwnership::find(&client, &statement, &options.gift_prefix).await?;

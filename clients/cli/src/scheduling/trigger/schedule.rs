@@ -14,7 +14,7 @@ use proto::v1::{
 use protojson::{Document, Error as JsonError, Json, Member};
 
 use crate::common::failure::Failure;
-use crate::common::output::{Format, print_note};
+use crate::common::output::{Format, print_note, warn};
 use crate::common::table::sanitize;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, json, text_file, timestamp, when as time_arguments};
@@ -208,10 +208,7 @@ pub(super) fn warn_if_ended(format: Format, response: &ScheduleResponse, if_exis
     let id = sanitize(&response.id);
     let state = state_name(response.state());
     let hint = if if_exists == IfExists::Restart { "another --request-id" } else { "--if-exists restart" };
-    print_note(
-        format,
-        &format!("warning: nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"),
-    );
+    warn(format, &format!("nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"));
 }
 
 /// Reads the requests of `--batch`. `if_exists` applies to the lines that have no rule of their own.
