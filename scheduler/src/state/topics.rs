@@ -1,11 +1,12 @@
 //! An in-memory copy of the topics and lane marks, derived only from their rows.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{LaneId, TopicId};
 use crate::record::{LaneMarks, Topic, corrupt};
-use crate::store::{Read, StoreError, break_if};
+use crate::store::{Read, StoreError, try_scan};
 
 /// The topics of a partition with the marks of their lanes.
 #[derive(Clone, Debug, Default)]
@@ -30,30 +31,22 @@ enum UndoStep {
 impl Topics {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let mut topics = Topics::default();
-        let mut last_error = None;
-        store.scan(&[keys::TOPIC], &[keys::TOPIC + 1], &mut |key, value| {
-            let number = topics.by_number.len() as u32;
-            let topic = if key == keys::topic(TopicId(number)) {
-                Topic::decode(TopicId(number), value)
-            } else {
-                Err(corrupt("topic"))
-            };
-            match topic {
-                Ok(topic) => topics.insert(topic),
-                Err(error) => last_error = Some(error),
+        try_scan(store, &[keys::TOPIC], &[keys::TOPIC + 1], |key, value| {
+            let id = TopicId(topics.by_number.len() as u32);
+            if key != keys::topic(id) {
+                return Err(corrupt("topic"));
             }
-            break_if(last_error.is_some())
+            topics.insert(Topic::decode(id, value)?);
+            Ok(ControlFlow::Continue(()))
         })?;
-        store.scan(&[keys::LANE], &[keys::LANE + 1], &mut |key, value| {
-            let topic_and_lane =
-                keys::lane_of(key).and_then(|lane| Some((topics.by_number.get_mut(lane.topic().0 as usize)?, lane)));
-            match (topic_and_lane, LaneMarks::decode(value)) {
-                (Some((topic, lane)), Ok(marks)) => topic.lanes[lane.class() as usize] = marks,
-                (_, marks) => last_error = Some(marks.err().unwrap_or_else(|| corrupt("lane"))),
-            }
-            break_if(last_error.is_some())
+        try_scan(store, &[keys::LANE], &[keys::LANE + 1], |key, value| {
+            let marks = LaneMarks::decode(value)?;
+            let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
+            let topic = topics.by_number.get_mut(lane.topic().0 as usize).ok_or_else(|| corrupt("lane"))?;
+            topic.lanes[lane.class() as usize] = marks;
+            Ok(ControlFlow::Continue(()))
         })?;
-        last_error.map_or(Ok(topics), Err)
+        Ok(topics)
     }
 
     fn insert(&mut self, topic: Topic) {
@@ -188,7 +181,10 @@ impl Topics {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lane::Class;
+    use crate::memory::MemoryStore;
     use crate::record::default_settings;
+    use crate::store::Write;
 
     fn topic(number: u32, namespace: &str, name: &str) -> Topic {
         let settings = default_settings();
@@ -208,6 +204,15 @@ mod tests {
             former_leases: Default::default(),
             lanes,
         }
+    }
+
+    #[test]
+    fn a_damaged_topic_is_not_reported_as_a_damaged_lane() {
+        let topic_after_gap = TopicId(1);
+        let keys = [keys::topic(topic_after_gap), keys::lane(LaneId::new(topic_after_gap, Class::Normal))];
+        let mut store = MemoryStore::default();
+        store.write(keys.map(|key| Write::Put { key: key.into(), value: Vec::new() }).into());
+        assert_eq!(Topics::load(&store).unwrap_err().0, corrupt("topic").0);
     }
 
     /// Fails if `rollback` keeps a new name, or does not restore the old one.
